@@ -132,13 +132,14 @@ pub(crate) const GATES: &[Gate] = &[
 ];
 
 /// The crates that promise `no_std`, no allocation, no panic and no unsafe code.
-pub(crate) const CORE_CRATES: [&str; 8] = [
+pub(crate) const CORE_CRATES: [&str; 9] = [
     "quorum",
     "clocks",
     "hashring",
     "membership-core",
     "resilience-core",
     "coordination-core",
+    "replication-core",
     "raft-core",
     "paxos-core",
 ];
