@@ -27,6 +27,7 @@
 //! | 14 | `Expire` with `XX` and `LT` | as kind 5 |
 //! | 15 | `SetManyNew` | as kind 2 |
 //! | 16 | `Append` | key with its length, value to the end |
+//! | 64, 65 | `Publish`, to a sharded channel | channel with its length, message to the end |
 //!
 //! A comparison is 0 for equal or 1 for different, and the value with its length.
 //!
@@ -34,6 +35,7 @@
 //! one encoding, and decoding is total: any bytes are an operation or a typed error. A kind is never used
 //! again for something else, and whatever is new gets a kind of its own, which begins a [`Version`].
 
+mod keys;
 mod options;
 mod strings;
 mod transaction;
@@ -117,6 +119,15 @@ pub enum Change<'a> {
     },
     /// Removes every key.
     Clear,
+    /// Hands a message to the subscribers of a channel, on every node.
+    Publish {
+        /// The channel.
+        channel: &'a [u8],
+        /// The message.
+        message: &'a [u8],
+        /// Whether the channel is one of `SSUBSCRIBE`.
+        is_sharded: bool,
+    },
     /// Records where a node listens, for its peers and for `MOVED`.
     Address {
         /// The node's id.
@@ -193,6 +204,8 @@ const DELETE_IF: u8 = 13;
 const EXPIRE_BOTH: u8 = 14;
 const SET_MANY_NEW: u8 = 15;
 const APPEND: u8 = 16;
+const PUBLISH: u8 = 64;
+const PUBLISH_SHARDED: u8 = 65;
 #[cfg(feature = "trial")]
 const TRIAL: u8 = 0xff;
 
@@ -263,6 +276,12 @@ impl<'a> Change<'a> {
             }
             Change::Persist { key } => out.extend_from_slice(key),
             Change::Clear => {}
+            Change::Publish {
+                channel, message, ..
+            } => {
+                strings::push(out, channel);
+                out.extend_from_slice(message);
+            }
             Change::Address { node, peer, client } => {
                 out.extend_from_slice(&node.to_le_bytes());
                 strings::push(out, peer.as_bytes());
@@ -312,6 +331,11 @@ impl<'a> Change<'a> {
                 key: core::mem::take(&mut rest),
             },
             CLEAR => Change::Clear,
+            PUBLISH | PUBLISH_SHARDED => Change::Publish {
+                channel: strings::take(&mut rest)?,
+                message: core::mem::take(&mut rest),
+                is_sharded: kind == PUBLISH_SHARDED,
+            },
             ADDRESS => Change::Address {
                 node: u64::from_le_bytes(take_array(&mut rest)?),
                 peer: text(strings::take(&mut rest)?)?,
@@ -383,6 +407,8 @@ impl<'a> Change<'a> {
             Change::Expire { .. } => EXPIRE,
             Change::Persist { .. } => PERSIST,
             Change::Clear => CLEAR,
+            Change::Publish { is_sharded, .. } if *is_sharded => PUBLISH_SHARDED,
+            Change::Publish { .. } => PUBLISH,
             Change::Address { .. } => ADDRESS,
             Change::Vote { .. } => VOTE,
             Change::Forget { .. } => FORGET,
@@ -433,6 +459,7 @@ const fn version(kind: u8) -> Version {
         #[cfg(feature = "trial")]
         TRIAL => Version::TRIAL,
         TRANSACTION..=APPEND => Version::SECOND,
+        PUBLISH | PUBLISH_SHARDED => Version::THIRD,
         _ => Version::FIRST,
     }
 }

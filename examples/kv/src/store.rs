@@ -18,7 +18,9 @@
 mod address;
 mod changes;
 mod entry;
+mod news;
 mod parts;
+mod rehearsal;
 mod snapshot;
 mod table;
 mod watch;
@@ -34,6 +36,8 @@ use crate::version::Version;
 pub use address::Address;
 use changes::count;
 use entry::Entry;
+pub use news::Item;
+use news::News;
 pub use parts::FETCHED_MAX;
 pub use snapshot::{Frozen, LoadError};
 use table::Table;
@@ -101,6 +105,7 @@ pub struct Store {
     /// The latest version of an operation applied.
     version: Version,
     watches: Watches,
+    news: News,
 }
 
 /// Looks on while the changes of a transaction take place.
@@ -163,6 +168,7 @@ impl Store {
     }
 
     fn change(&mut self, change: &Change<'_>) -> Outcome {
+        self.news.begin(change.event());
         match *change {
             Change::Set {
                 key,
@@ -201,8 +207,21 @@ impl Store {
                 let is_there =
                     |key: &[u8]| entries.find(key).is_some_and(|entry| entry.is_live(clock));
                 self.watches.touch_if(is_there);
+                self.news.add(Item::Cleared);
                 self.entries.clear();
                 discard(core::mem::take(&mut self.expiring));
+                Outcome::Done
+            }
+            Change::Publish {
+                channel,
+                message,
+                is_sharded,
+            } => {
+                self.news.add(Item::Published {
+                    channel,
+                    message,
+                    is_sharded,
+                });
                 Outcome::Done
             }
             Change::Address { node, peer, client } => {
@@ -301,6 +320,11 @@ impl Store {
         self.expiring.len()
     }
 
+    /// When the keys in memory go away, soonest first.
+    pub fn expiries(&self) -> impl Iterator<Item = Timestamp> {
+        self.expiring.iter().map(|(expiry, _)| *expiry)
+    }
+
     /// The highest stamp applied. A leader stamps no lower, even if its clock says so.
     pub fn clock(&self) -> Timestamp {
         self.clock
@@ -337,7 +361,7 @@ impl Store {
 
     /// Gives a key a value and an expiry, whatever it had before.
     fn put(&mut self, key: &[u8], value: &[u8], expiry: Option<Timestamp>) {
-        self.watches.touch(key);
+        self.touch(key);
         let mut before = None;
         let is_there = (self.entries).change(key, |entry| before = entry.put(value, expiry));
         if !is_there {
@@ -347,7 +371,7 @@ impl Store {
     }
 
     fn change_expiry(&mut self, key: &[u8], expiry: Option<Timestamp>) {
-        self.watches.touch(key);
+        self.touch(key);
         let mut before = expiry;
         (self.entries).change(key, |entry| before = entry.expire(expiry));
         self.index(key, before, expiry);
@@ -360,8 +384,9 @@ impl Store {
         };
         self.index(key, entry.expiry(), None);
         let was_there = entry.is_live(self.clock);
-        if was_there {
-            self.watches.touch(key);
+        match was_there {
+            true => self.touch_as(key, "del"),
+            false => self.tell(key, "expired"),
         }
         was_there
     }
@@ -388,6 +413,7 @@ impl Store {
             }
             if let Some((_, key)) = self.expiring.pop_first() {
                 self.entries.remove(&key);
+                self.tell(&key, "expired");
             }
         }
     }

@@ -20,12 +20,14 @@ impl Version {
     pub const FIRST: Self = Self(1);
     /// Transactions, comparisons, and what else has a kind from 11 to 16.
     pub const SECOND: Self = Self(2);
+    /// Published messages.
+    pub const THIRD: Self = Self(3);
     /// That of the operation with which tests try all this.
     #[cfg(feature = "trial")]
     pub const TRIAL: Self = Self(200);
     /// The latest that this program reads.
     #[cfg(not(feature = "trial"))]
-    pub const LATEST: Self = Self::SECOND;
+    pub const LATEST: Self = Self::THIRD;
     /// The latest that this program reads.
     #[cfg(feature = "trial")]
     pub const LATEST: Self = Self::TRIAL;

@@ -44,6 +44,14 @@ pub enum Read<'a> {
 }
 
 impl<'a> Read<'a> {
+    /// Shows each key that it names.
+    pub fn keys(&self, show: &mut dyn FnMut(&'a [u8])) {
+        match *self {
+            Self::GetMany(keys) | Self::Exists(keys) => keys.iter().for_each(show),
+            _ => self.first_key().into_iter().for_each(show),
+        }
+    }
+
     /// The first key, whose slot `MOVED` names.
     pub fn first_key(&self) -> Option<&'a [u8]> {
         match *self {

@@ -70,6 +70,15 @@ pub enum Write<'a> {
     Persist(&'a [u8]),
     /// `FLUSHALL`, `FLUSHDB`.
     Clear,
+    /// `PUBLISH`, `SPUBLISH`.
+    Publish {
+        /// The channel.
+        channel: &'a [u8],
+        /// The message.
+        message: &'a [u8],
+        /// Whether it is `SPUBLISH`.
+        is_sharded: bool,
+    },
     /// `EXEC`.
     Transaction(Transaction<'a>),
     /// `RAFT.TRIAL`: what only a later release understands.
@@ -155,6 +164,15 @@ impl<'a> Write<'a> {
             }
             Self::Persist(key) => Change::Persist { key },
             Self::Clear => Change::Clear,
+            Self::Publish {
+                channel,
+                message,
+                is_sharded,
+            } => Change::Publish {
+                channel,
+                message,
+                is_sharded,
+            },
             Self::Transaction(transaction) => Change::Transaction(transaction),
             #[cfg(feature = "trial")]
             Self::Trial => Change::Trial,
@@ -180,7 +198,7 @@ impl<'a> Write<'a> {
             Self::Set { key, .. } | Self::Add { key, .. } => Some(key),
             Self::Append { key, .. } | Self::DeleteIf { key, .. } => Some(key),
             Self::Expire { key, .. } | Self::GetAndExpire { key, .. } => Some(key),
-            Self::Persist(key) => Some(key),
+            Self::Persist(key) | Self::Publish { channel: key, .. } => Some(key),
             Self::SetMany(strings) | Self::SetManyNew(strings) => strings.iter().next(),
             Self::Delete(strings) | Self::Take(strings) => strings.iter().next(),
             Self::Clear | Self::Transaction(_) => None,

@@ -31,6 +31,7 @@ impl Store {
             Answer::Previous => Outcome::Value(previous.map(|entry| entry.value().into())),
             Answer::Count => Outcome::Integer(i64::from(met)),
         };
+        let is_timed = matches!(expiry, Expiry::At(_));
         let expiry = match expiry {
             Expiry::Never => None,
             Expiry::Keep => previous.and_then(|entry| entry.expiry()),
@@ -38,6 +39,9 @@ impl Store {
         };
         if met {
             self.put(key, value, expiry);
+        }
+        if met && is_timed {
+            self.tell(key, "expire");
         }
         outcome
     }

@@ -264,6 +264,7 @@ fn parse(mut rest: &[u8]) -> Option<Store> {
         addresses.insert(node, address);
     }
     rest.is_empty().then_some(Store {
+        news: Default::default(),
         entries: Table::new(entries),
         expiring,
         clock,
