@@ -1,92 +1,51 @@
-//! Does a transaction wait for a coordinator that has crashed? `cargo run -p coordination-core --example paxos_commit --features commit`.
+//! Does a transaction wait for a coordinator that has crashed? `cargo run -p coordination-core --example paxos_commit --features paxos`.
 //!
 //! Two banks take part in a payment, and both agree to it. The first coordinator crashes, once after each message that it gets. With one
 //! coordinator that is two-phase commit, and the banks may be left in doubt. With three, each decision is a value on which they agree by
 //! Paxos, so any two of them are enough: Paxos Commit. The banks run the same machine in both cases.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use coordination_core::commit::{
-    Coordinator, Decision, Message, Participant, Parties, Presumption, Record, Standing,
-    Transaction, Vote,
-};
+use coordination_core::commit::paxos::{Coordinator, Memory, Message, Record};
+use coordination_core::commit::{Participant, Parties, Standing, Transaction, Vote};
 use coordination_core::{Duration, Instant, Member, MemberSet};
-use paxos_core::quorum::systems::{Threshold, read_write};
-use paxos_core::synod::{self, Memory, Synod};
-use paxos_core::{Config, Epoch};
 
 const PAYMENT: Transaction = Transaction(4711);
 const PATIENCE: Duration = Duration::from_millis(100);
 const BANKS: usize = 2;
 
-type Agreement = Synod<u8, Threshold, Threshold>;
-
-enum Packet {
-    Commit(Message),
-    Paxos(synod::Message<u8>),
-}
-
-/// A coordinator, and what it agrees on with the others. A real one stores what both want to be stored.
+/// A coordinator, and what stands for its disk.
 struct Chair {
     coordinator: Coordinator<4>,
-    agreement: Agreement,
+    medium: BTreeMap<Transaction, Memory>,
 }
 
 impl Chair {
     fn new(me: usize, chairs: usize) -> Self {
-        let (members, most) = (MemberSet::first(chairs), chairs / 2 + 1);
-        let config = Config {
-            me: member(me),
-            epoch: Epoch::FIRST,
-            rule: read_write(members, most, most).expect("two majorities meet"),
-            learners: MemberSet::EMPTY,
-            patience: PATIENCE,
-        };
+        let all = MemberSet::first(chairs);
+        let coordinator = Coordinator::new(member(me), all, PATIENCE, me as u64);
         Self {
-            // Whatever is decided stands on the medium first, and the medium is the agreement.
-            coordinator: Coordinator::new(Presumption::Nothing, PATIENCE),
-            agreement: Synod::restore(config, Memory::BLANK, me as u64, Instant::ZERO),
+            coordinator: coordinator.expect("it is one of them"),
+            medium: BTreeMap::new(),
         }
     }
 
-    /// Does whatever there is to do, and gives what is to be sent.
-    fn work(&mut self, now: Instant) -> Vec<(Member, Packet)> {
-        while let Some(write) = self.agreement.poll_persist() {
-            let ticket = write.into_ticket();
-            self.agreement
-                .handle_persisted(now, &ticket)
-                .expect("its own ticket");
+    /// Reads and writes what the coordinator needs.
+    fn serve(&mut self, now: Instant) {
+        loop {
+            if let Some(transaction) = self.coordinator.poll_fetch() {
+                let stored = self.medium.get(&transaction).copied();
+                self.coordinator.handle_fetched(now, transaction, stored);
+            } else if let Some(record) = self.coordinator.poll_persist() {
+                match record {
+                    Record::Open(transaction, memory) => self.medium.insert(transaction, memory),
+                    Record::Over(transaction) => self.medium.remove(&transaction),
+                };
+                self.coordinator.handle_persisted(now, record);
+            } else {
+                return;
+            }
         }
-        while let Some(record) = self.coordinator.poll_persist() {
-            let stored = match (record, self.agreement.chosen()) {
-                (Record::Decided(transaction, participants, _), Some(chosen)) => {
-                    let decision = if *chosen == 1 {
-                        Decision::Commit
-                    } else {
-                        Decision::Abort
-                    };
-                    Record::Decided(transaction, participants, decision)
-                }
-                (Record::Decided(.., decision), None) => {
-                    // It may propose already.
-                    let value = u8::from(decision == Decision::Commit);
-                    if self.agreement.propose(now, value).is_ok() {
-                        return self.work(now);
-                    }
-                    break;
-                }
-                (other, _) => other,
-            };
-            self.coordinator.handle_persisted(now, stored);
-        }
-        let mut packets = Vec::new();
-        while let Some(it) = self.agreement.poll_transmit() {
-            packets.push((it.to, Packet::Paxos(it.message)));
-        }
-        while let Some(it) = self.coordinator.poll_transmit() {
-            packets.push((it.to, Packet::Commit(it.message)));
-        }
-        packets
     }
 }
 
@@ -112,12 +71,10 @@ pub(crate) fn run(chairs: usize, lives_for: usize) -> [Option<Standing>; BANKS] 
     for _ in 0..2_000 {
         for (me, chair) in coordinators.iter_mut().enumerate() {
             if me > 0 || heard <= lives_for {
-                packets.extend(
-                    chair
-                        .work(now)
-                        .into_iter()
-                        .map(|(to, packet)| (me, to, packet)),
-                );
+                chair.serve(now);
+                while let Some(it) = chair.coordinator.poll_transmit() {
+                    packets.push_back((me, it.to, it.message));
+                }
             }
         }
         for (index, bank) in banks.iter_mut().enumerate() {
@@ -125,14 +82,13 @@ pub(crate) fn run(chairs: usize, lives_for: usize) -> [Option<Standing>; BANKS] 
                 bank.handle_persisted(now, promise);
             }
             while let Some(it) = bank.poll_transmit() {
-                packets.push_back((chairs + index, it.to, Packet::Commit(it.message)));
+                packets.push_back((chairs + index, it.to, Message::Commit(it.message)));
             }
         }
         let Some((from, to, packet)) = packets.pop_front() else {
             now = now.saturating_add(Duration::from_millis(10));
             for chair in &mut coordinators {
                 chair.coordinator.handle_timeout(now);
-                chair.agreement.handle_timeout(now);
             }
             banks.iter_mut().for_each(|bank| bank.handle_timeout(now));
             continue;
@@ -143,20 +99,14 @@ pub(crate) fn run(chairs: usize, lives_for: usize) -> [Option<Standing>; BANKS] 
             continue;
         }
         match packet {
-            Packet::Commit(message) if to >= chairs => {
+            Message::Commit(message) if to >= chairs => {
                 let bank = &mut banks[to - chairs];
                 bank.handle_message(from, PAYMENT, message)
                     .expect("nobody lies");
             }
-            Packet::Commit(message) => {
+            message => {
                 let chair = &mut coordinators[to].coordinator;
                 chair.handle_message(now, from, PAYMENT, message);
-            }
-            Packet::Paxos(message) => {
-                let agreement = &mut coordinators[to].agreement;
-                agreement
-                    .handle_message(now, from, message)
-                    .expect("nobody lies");
             }
         }
     }

@@ -27,20 +27,16 @@
 //!
 //! # Without waiting for the coordinator
 //!
-//! With `Nothing` every decision stands on a medium before anybody hears of it, and that need not be a disk. If it is a value on which
-//! several coordinators agree by Paxos, any of them can answer those in doubt, and the others may be gone: that is Paxos Commit `[Gray06]`.
-//! With one coordinator it is two-phase commit. `examples/paxos_commit.rs` does both with `paxos_core::synod`.
+//! Several coordinators can agree on each decision by Paxos. Then any of them answers the participants in doubt, and a minority may be
+//! gone. That is Paxos Commit: the module `paxos`, behind the feature of that name.
 //!
 //! Three-phase commit does without Paxos and is wrong as soon as the network is divided: see [`three_phase`].
-//!
-//! # Deviations
-//!
-//! In `[Gray06 §4]` there is a choice for each vote, here one for each decision. That is one message delay more, and as many times fewer
-//! choices as there are participants.
 
 mod coordinator;
 mod matter;
 mod participant;
+#[cfg(feature = "paxos")]
+pub mod paxos;
 pub mod three_phase;
 
 use core::fmt;
@@ -146,13 +142,13 @@ impl Message {
 /// A message, and its receiver.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub struct Transmit {
+pub struct Transmit<M = Message> {
     /// The receiver.
     pub to: Member,
     /// About which transaction.
     pub transaction: Transaction,
     /// What to send.
-    pub message: Message,
+    pub message: M,
 }
 
 /// Those that a participant asks when it is in doubt.

@@ -13,6 +13,7 @@ mod lock_model;
 mod lock_session;
 mod lock_states;
 mod lock_storm;
+mod paxos;
 mod paxos_storm;
 mod saga;
 mod saga_service;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use coordination_core::commit::{Decision, Transaction, Vote};
-use proof_kit::{Court, Event, Fault, Group, Judge, Law, Print, Process, Random, law};
+use proof_kit::{Court, Event, Fault, Group, Judge, Law, Out, Print, Process, Random, law, write};
+use serde::Serialize;
 
 /// Coordinators take every vote for a yes.
 pub(crate) const HASTY: &str = "hasty";
@@ -26,6 +27,20 @@ pub(crate) fn vote(transaction: Transaction, member: usize) -> Vote {
 pub(crate) enum Fact {
     /// It is stored.
     Decided(Transaction, Decision),
+}
+
+/// One write at a time.
+pub(crate) fn store<T: Serialize + Copy>(
+    writing: &mut Option<T>,
+    next: Option<T>,
+    out: &mut Out<Fact>,
+) {
+    if writing.is_none()
+        && let Some(next) = next
+    {
+        out.append(0, &write(&next));
+        *writing = Some(next);
+    }
 }
 
 /// Whether no transaction is under way.

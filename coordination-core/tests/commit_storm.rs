@@ -6,9 +6,8 @@ use coordination_core::commit::{
 use coordination_core::{Member, MemberSet};
 use proof_kit::search::small::Bounds;
 use proof_kit::*;
-use serde::Serialize;
 
-use crate::commit_laws::{Fact, HASTY, Jury, Laws, vote};
+use crate::commit_laws::{Fact, HASTY, Jury, Laws, store, vote};
 use crate::ms;
 
 const PATIENCE: Duration = ms(100);
@@ -82,19 +81,6 @@ impl Peer {
     }
 
     fn work(&mut self, out: &mut Out<Fact>) {
-        /// One write at a time.
-        fn store<T: Serialize + Copy>(
-            writing: &mut Option<T>,
-            next: Option<T>,
-            out: &mut Out<Fact>,
-        ) {
-            if writing.is_none()
-                && let Some(next) = next
-            {
-                out.append(0, &write(&next));
-                *writing = Some(next);
-            }
-        }
         loop {
             let transmit = match &mut self.role {
                 Role::Decides(coordinator, writing) => {

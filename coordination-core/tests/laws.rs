@@ -2,6 +2,7 @@
 //!
 //! `persist_before_promise` and `progress` are judged in storms, with a crash at each write.
 
+use coordination_core::commit::paxos;
 use coordination_core::commit::{
     Coordinator, Decision, Message, Participant, Parties, Presumption, Transaction, Vote,
 };
@@ -25,6 +26,7 @@ struct Machines {
     now: Instant,
     table: Table<u8, 4>,
     coordinator: Coordinator<TRANSACTIONS>,
+    chair: paxos::Coordinator<TRANSACTIONS>,
     participant: Participant<TRANSACTIONS>,
     station: Station,
     bully: Bully,
@@ -41,6 +43,7 @@ impl Machines {
             now,
             table: Table::new(),
             coordinator: Coordinator::new(Presumption::Nothing, PATIENCE),
+            chair: paxos::Coordinator::new(me, all, PATIENCE, 1).unwrap(),
             participant: Participant::new(PATIENCE),
             station: Station::restore(now, Place::Inner, State::Idle, PATIENCE),
             bully: Bully::restore(now, me, all, None, PATIENCE),
@@ -57,7 +60,7 @@ impl Machines {
         let until = now.saturating_add(ms(number % 50));
         let token = Token::new(number + 1).unwrap();
         let before = self.clone();
-        let is_refused = match kind % 20 {
+        let is_refused = match kind % 24 {
             0 => {
                 let time = ms(number % 40);
                 self.table
@@ -115,6 +118,24 @@ impl Machines {
             }
             14 => self.station.begin().is_err(),
             15 => self.station.retry().is_err(),
+            16 => {
+                let participants = MemberSet::from_bits(number % 16);
+                self.chair
+                    .begin(now, transaction, participants, until)
+                    .is_err()
+            }
+            17 => self.chair.abort(now, transaction).is_err(),
+            18 => {
+                let messages = [
+                    paxos::Message::Commit(Message::Voted(Vote::Yes)),
+                    paxos::Message::Commit(Message::Inquire),
+                    paxos::Message::Commit(Message::Acknowledged),
+                    paxos::Message::Over(Decision::Abort),
+                ];
+                let message = messages[usize::from(who / 64)];
+                self.chair.handle_message(now, from, transaction, message);
+                false
+            }
             11 => {
                 self.bully.handle_message(now, from, BullyMessage::Election);
                 self.ring.handle_message(now, RingMessage::Candidate(token));
@@ -144,6 +165,7 @@ impl Machines {
     fn handle_timeout(&mut self, now: Instant) {
         self.table.handle_time(Stamp { term: 0, at: now });
         self.coordinator.handle_timeout(now);
+        self.chair.handle_timeout(now);
         self.participant.handle_timeout(now);
         self.station.handle_timeout(now);
         self.bully.handle_timeout(now);
@@ -159,6 +181,12 @@ impl Machines {
             let before = said;
             while let Some(record) = self.coordinator.poll_persist() {
                 self.coordinator.handle_persisted(now, record);
+            }
+            while let Some(transaction) = self.chair.poll_fetch() {
+                self.chair.handle_fetched(now, transaction, None);
+            }
+            while let Some(record) = self.chair.poll_persist() {
+                self.chair.handle_persisted(now, record);
             }
             while let Some(promise) = self.participant.poll_persist() {
                 self.participant.handle_persisted(now, promise);
@@ -177,6 +205,7 @@ impl Machines {
                 self.ring.handle_persisted(bid);
             }
             said += usize::from(self.coordinator.poll_transmit().is_some());
+            said += usize::from(self.chair.poll_transmit().is_some());
             said += usize::from(self.participant.poll_transmit().is_some());
             said += usize::from(self.station.poll_transmit().is_some());
             said += usize::from(self.bully.poll_transmit().is_some());
@@ -190,10 +219,11 @@ impl Machines {
         panic!("they talk without end");
     }
 
-    fn timeouts(&self) -> [Option<Instant>; 7] {
+    fn timeouts(&self) -> [Option<Instant>; 8] {
         [
             self.table.poll_timeout(0),
             self.coordinator.poll_timeout(),
+            self.chair.poll_timeout(),
             self.participant.poll_timeout(),
             self.station.poll_timeout(),
             self.bully.poll_timeout(),

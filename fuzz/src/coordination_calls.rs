@@ -4,6 +4,7 @@ use clocks::{Duration, Instant};
 use coordination_core::commit::three_phase::{self, Site};
 use coordination_core::commit::{
     Coordinator, Decision, Message, Participant, Parties, Presumption, Standing, Transaction, Vote,
+    paxos,
 };
 use coordination_core::deadlock::{Detector, Probe, Round, Wait};
 use coordination_core::election::{Bully, BullyMessage, Ring, RingMessage};
@@ -26,7 +27,11 @@ const LATE: u64 = 1 << 50;
 /// When what is refused changes something, a token or a decision is not the last word, a timer never ends, or a machine talks without end.
 pub fn coordination_calls(data: &[u8]) {
     let mut bytes = Bytes::new(data);
-    match bytes.u8() % 5 {
+    let kind = bytes.u8();
+    if kind >= 220 {
+        return several_coordinators(&mut bytes);
+    }
+    match kind % 5 {
         0 => locks(&mut bytes),
         1 => participants(&mut bytes),
         2 => coordinators(&mut bytes),
@@ -289,6 +294,65 @@ fn coordinators(bytes: &mut Bytes<'_>) {
         drain(|| site.poll_transmit());
         assert!(outcome.is_none() || site.decision() == outcome);
         let decisions = [&before, &coordinator].map(|it| it.decision(transaction));
+        if let [Some(before), Some(after)] = decisions {
+            assert_eq!(before, after, "it has changed its mind");
+        }
+    }
+}
+
+/// One of three coordinators. It hears its own words back, bent, and whatever else can be decoded.
+fn several_coordinators(bytes: &mut Bytes<'_>) {
+    let patience = Duration::from_micros(bytes.number(1_000));
+    let chair = paxos::Coordinator::<2>::new(Member::FIRST, MemberSet::first(3), patience, 1);
+    let mut chair = chair.expect("it is one of them");
+    let (mut now, mut said) = (0, Vec::new());
+    for _ in 0..OPERATIONS_MAX {
+        let Some(operation) = bytes.first() else {
+            return;
+        };
+        let at = instant(bytes, &mut now);
+        let (from, transaction) = (member(bytes), Transaction(bytes.below(6) as u64));
+        let before = chair.clone();
+        match operation % 8 {
+            0 => {
+                let participants = MemberSet::from_bits(bytes.number(6));
+                let until = Instant::from_micros(bytes.number(now));
+                if chair.begin(at, transaction, participants, until).is_err() {
+                    assert_eq!(chair, before);
+                }
+            }
+            1 => {
+                chair.handle_timeout(at);
+                let next = chair.poll_timeout();
+                assert!(next.is_none_or(|next| next > at) || now > LATE, "it spins");
+            }
+            2 | 3 => {
+                if let Some(transaction) = chair.poll_fetch() {
+                    chair.handle_fetched(at, transaction, None);
+                }
+                if let Some(record) = chair.poll_persist() {
+                    chair.handle_persisted(at, record);
+                }
+            }
+            4 => chair.handle_message(
+                at,
+                from,
+                transaction,
+                paxos::Message::Commit(message(bytes)),
+            ),
+            _ => {
+                let mut packet = said.clone();
+                packet.resize(24, 0);
+                packet[bytes.below(24)] = bytes.u8();
+                if let Ok(message) = postcard::from_bytes(&packet) {
+                    chair.handle_message(at, from, transaction, message);
+                }
+            }
+        }
+        if let Some(last) = drain(|| chair.poll_transmit()).last() {
+            said = postcard::to_extend(&last.message, Vec::new()).expect("it can be encoded");
+        }
+        let decisions = [&before, &chair].map(|it| it.decision(transaction));
         if let [Some(before), Some(after)] = decisions {
             assert_eq!(before, after, "it has changed its mind");
         }

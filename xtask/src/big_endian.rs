@@ -80,7 +80,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
         "Cargo.toml",
         &format!(
             "{MANIFEST}[dependencies]\nhashring.path = {hashring:?}\nresilience-core.path = {resilience:?}\n\
-             coordination-core = {{ path = {coordination:?}, features = [\"lock\", \"commit\"] }}\n\
+             coordination-core = {{ path = {coordination:?}, features = [\"lock\", \"paxos\"] }}\n\
              clocks = {{ path = {clocks:?}, features = [{}] }}\n",
             r#""lamport", "vector", "version", "itc", "sync""#
         ),

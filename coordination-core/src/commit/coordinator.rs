@@ -1,5 +1,8 @@
 //! The process that decides.
 
+#[cfg(feature = "paxos")]
+mod for_paxos;
+
 use core::fmt;
 
 use clocks::{Duration, Instant};
@@ -237,7 +240,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
 
     /// This record is stored; records of one transaction in the order in which they were given.
     ///
-    /// If it is a decision, and several coordinators agree on it, it may be the other one: what is stored counts.
+    /// If the medium holds the other decision already, hand that back: what is stored counts.
     pub fn handle_persisted(&mut self, now: Instant, stored: Record) {
         let rules = self.rules;
         let (Record::Began(transaction, _)
@@ -256,7 +259,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             {
                 matter.become_telling(now, &rules, decision);
             }
-            (Phase::Forgetting(decision), Record::Over(_)) => matter.phase = Phase::Over(decision),
+            (_, Record::Over(_)) => matter.mark_forgotten(),
             _ => {}
         }
     }
@@ -265,17 +268,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// its place.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Record> {
-        self.matters.iter().find_map(|matter| {
-            let (transaction, participants) = (matter.transaction, matter.participants);
-            match matter.phase {
-                Phase::Beginning => Some(Record::Began(transaction, participants)),
-                Phase::Deciding(decision) if self.rules.presumption.remembers(decision) => {
-                    Some(Record::Decided(transaction, participants, decision))
-                }
-                Phase::Deciding(_) | Phase::Forgetting(_) => Some(Record::Over(transaction)),
-                Phase::Asking | Phase::Telling(_) | Phase::Over(_) => None,
-            }
-        })
+        self.matters.iter().find_map(|it| it.record(&self.rules))
     }
 
     /// The next message.

@@ -3,7 +3,7 @@
 use clocks::{Duration, Instant};
 use quorum::MemberSet;
 
-use super::{Decision, Presumption, Transaction};
+use super::{Decision, Presumption, Record, Transaction};
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -96,6 +96,26 @@ impl Matter {
     pub(super) fn mark_missing(&mut self, now: Instant, patience: Duration) {
         self.unsent = self.missing;
         self.timer = now.saturating_add(patience);
+    }
+
+    /// Frees the place of a transaction that waits only for that.
+    pub(super) const fn mark_forgotten(&mut self) {
+        if let Phase::Forgetting(decision) = self.phase {
+            self.phase = Phase::Over(decision);
+        }
+    }
+
+    /// What has to be stored before it goes on.
+    pub(super) const fn record(&self, rules: &Rules) -> Option<Record> {
+        let (transaction, participants) = (self.transaction, self.participants);
+        match self.phase {
+            Phase::Beginning => Some(Record::Began(transaction, participants)),
+            Phase::Deciding(decision) if rules.presumption.remembers(decision) => {
+                Some(Record::Decided(transaction, participants, decision))
+            }
+            Phase::Deciding(_) | Phase::Forgetting(_) => Some(Record::Over(transaction)),
+            Phase::Asking | Phase::Telling(_) | Phase::Over(_) => None,
+        }
     }
 
     pub(super) fn timeout(&self, rules: &Rules) -> Option<Instant> {

@@ -3,18 +3,25 @@
 //! No standard library, so that the same file runs as a test here and on a microcontroller.
 
 use coordination_core::commit::{
-    Coordinator, Decision, Participant, Parties, Presumption, Transaction, Vote,
+    Coordinator, Decision, Participant, Parties, Presumption, Transaction, Vote, paxos,
 };
 use coordination_core::lock::{Mode, Owner, Stamp, Table};
 use coordination_core::{Duration, Instant, Member, MemberSet};
 
-/// Grants, and a sum of their tokens and times; payments that were committed, and messages for all of them.
-const EXPECTED: [u64; 4] = [207, 11_697_956_269_031_822_694, 5, 55];
+/// Grants, and a sum of their tokens and times; messages until three coordinators agree; payments that were committed, and messages for
+/// all of them.
+const EXPECTED: [u64; 5] = [207, 11_697_956_269_031_822_694, 11, 5, 55];
 
 /// Whether all is as it always is, or which figure is another one. With `spoiled` the last one cannot hold.
 pub(crate) fn check(spoiled: bool) -> Result<(), i32> {
     let ((grants, times), (commits, messages)) = (locks(), payments());
-    let found = [grants, times, commits, messages + u64::from(spoiled)];
+    let found = [
+        grants,
+        times,
+        agreement().unwrap_or(0),
+        commits,
+        messages + u64::from(spoiled),
+    ];
     for (number, (found, expected)) in (1..).zip(found.iter().zip(EXPECTED)) {
         if *found != expected {
             return Err(number);
@@ -104,4 +111,33 @@ fn payments() -> (u64, u64) {
         commits += u64::from(coordinator.decision(payment) == Some(Decision::Commit));
     }
     (commits, messages)
+}
+
+/// Three coordinators agree to give up a payment. Returns how many messages that takes.
+fn agreement() -> Option<u64> {
+    let (now, payment, all) = (Instant::ZERO, Transaction(1), MemberSet::first(3));
+    let chair = |me| {
+        paxos::Coordinator::<1>::new(Member::new(me)?, all, Duration::from_millis(100), 7).ok()
+    };
+    let mut chairs = [chair(0)?, chair(1)?, chair(2)?];
+    let bank = MemberSet::single(Member::new(3)?);
+    chairs[0].begin(now, payment, bank, Instant::MAX).ok()?;
+    chairs[0].abort(now, payment).ok()?;
+    let mut messages = 0;
+    for me in (0..10).flat_map(|_| all) {
+        let chair = chairs.get_mut(me.index())?;
+        if let Some(payment) = chair.poll_fetch() {
+            chair.handle_fetched(now, payment, None);
+        }
+        while let Some(record) = chair.poll_persist() {
+            chair.handle_persisted(now, record);
+        }
+        while let Some(it) = chairs.get_mut(me.index())?.poll_transmit() {
+            messages += 1;
+            if let Some(other) = chairs.get_mut(it.to.index()) {
+                other.handle_message(now, me, it.transaction, it.message);
+            }
+        }
+    }
+    (chairs[0].decision(payment)? == Decision::Abort).then_some(messages)
 }

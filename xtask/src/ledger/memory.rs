@@ -43,7 +43,7 @@ clocks = { path = "../clocks", features = ["lamport", "vector", "version", "itc"
 hashring.path = "../hashring"
 membership-core.path = "../membership-core"
 resilience-core = { path = "../resilience-core", features = ["atomic"] }
-coordination-core = { path = "../coordination-core", features = ["lock", "commit", "saga", "election", "deadlock"] }
+coordination-core = { path = "../coordination-core", features = ["lock", "paxos", "saga", "election", "deadlock"] }
 raft-core = { path = "../raft-core", features = ["status"], default-features = false }
 paxos-core.path = "../paxos-core"
 raft-driver = { path = "../raft-driver", features = ["flash"], default-features = false }

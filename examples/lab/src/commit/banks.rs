@@ -1,14 +1,9 @@
 //! One payment between two banks, from its beginning until both know what became of it.
 
 use clocks::{Duration, Instant};
+use coordination_core::commit::paxos::{Coordinator, Message};
 use coordination_core::commit::three_phase::{self, Site};
-use coordination_core::commit::{
-    Coordinator, Decision, Message, Participant, Parties, Presumption, Record, Standing,
-    Transaction, Vote,
-};
-use paxos_core::synod::{self, Memory, Synod};
-use paxos_core::{Config, Epoch};
-use quorum::systems::{Threshold, read_write};
+use coordination_core::commit::{Decision, Participant, Parties, Standing, Transaction, Vote};
 use quorum::{Member, MemberSet};
 use simulator::world::random::{Random, Stream};
 
@@ -58,20 +53,14 @@ impl Outcome {
 
 enum Packet {
     Commit(Message),
-    Paxos(synod::Message<u8>),
     ThreePhase(three_phase::Message),
 }
 
 enum Machine {
-    Chair(Box<Chair>),
+    /// Alone it agrees with itself, which is two-phase commit.
+    Chair(Box<Coordinator<1>>),
     Bank(Participant<1>),
     Site(Site),
-}
-
-/// A coordinator, and what it agrees on with the others. Alone it agrees with itself, which is as good as a disk.
-struct Chair {
-    coordinator: Coordinator<1>,
-    agreement: Synod<u8, Threshold, Threshold>,
 }
 
 /// Lets two banks pay.
@@ -169,9 +158,11 @@ impl Group {
         let banks: MemberSet = (chairs..members).map(member).collect();
         let machine = |me: usize| {
             if me < chairs {
-                let mut chair = Chair::new(me, chairs, seed);
+                let seed = seed.wrapping_mul(8).wrapping_add(me as u64);
+                let chair = Coordinator::new(member(me), MemberSet::first(chairs), PATIENCE, seed);
+                let mut chair = chair.expect("it is one of them");
                 if me == 0 {
-                    let begun = chair.coordinator.begin(now, PAYMENT, banks, until);
+                    let begun = chair.begin(now, PAYMENT, banks, until);
                     begun.expect("there is room for one");
                 }
                 return Machine::Chair(Box::new(chair));
@@ -214,13 +205,24 @@ impl Machine {
     fn work(&mut self, now: Instant) -> Vec<(Member, Packet)> {
         let mut packets = Vec::new();
         match self {
-            Self::Chair(chair) => chair.work(now, &mut packets),
+            Self::Chair(chair) => {
+                // There is one payment and no restart, so nothing is read a second time.
+                if let Some(payment) = chair.poll_fetch() {
+                    chair.handle_fetched(now, payment, None);
+                }
+                while let Some(record) = chair.poll_persist() {
+                    chair.handle_persisted(now, record);
+                }
+                while let Some(it) = chair.poll_transmit() {
+                    packets.push((it.to, Packet::Commit(it.message)));
+                }
+            }
             Self::Bank(bank) => {
                 while let Some(promise) = bank.poll_persist() {
                     bank.handle_persisted(now, promise);
                 }
                 while let Some(it) = bank.poll_transmit() {
-                    packets.push((it.to, Packet::Commit(it.message)));
+                    packets.push((it.to, Packet::Commit(Message::Commit(it.message))));
                 }
             }
             Self::Site(site) => {
@@ -235,15 +237,9 @@ impl Machine {
     fn receive(&mut self, now: Instant, from: Member, packet: Packet) {
         match (self, packet) {
             (Self::Chair(chair), Packet::Commit(message)) => {
-                chair
-                    .coordinator
-                    .handle_message(now, from, PAYMENT, message);
+                chair.handle_message(now, from, PAYMENT, message);
             }
-            (Self::Chair(chair), Packet::Paxos(message)) => {
-                let heard = chair.agreement.handle_message(now, from, message);
-                heard.expect("nobody lies");
-            }
-            (Self::Bank(bank), Packet::Commit(message)) => {
+            (Self::Bank(bank), Packet::Commit(Message::Commit(message))) => {
                 let heard = bank.handle_message(from, PAYMENT, message);
                 heard.expect("nobody lies");
             }
@@ -256,13 +252,7 @@ impl Machine {
 
     fn poll_timeout(&self) -> Option<Instant> {
         match self {
-            Self::Chair(chair) => {
-                let timeouts = [
-                    chair.coordinator.poll_timeout(),
-                    chair.agreement.poll_timeout(),
-                ];
-                timeouts.into_iter().flatten().min()
-            }
+            Self::Chair(chair) => chair.poll_timeout(),
             Self::Bank(bank) => bank.poll_timeout(),
             Self::Site(site) => site.poll_timeout(),
         }
@@ -270,70 +260,10 @@ impl Machine {
 
     fn handle_timeout(&mut self, now: Instant) {
         match self {
-            Self::Chair(chair) => {
-                chair.coordinator.handle_timeout(now);
-                chair.agreement.handle_timeout(now);
-            }
+            Self::Chair(chair) => chair.handle_timeout(now),
             Self::Bank(bank) => bank.handle_timeout(now),
             Self::Site(site) => site.handle_timeout(now),
         }
-    }
-}
-
-impl Chair {
-    fn new(me: usize, chairs: usize, seed: u64) -> Self {
-        let (members, most) = (MemberSet::first(chairs), chairs / 2 + 1);
-        let config = Config {
-            me: member(me),
-            epoch: Epoch::FIRST,
-            rule: read_write(members, most, most).expect("two majorities meet"),
-            learners: MemberSet::EMPTY,
-            patience: PATIENCE,
-        };
-        let seed = seed.wrapping_mul(8).wrapping_add(me as u64);
-        Self {
-            coordinator: Coordinator::new(Presumption::Nothing, PATIENCE),
-            agreement: Synod::restore(config, Memory::BLANK, seed, Instant::ZERO),
-        }
-    }
-
-    fn work(&mut self, now: Instant, packets: &mut Vec<(Member, Packet)>) {
-        loop {
-            while let Some(write) = self.agreement.poll_persist() {
-                let ticket = write.into_ticket();
-                let stored = self.agreement.handle_persisted(now, &ticket);
-                stored.expect("it is its own ticket");
-            }
-            if !self.settle(now) {
-                break;
-            }
-        }
-        while let Some(it) = self.agreement.poll_transmit() {
-            packets.push((it.to, Packet::Paxos(it.message)));
-        }
-        while let Some(it) = self.coordinator.poll_transmit() {
-            packets.push((it.to, Packet::Commit(it.message)));
-        }
-    }
-
-    /// Stores what the coordinator wants to be stored: a decision once it is chosen. Says whether anything happened.
-    fn settle(&mut self, now: Instant) -> bool {
-        let Some(record) = self.coordinator.poll_persist() else {
-            return false;
-        };
-        let record = match record {
-            Record::Decided(payment, banks, wanted) => match self.agreement.chosen() {
-                Some(1) => Record::Decided(payment, banks, Decision::Commit),
-                Some(_) => Record::Decided(payment, banks, Decision::Abort),
-                None => {
-                    let wanted = u8::from(wanted == Decision::Commit);
-                    return self.agreement.propose(now, wanted).is_ok();
-                }
-            },
-            other => other,
-        };
-        self.coordinator.handle_persisted(now, record);
-        true
     }
 }
 

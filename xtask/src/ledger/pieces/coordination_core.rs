@@ -78,6 +78,24 @@ pub(super) const PIECES: &[Piece] = &[
     ),
     piece(
         PACKAGE,
+        "commit::paxos::Coordinator<4>",
+        &[
+            "new",
+            "begin",
+            "abort",
+            "handle_message",
+            "handle_timeout",
+            "handle_fetched",
+            "handle_persisted",
+            "poll_fetch",
+            "poll_persist",
+            "poll_transmit",
+            "poll_timeout",
+            "decision",
+        ],
+    ),
+    piece(
+        PACKAGE,
         "commit::three_phase::Site",
         &[
             "new",

@@ -1,0 +1,45 @@
+//! What Paxos Commit needs of a coordinator besides its public calls.
+
+use clocks::Instant;
+
+use super::{Coordinator, Matter, Phase, Record, Rules, Transaction};
+
+/// For so many times its patience a coordinator tries to answer a question.
+const PATIENCES: u64 = 32;
+
+impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
+    /// What has to be stored of the transaction in this place of the table.
+    pub(in crate::commit) fn record(&self, place: usize) -> Option<Record> {
+        self.matters.get(place)?.record(&self.rules)
+    }
+
+    pub(in crate::commit) fn is_deciding(&self, transaction: Transaction) -> bool {
+        let mut matters = self.matters.iter();
+        matters.any(|it| it.transaction == transaction && matches!(it.phase, Phase::Deciding(_)))
+    }
+
+    /// When it stops deciding for a participant that has asked.
+    pub(in crate::commit) fn give_up_timeout(&self) -> Option<Instant> {
+        let matters = self.matters.iter();
+        matters.filter_map(|it| give_up_at(it, &self.rules)).min()
+    }
+
+    pub(in crate::commit) fn maybe_give_up(&mut self, now: Instant) {
+        let is_left = |it: &Matter| give_up_at(it, &self.rules).is_none_or(|at| now < at);
+        self.matters.retain(is_left);
+    }
+
+    pub(in crate::commit) fn mark_forgotten(&mut self, transaction: Transaction) {
+        if let Some(matter) = self.find(transaction) {
+            matter.mark_forgotten();
+        }
+    }
+}
+
+/// A late question about a deleted transaction begins a second choice, which may never end: it uses ballots again. So an attempt that
+/// only answers a question has a deadline. A participant that is still in doubt asks again.
+fn give_up_at(matter: &Matter, rules: &Rules) -> Option<Instant> {
+    let answers = !matter.is_own && matches!(matter.phase, Phase::Deciding(_));
+    let span = rules.patience.saturating_mul(PATIENCES);
+    answers.then(|| matter.until.saturating_add(span))
+}

@@ -1,0 +1,362 @@
+//! Paxos Commit: several coordinators agree on each decision, so a transaction does not wait for one that is gone `[Gray06]`.
+//!
+//! # The idea
+//!
+//! Under [`Presumption::Nothing`] every decision is stored before anybody hears of it. Here "stored" means "chosen by Paxos": the
+//! coordinators run one [`Synod`](paxos_core::synod::Synod) for each transaction. The coordinator that began it proposes what the votes
+//! say. Another one proposes to abort when a participant in doubt asks it. Each tells the participants what was chosen.
+//!
+//! A transaction ends while more than half of the coordinators can talk to each other. With one coordinator this is two-phase commit.
+//! Participants are the usual [`Participant`](super::Participant), with all coordinators in their [`Parties`](super::Parties).
+//!
+//! # What is stored, and for how long
+//!
+//! The medium holds one [`Memory`] of 18 bytes at most for each open transaction. The machine keeps a few of them in RAM and asks for
+//! another one when it needs it. So a restart reads nothing, and other coordinators cannot fill this one's table.
+//!
+//! When every participant has confirmed the outcome, the coordinator that began the transaction tells the others, and all delete their
+//! records. A record stays if that message is lost, or if that coordinator has crashed. This is safe. The application may delete such a
+//! record once no participant is in doubt of the transaction.
+//!
+//! # Deviations
+//!
+//! `[Gray06 §4]` has a choice for each vote, this module one for each decision. That takes more message delays and fewer choices. It is
+//! safe because only the coordinator that has counted all votes proposes to commit.
+
+#[cfg(feature = "serde")]
+mod bytes;
+mod choice;
+
+use clocks::{BufferTooSmall, Canonical, DecodeError, Duration, Instant};
+use paxos_core::{Config, Epoch, synod};
+use quorum::systems::{Threshold, read_write};
+use quorum::{Member, MemberSet};
+
+use super::{BeginError, Decision, Presumption, TooLate, Transaction, Transmit};
+use choice::Choice;
+
+pub use paxos_core::ConfigError;
+
+/// What a coordinator has promised and accepted for one transaction.
+pub type Memory = synod::Memory<Decision>;
+
+/// What a coordinator says and hears about a transaction.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum Message {
+    /// To or from a participant.
+    Commit(super::Message),
+    /// Among coordinators: a step of Paxos.
+    Agree(#[cfg_attr(feature = "serde", serde(with = "bytes"))] synod::Message<Decision>),
+    /// Among coordinators: every participant has stored this outcome.
+    Over(Decision),
+}
+
+/// What a coordinator has to store.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum Record {
+    /// Store this in place of what was stored of the transaction.
+    Open(
+        Transaction,
+        #[cfg_attr(feature = "serde", serde(with = "bytes"))] Memory,
+    ),
+    /// Delete what was stored of the transaction.
+    Over(Transaction),
+}
+
+/// One of several coordinators. It decides up to `TRANSACTIONS` transactions at a time, and helps the others with any number.
+///
+/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
+///   [`handle_persisted`](Self::handle_persisted), [`handle_fetched`](Self::handle_fetched).
+/// - *The application wants*: [`begin`](Self::begin), [`abort`](Self::abort).
+/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
+/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_fetch`](Self::poll_fetch),
+///   [`poll_timeout`](Self::poll_timeout).
+/// - *Questions*: [`decision`](Self::decision).
+///
+/// Do one read or write at a time. A call takes `TRANSACTIONS`³ steps at most. `examples/paxos_commit.rs` has a whole group.
+///
+/// ```
+/// use std::collections::BTreeMap;
+///
+/// use coordination_core::commit::paxos::{Coordinator, Record};
+/// use coordination_core::commit::{Decision, Transaction};
+/// use coordination_core::{Duration, Instant, Member, MemberSet};
+///
+/// // A group of one, which gives up a payment.
+/// let (now, me, payment) = (Instant::ZERO, Member::FIRST, Transaction(4711));
+/// let mut coordinator = Coordinator::<8>::new(me, MemberSet::single(me), Duration::from_millis(100), 42)?;
+/// coordinator.begin(now, payment, MemberSet::from_bits(0b110), Instant::MAX)?;
+/// coordinator.abort(now, payment)?;
+///
+/// let mut medium = BTreeMap::new();
+/// loop {
+///     if let Some(transaction) = coordinator.poll_fetch() {
+///         coordinator.handle_fetched(now, transaction, medium.get(&transaction).copied());
+///     } else if let Some(record) = coordinator.poll_persist() {
+///         match record {
+///             Record::Open(transaction, memory) => medium.insert(transaction, memory),
+///             Record::Over(transaction) => medium.remove(&transaction),
+///         };
+///         coordinator.handle_persisted(now, record);
+///     } else if let Some(it) = coordinator.poll_transmit() {
+///         // Send it here.
+///     } else {
+///         break;
+///     }
+/// }
+/// assert_eq!(coordinator.decision(payment), Some(Decision::Abort));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Coordinator<const TRANSACTIONS: usize> {
+    config: Config<Threshold, Threshold>,
+    seed: u64,
+    /// Talks to the participants. Its medium is the choices.
+    two_phase: super::Coordinator<TRANSACTIONS>,
+    /// Twice as many as it can wait for itself. Otherwise busy coordinators would have no room to help each other.
+    choices: [[Option<Choice>; TRANSACTIONS]; 2],
+}
+
+impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
+    /// A coordinator at its first start or a later one. All must name the same `coordinators`.
+    ///
+    /// A request without an answer is repeated after `patience`: a few round trips with a write each. `seed` must differ at every start.
+    ///
+    /// # Errors
+    ///
+    /// [`ConfigError::Stranger`] if `me` is not among the coordinators.
+    pub fn new(
+        me: Member,
+        coordinators: MemberSet,
+        patience: Duration,
+        seed: u64,
+    ) -> Result<Self, ConfigError> {
+        let most = coordinators.len() / 2 + 1;
+        // Two majorities meet, unless there are no coordinators.
+        let rule = read_write(coordinators, most, most).map_err(|_| ConfigError::Stranger)?;
+        Ok(Self {
+            config: Config::new(me, Epoch::FIRST, rule, MemberSet::EMPTY, patience)?,
+            seed,
+            two_phase: super::Coordinator::new(Presumption::Nothing, patience),
+            choices: [const { [const { None }; TRANSACTIONS] }; 2],
+        })
+    }
+
+    /// Begins a transaction: all participants are asked for their votes. Without all of them it is aborted at `until`.
+    ///
+    /// # Errors
+    ///
+    /// [`BeginError`].
+    pub fn begin(
+        &mut self,
+        now: Instant,
+        transaction: Transaction,
+        participants: MemberSet,
+        until: Instant,
+    ) -> Result<(), BeginError> {
+        self.two_phase.begin(now, transaction, participants, until)
+    }
+
+    /// Proposes that nothing comes of a transaction that began here.
+    ///
+    /// # Errors
+    ///
+    /// [`TooLate`].
+    pub fn abort(&mut self, now: Instant, transaction: Transaction) -> Result<(), TooLate> {
+        self.two_phase.abort(now, transaction)?;
+        self.settle(now);
+        Ok(())
+    }
+
+    /// A message has arrived. A late or repeated one does no harm. Only coordinators are heard in the agreement.
+    pub fn handle_message(
+        &mut self,
+        now: Instant,
+        from: Member,
+        transaction: Transaction,
+        message: Message,
+    ) {
+        match message {
+            Message::Commit(message) => {
+                self.two_phase
+                    .handle_message(now, from, transaction, message);
+            }
+            Message::Agree(_) | Message::Over(_) if !self.others().contains(from) => return,
+            // Without room it is lost, like any packet.
+            Message::Agree(message) => {
+                if let Some(choice) = self.open(now, transaction) {
+                    choice.handle_message(now, from, message);
+                }
+            }
+            Message::Over(decision) => {
+                if let Some(choice) = self.open(now, transaction) {
+                    choice.become_over(decision, MemberSet::EMPTY);
+                }
+            }
+        }
+        self.settle(now);
+    }
+
+    /// Time has passed. Too early is a no-op.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        self.two_phase.handle_timeout(now);
+        self.two_phase.maybe_give_up(now);
+        for choice in self.choices.as_flattened_mut().iter_mut().flatten() {
+            if self.two_phase.is_deciding(choice.transaction) {
+                choice.handle_timeout(now);
+            }
+        }
+        self.settle(now);
+    }
+
+    /// The medium holds this for the transaction that [`poll_fetch`](Self::poll_fetch) named.
+    ///
+    /// Never say `None` for a record that cannot be read: a forgotten promise can give a transaction two outcomes.
+    pub fn handle_fetched(
+        &mut self,
+        now: Instant,
+        transaction: Transaction,
+        stored: Option<Memory>,
+    ) {
+        let (config, seed) = (self.config, self.seed ^ transaction.0);
+        if let Some(choice) = self.find(transaction) {
+            choice.handle_fetched(now, config, stored.unwrap_or(Memory::BLANK), seed);
+        }
+        self.settle(now);
+    }
+
+    /// This record is stored.
+    pub fn handle_persisted(&mut self, now: Instant, stored: Record) {
+        let (Record::Open(transaction, _) | Record::Over(transaction)) = stored;
+        if let Some(choice) = self.find(transaction) {
+            choice.handle_persisted(now, stored);
+        }
+        self.settle(now);
+    }
+
+    /// The transaction whose record has to be read next. The same again, until [`handle_fetched`](Self::handle_fetched) has it.
+    #[must_use]
+    pub fn poll_fetch(&self) -> Option<Transaction> {
+        self.choices().find_map(Choice::poll_fetch)
+    }
+
+    /// What has to be stored next. The same again, until [`handle_persisted`](Self::handle_persisted) has it or something later has taken
+    /// its place.
+    #[must_use]
+    pub fn poll_persist(&self) -> Option<Record> {
+        self.choices().find_map(Choice::poll_persist)
+    }
+
+    /// The next message.
+    pub fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
+        let Some(it) = self.two_phase.poll_transmit() else {
+            return self.choices_mut().find_map(Choice::poll_transmit);
+        };
+        if self.decision(it.transaction).is_none() {
+            // It may only have answered a question. Other participants may still be in doubt, so the record stays.
+            self.two_phase.mark_forgotten(it.transaction);
+        }
+        Some(Transmit {
+            to: it.to,
+            transaction: it.transaction,
+            message: Message::Commit(it.message),
+        })
+    }
+
+    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        // Only a coordinator that waits for an outcome acts by itself. The others just answer, so they never wake each other.
+        let awaited = self
+            .choices()
+            .filter(|it| self.two_phase.is_deciding(it.transaction));
+        let own = [
+            self.two_phase.poll_timeout(),
+            self.two_phase.give_up_timeout(),
+        ];
+        awaited.map(Choice::poll_timeout).chain(own).flatten().min()
+    }
+
+    /// What was chosen for a transaction that began here since the start, as long as there is room to remember it.
+    #[must_use]
+    pub fn decision(&self, transaction: Transaction) -> Option<Decision> {
+        self.two_phase.decision(transaction)
+    }
+
+    /// Proposes what two-phase commit wants to store, and tells it what was chosen.
+    fn settle(&mut self, now: Instant) {
+        let others = self.others();
+        for place in 0..TRANSACTIONS {
+            if let Some(super::Record::Decided(transaction, participants, wanted)) =
+                self.two_phase.record(place)
+                && let Some(choice) = self.open(now, transaction)
+                && let Some(chosen) = choice.propose(now, wanted)
+            {
+                let stored = super::Record::Decided(transaction, participants, chosen);
+                self.two_phase.handle_persisted(now, stored);
+            }
+            if let Some(super::Record::Over(transaction)) = self.two_phase.record(place)
+                && let Some(decision) = self.decision(transaction)
+                && let Some(choice) = self.open(now, transaction)
+            {
+                choice.become_over(decision, others);
+                self.two_phase.mark_forgotten(transaction);
+            }
+        }
+        self.choices_mut().for_each(Choice::maybe_write);
+    }
+
+    /// The choice for a transaction. A new one takes a free place, or that of the oldest one that nothing waits for.
+    ///
+    /// For Paxos, leaving RAM is a crash and a restart.
+    fn open(&mut self, now: Instant, transaction: Transaction) -> Option<&mut Choice> {
+        if self.find(transaction).is_some() {
+            return self.find(transaction);
+        }
+        let two_phase = &self.two_phase;
+        let can_leave = |it: &Choice| it.is_stored() && !two_phase.is_deciding(it.transaction);
+        let places = self.choices.as_flattened_mut().iter_mut();
+        let places = places.filter(|place| place.as_ref().is_none_or(can_leave));
+        let place = places.min_by_key(|place| place.as_ref().map(|it| it.since))?;
+        Some(place.insert(Choice::new(now, transaction)))
+    }
+
+    fn find(&mut self, transaction: Transaction) -> Option<&mut Choice> {
+        self.choices_mut().find(|it| it.transaction == transaction)
+    }
+
+    fn choices(&self) -> impl Iterator<Item = &Choice> {
+        self.choices.as_flattened().iter().flatten()
+    }
+
+    fn choices_mut(&mut self) -> impl Iterator<Item = &mut Choice> {
+        self.choices.as_flattened_mut().iter_mut().flatten()
+    }
+
+    fn others(&self) -> MemberSet {
+        let coordinators = quorum::System::members(self.config.rule.read());
+        coordinators.difference(MemberSet::single(self.config.me))
+    }
+}
+
+/// One byte: 0 to abort, 1 to commit.
+impl Canonical for Decision {
+    const LEN_MAX: usize = 1;
+
+    fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
+        u8::from(*self == Self::Commit).put(buffer)
+    }
+
+    fn take(bytes: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
+        match u8::take(bytes)? {
+            (0, rest) => Ok((Self::Abort, rest)),
+            (1, rest) => Ok((Self::Commit, rest)),
+            _ => Err(DecodeError::NotCanonical),
+        }
+    }
+}

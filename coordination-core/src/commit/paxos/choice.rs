@@ -1,0 +1,192 @@
+//! One coordinator's part in the choice for one transaction.
+
+use clocks::Instant;
+use paxos_core::synod::{self, Synod};
+use paxos_core::{Config, Ticket};
+use quorum::systems::Threshold;
+use quorum::{Member, MemberSet};
+
+use super::{Memory, Message, Record};
+use crate::commit::{Decision, Transaction, Transmit};
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub(super) struct Choice {
+    pub(super) transaction: Transaction,
+    /// When it came into RAM.
+    pub(super) since: Instant,
+    phase: Phase,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "there is no heap, and most choices are in that phase"
+)]
+enum Phase {
+    /// The medium has to be read first. The latest message waits for that.
+    Fetching(Option<(Member, synod::Message<Decision>)>),
+    Agreeing {
+        synod: Synod<Decision, Threshold, Threshold>,
+        writing: Option<(Memory, Ticket)>,
+    },
+    /// No participant is in doubt, and none ever will be. So it does no harm if late messages begin another choice.
+    Over {
+        decision: Decision,
+        /// The coordinators that are to be told.
+        unsent: MemberSet,
+        is_deleted: bool,
+    },
+}
+
+impl Choice {
+    pub(super) const fn new(now: Instant, transaction: Transaction) -> Self {
+        Self {
+            transaction,
+            since: now,
+            phase: Phase::Fetching(None),
+        }
+    }
+
+    /// Proposes, unless it does already. Returns what was chosen, once that is known.
+    pub(super) fn propose(&mut self, now: Instant, wanted: Decision) -> Option<Decision> {
+        match &mut self.phase {
+            Phase::Fetching(_) => None,
+            Phase::Agreeing { synod, .. } => {
+                let _ = synod.propose(now, wanted);
+                synod.chosen().copied()
+            }
+            Phase::Over { decision, .. } => Some(*decision),
+        }
+    }
+
+    pub(super) fn handle_message(
+        &mut self,
+        now: Instant,
+        from: Member,
+        message: synod::Message<Decision>,
+    ) {
+        match &mut self.phase {
+            Phase::Fetching(waiting) => *waiting = Some((from, message)),
+            Phase::Agreeing { synod, .. } => {
+                // A second choice for a transaction that is over may contradict the first one. That is nobody's fault.
+                let _ = synod.handle_message(now, from, message);
+            }
+            Phase::Over { unsent, .. } => {
+                unsent.insert(from);
+            }
+        }
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant) {
+        if let Phase::Agreeing { synod, .. } = &mut self.phase {
+            synod.handle_timeout(now);
+        }
+    }
+
+    pub(super) fn handle_fetched(
+        &mut self,
+        now: Instant,
+        config: Config<Threshold, Threshold>,
+        memory: Memory,
+        seed: u64,
+    ) {
+        let Phase::Fetching(waiting) = self.phase else {
+            return;
+        };
+        self.phase = Phase::Agreeing {
+            synod: Synod::restore(config, memory, seed, now),
+            writing: None,
+        };
+        if let Some((from, message)) = waiting {
+            self.handle_message(now, from, message);
+        }
+    }
+
+    pub(super) fn handle_persisted(&mut self, now: Instant, stored: Record) {
+        if self.poll_persist() != Some(stored) {
+            return;
+        }
+        match &mut self.phase {
+            Phase::Fetching(_) => {}
+            Phase::Agreeing { synod, writing } => {
+                if let Some((_, ticket)) = writing.take() {
+                    // The ticket is its own.
+                    let _ = synod.handle_persisted(now, &ticket);
+                }
+            }
+            Phase::Over { is_deleted, .. } => *is_deleted = true,
+        }
+    }
+
+    pub(super) fn poll_fetch(&self) -> Option<Transaction> {
+        matches!(self.phase, Phase::Fetching(_)).then_some(self.transaction)
+    }
+
+    pub(super) fn poll_persist(&self) -> Option<Record> {
+        match &self.phase {
+            Phase::Fetching(_) => None,
+            Phase::Agreeing { writing, .. } => {
+                let (memory, _) = writing.as_ref()?;
+                Some(Record::Open(self.transaction, *memory))
+            }
+            Phase::Over { is_deleted, .. } => {
+                (!is_deleted).then_some(Record::Over(self.transaction))
+            }
+        }
+    }
+
+    pub(super) fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
+        let (to, message) = match &mut self.phase {
+            Phase::Fetching(_) => return None,
+            Phase::Agreeing { synod, .. } => {
+                let it = synod.poll_transmit()?;
+                (it.to, Message::Agree(it.message))
+            }
+            Phase::Over {
+                decision, unsent, ..
+            } => {
+                let to = unsent.iter().next()?;
+                unsent.remove(to);
+                (to, Message::Over(*decision))
+            }
+        };
+        Some(Transmit {
+            to,
+            transaction: self.transaction,
+            message,
+        })
+    }
+
+    pub(super) const fn poll_timeout(&self) -> Option<Instant> {
+        match &self.phase {
+            Phase::Agreeing { synod, .. } => synod.poll_timeout(),
+            Phase::Fetching(_) | Phase::Over { .. } => None,
+        }
+    }
+
+    /// Whether no read and no write is under way. A late one could be taken for that of a later stay in RAM.
+    pub(super) fn is_stored(&self) -> bool {
+        self.poll_fetch().is_none() && self.poll_persist().is_none()
+    }
+
+    pub(super) fn become_over(&mut self, decision: Decision, unsent: MemberSet) {
+        if !matches!(self.phase, Phase::Over { .. }) {
+            self.phase = Phase::Over {
+                decision,
+                unsent,
+                is_deleted: false,
+            };
+        }
+    }
+
+    /// Takes the write that Paxos offers, so that [`poll_persist`](Self::poll_persist) can repeat it.
+    pub(super) fn maybe_write(&mut self) {
+        if let Phase::Agreeing { synod, writing } = &mut self.phase
+            && let Some(write) = synod.poll_persist()
+        {
+            *writing = Some((*write.fact(), write.into_ticket()));
+        }
+    }
+}
