@@ -8,5 +8,10 @@
 //!
 //! Each module is a feature of the same name; none is on by default. The README of this crate says which one is for what.
 
+#[cfg(feature = "crdt")]
+pub mod crdt;
+#[cfg(feature = "reconcile")]
+pub mod reconcile;
+
 pub use clocks::{Duration, Instant};
 pub use quorum::{Member, MemberSet};

@@ -1,0 +1,147 @@
+//! Values that every replica may change at any time, and that still end up equal everywhere (CRDTs).
+//!
+//! # The problem
+//!
+//! Replicas that accept changes while they are cut off must merge them later. A merge that is commutative, associative and
+//! idempotent (a *join*) survives any loss, repetition and reordering of messages `[Shapiro11]`. With fixed memory there is a
+//! second problem: two sets that each fit may not fit together. A join that fails leaves two replicas that can never agree.
+//!
+//! # The idea
+//!
+//! Each replica has a place, its [`Member`] index below `N`, and writes to that place only. In the sets and the map a place has room for
+//! `Q` entries, its *quota*. A replica refuses its own change when its place is full, while the client can still be told.
+//!
+//! Every change gets the next number of its replica, and a state says up to which number it has seen each replica. An entry that
+//! is missing although its number was seen has been removed, so removal leaves no tombstone `[Bieniusa12]`. Of two states, one has
+//! seen at least as much of a given replica as the other, and the join keeps only entries that this one has. So a place never
+//! overflows, and [`Crdt::join`] has no error.
+//!
+//! | type | holds | after concurrent changes |
+//! |---|---|---|
+//! | [`GrowCounter`], [`Counter`] | a number that grows; one that goes both ways | all of them count |
+//! | [`Escrow`] | a number that never falls below zero | all count; a replica spends only its own share |
+//! | [`LastWriter`] | one value | the later hybrid stamp wins, and the other write is lost |
+//! | [`ManyValues`] | one value | all stay until the next write |
+//! | [`EnableWins`], [`DisableWins`] | on or off | as the name says |
+//! | [`AddWins`], [`RemoveWins`] | a set | as the name says |
+//! | [`Map`] | counters, registers, flags and sets by key | a change wins over the removal of its key |
+//!
+//! ```
+//! use replication_core::Member;
+//! use replication_core::crdt::{AddWins, Crdt};
+//!
+//! let (phone, laptop) = (Member::FIRST, Member::new(1).unwrap());
+//! let mut on_phone = AddWins::<&str, 2, 8>::new(); // 2 replicas, 8 elements added by each
+//! on_phone.insert(phone, &"milk")?;
+//! let mut on_laptop = on_phone.clone();
+//!
+//! let sent = on_phone.clone();
+//! on_phone.remove(phone, &"milk")?;
+//! on_laptop.insert(laptop, &"tea")?;
+//!
+//! on_laptop.apply(&on_phone.since(&sent))?; // only what has changed
+//! on_phone.join(&on_laptop); // or the whole state
+//! assert_eq!(on_phone, on_laptop);
+//! assert!(on_phone.iter().eq(&["tea"]));
+//! # Ok::<(), Box<dyn core::error::Error>>(())
+//! ```
+//!
+//! # What the caller has to do
+//!
+//! - Give each replica its own place, the same on all replicas and for the whole life of the data.
+//! - Store a changed state before you send it or answer the client. A replica that forgets a change uses its number again, and
+//!   changes with that number are then lost. Replicas still converge.
+//! - Give a replica that has lost its storage a new place. It may keep the old one only if it first joins the state of every other
+//!   replica, and no message of its earlier life is still under way.
+//!
+//! With `serde`, equal states have equal bytes and unused places at the end take none. A type with a larger `N` or `Q` reads what a
+//! smaller one wrote.
+//!
+//! # What this does not do
+//!
+//! There are no lists and no text: their tombstones need a heap. A peer is believed: it cannot overflow a state or cause a panic,
+//! but it can remove or invent entries.
+
+mod counter;
+mod dots;
+mod escrow;
+mod flag;
+mod map;
+#[cfg(feature = "serde")]
+mod places;
+mod register;
+mod set;
+
+use core::fmt;
+
+pub use counter::{Counter, GrowCounter};
+pub use dots::Delta;
+pub use escrow::{Escrow, EscrowDelta, SpendError};
+pub use flag::{DisableWins, EnableWins};
+pub use map::{Field, Map};
+pub use register::{LastWriter, ManyValues, Stale};
+pub use set::{AddWins, RemoveWins};
+
+#[cfg(doc)]
+use crate::Member;
+
+/// A state that replicas can merge in any order.
+///
+/// Send whole states and [`join`](Crdt::join) them, or send deltas `[Almeida18]`: keep a copy of the state that a peer has
+/// acknowledged, and send what has happened [`since`](Crdt::since). If the peer reports a [`Gap`], send the whole state.
+pub trait Crdt {
+    /// The difference between two states. With `serde` its size follows the changes, plus a few bytes for each replica.
+    type Delta;
+
+    /// Takes over all changes that `other` has, and says whether any was new. It cannot fail.
+    fn join(&mut self, other: &Self) -> bool;
+
+    /// What this state has and `before` lacks. `before` can be any state, such as an earlier one or that of a peer.
+    fn since(&self, before: &Self) -> Self::Delta;
+
+    /// Takes over a delta, and says whether anything in it was new. If this state includes the `before` of the delta, the result is
+    /// that of a join with the whole state. A repeated or late delta does no harm.
+    ///
+    /// # Errors
+    ///
+    /// [`Gap`]; nothing changed. Counters and [`LastWriter`] take any delta.
+    fn apply(&mut self, delta: &Self::Delta) -> Result<bool, Gap>;
+}
+
+/// A delta builds on changes that this replica does not have: an earlier delta is lost or late. Ask for the whole state.
+/// Nothing changed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Gap;
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the delta builds on changes that are missing here; ask for the whole state")
+    }
+}
+
+impl core::error::Error for Gap {}
+
+/// Why a replica refused a change of its own. Nothing changed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum ChangeError {
+    /// The caller named a member whose index is not below `N`. Use a type with a larger `N`.
+    NoPlace,
+    /// This replica already holds `Q` entries. Remove one of them, make the change on another replica, or use a larger `Q`.
+    Quota,
+    /// A number of this replica would not fit into 64 bits. Use a smaller amount, or another place.
+    Overflow,
+}
+
+impl fmt::Display for ChangeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoPlace => "this member has no place in the type; use a larger N",
+            Self::Quota => "this replica has used its quota; remove an entry or use a larger Q",
+            Self::Overflow => "a number of this replica would overflow; use a smaller amount",
+        })
+    }
+}
+
+impl core::error::Error for ChangeError {}

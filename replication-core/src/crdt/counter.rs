@@ -1,0 +1,162 @@
+//! Counters: each replica keeps its own total, and the value is the sum `[Shapiro11 §3.1]`.
+
+use super::{ChangeError, Crdt, Gap};
+use crate::Member;
+
+/// A number that only grows (G-counter). `8 * N` bytes.
+///
+/// ```
+/// use replication_core::{Member, crdt::{Crdt, GrowCounter}};
+///
+/// let (mut here, mut there) = (GrowCounter::<2>::new(), GrowCounter::<2>::new());
+/// here.increment(Member::FIRST, 3)?;
+/// there.increment(Member::new(1).unwrap(), 4)?;
+/// here.join(&there);
+/// assert_eq!(here.value(), 7);
+/// # Ok::<(), replication_core::crdt::ChangeError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(transparent))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct GrowCounter<const N: usize> {
+    #[cfg_attr(feature = "serde", serde(with = "super::places"))]
+    totals: [u64; N],
+}
+
+impl<const N: usize> GrowCounter<N> {
+    /// Zero.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self { totals: [0; N] }
+    }
+
+    /// Adds `amount` on replica `me`.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError::NoPlace`], or [`ChangeError::Overflow`] if the total of `me` would exceed `u64::MAX`. Nothing changed.
+    pub fn increment(&mut self, me: Member, amount: u64) -> Result<(), ChangeError> {
+        let total = self.totals.get_mut(me.index());
+        let total = total.ok_or(ChangeError::NoPlace)?;
+        *total = total.checked_add(amount).ok_or(ChangeError::Overflow)?;
+        Ok(())
+    }
+
+    /// The sum over all replicas. It has 128 bits so that no join can overflow it.
+    #[must_use]
+    pub fn value(&self) -> u128 {
+        self.totals.iter().map(|total| u128::from(*total)).sum()
+    }
+
+    /// The total of one place; zero if there is no such place.
+    pub(super) fn total(&self, place: usize) -> u64 {
+        self.totals.get(place).copied().unwrap_or(0)
+    }
+}
+
+impl<const N: usize> Default for GrowCounter<N> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<const N: usize> Crdt for GrowCounter<N> {
+    /// The totals that have grown; the others are zero.
+    type Delta = Self;
+
+    fn join(&mut self, other: &Self) -> bool {
+        raise(&mut self.totals, &other.totals)
+    }
+
+    fn since(&self, before: &Self) -> Self {
+        let mut delta = Self::new();
+        keep_grown(&mut delta.totals, &self.totals, &before.totals);
+        delta
+    }
+
+    fn apply(&mut self, delta: &Self) -> Result<bool, Gap> {
+        Ok(self.join(delta))
+    }
+}
+
+fn raise(totals: &mut [u64], others: &[u64]) -> bool {
+    let mut has_changed = false;
+    for (total, other) in totals.iter_mut().zip(others) {
+        has_changed |= *other > *total;
+        *total = (*total).max(*other);
+    }
+    has_changed
+}
+
+fn keep_grown(delta: &mut [u64], totals: &[u64], before: &[u64]) {
+    for (kept, (total, before)) in delta.iter_mut().zip(totals.iter().zip(before)) {
+        if total > before {
+            *kept = *total;
+        }
+    }
+}
+
+/// A number that goes up and down (PN-counter): the difference of two [`GrowCounter`]s. `16 * N` bytes.
+///
+/// It can fall below zero even if no replica sees that coming. [`Escrow`](super::Escrow) cannot.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Counter<const N: usize> {
+    up: GrowCounter<N>,
+    down: GrowCounter<N>,
+}
+
+impl<const N: usize> Counter<N> {
+    /// Zero.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            up: GrowCounter::new(),
+            down: GrowCounter::new(),
+        }
+    }
+
+    /// Adds `amount`, which may be negative, on replica `me`.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError::NoPlace`], or [`ChangeError::Overflow`] if the increments of `me`, or its decrements, would exceed `u64::MAX`
+    /// together. Nothing changed.
+    pub fn add(&mut self, me: Member, amount: i64) -> Result<(), ChangeError> {
+        let side = if amount < 0 {
+            &mut self.down
+        } else {
+            &mut self.up
+        };
+        side.increment(me, amount.unsigned_abs())
+    }
+
+    /// All increments minus all decrements.
+    #[must_use]
+    pub fn value(&self) -> i128 {
+        let difference = self.up.value().wrapping_sub(self.down.value());
+        difference.cast_signed()
+    }
+}
+
+impl<const N: usize> Crdt for Counter<N> {
+    /// The totals that have grown; the others are zero.
+    type Delta = Self;
+
+    fn join(&mut self, other: &Self) -> bool {
+        self.up.join(&other.up) | self.down.join(&other.down)
+    }
+
+    fn since(&self, before: &Self) -> Self {
+        Self {
+            up: self.up.since(&before.up),
+            down: self.down.since(&before.down),
+        }
+    }
+
+    fn apply(&mut self, delta: &Self) -> Result<bool, Gap> {
+        Ok(self.join(delta))
+    }
+}

@@ -1,0 +1,342 @@
+//! Numbered entries under a quota: what sets, flags, the map and the register of many values are made of.
+//!
+//! The place and the number of an entry are its *dot* `[Almeida18]`. A dot is first unseen, then holds a value, then is gone, and a
+//! join takes the latest of these stages. Entries are sorted by number, so a join is one pass and never searches for a value.
+//!
+//! # Deviations
+//!
+//! In the paper a removal takes no dot. Here it does, so that the numbers seen tell exactly which changes a state includes. A delta
+//! can then be checked against them, and what was seen never has holes that would need memory.
+//!
+//! Two values under one dot can only come from a replica that forgot a change. Both are dropped, so the join keeps its laws for all
+//! states that can be decoded.
+
+use clocks::vector::Dense;
+use heapless::Vec;
+
+use super::{ChangeError, Gap};
+use crate::Member;
+
+/// The name of one change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Dot {
+    pub(super) place: usize,
+    pub(super) number: u64,
+}
+
+/// The entries of `N` replicas, at most `Q` of each.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(transparent))]
+#[cfg_attr(feature = "serde", serde(bound(serialize = "T: serde::Serialize")))]
+#[cfg_attr(
+    feature = "serde",
+    serde(bound(deserialize = "T: serde::Deserialize<'de>"))
+)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub(super) struct Dots<T, const N: usize, const Q: usize> {
+    #[cfg_attr(feature = "serde", serde(with = "super::places"))]
+    lanes: [Lane<T, Q>; N],
+}
+
+/// What is known of one replica.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+struct Lane<T, const Q: usize> {
+    /// The number of its latest change that is known. All earlier ones are known too.
+    seen: u64,
+    /// In rising order, from 1 up to `seen`.
+    entries: Vec<(u64, T), Q>,
+}
+
+impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
+    pub(super) const fn new() -> Self {
+        Self {
+            lanes: [Lane::BLANK; N],
+        }
+    }
+
+    /// One change of `me`: drops the entries that it `replaces`, and adds `value` if there is one.
+    pub(super) fn change(
+        &mut self,
+        me: Member,
+        replaces: impl Fn(Dot, &T) -> bool,
+        value: Option<T>,
+    ) -> Result<(), ChangeError> {
+        let place = me.index();
+        let own = self.lanes.get_mut(place).ok_or(ChangeError::NoPlace)?;
+        let number = own.seen.checked_add(1).ok_or(ChangeError::Overflow)?;
+        let makes_room = |(number, old): &(u64, T)| {
+            let number = *number;
+            replaces(Dot { place, number }, old)
+        };
+        if value.is_some() && own.entries.is_full() && !own.entries.iter().any(makes_room) {
+            return Err(ChangeError::Quota);
+        }
+        own.seen = number;
+        self.discard(replaces);
+        if let (Some(value), Some(own)) = (value, self.lanes.get_mut(place)) {
+            // There is room: see above.
+            let _: Result<(), _> = own.entries.push((number, value));
+        }
+        Ok(())
+    }
+
+    /// Drops the entries that are `meant`, as a change of `me` if there are any, and says whether there were.
+    pub(super) fn remove(
+        &mut self,
+        me: Member,
+        is_meant: impl Fn(&T) -> bool,
+    ) -> Result<bool, ChangeError> {
+        self.lanes.get(me.index()).ok_or(ChangeError::NoPlace)?;
+        let is_there = self.values().any(&is_meant);
+        if is_there {
+            self.change(me, |_, value| is_meant(value), None)?;
+        }
+        Ok(is_there)
+    }
+
+    /// Drops entries as part of the change that this replica has just counted.
+    pub(super) fn discard(&mut self, is_meant: impl Fn(Dot, &T) -> bool) {
+        for (place, lane) in self.lanes.iter_mut().enumerate() {
+            lane.entries.retain(|(number, value)| {
+                let number = *number;
+                !is_meant(Dot { place, number }, value)
+            });
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (Dot, &T)> + Clone {
+        self.lanes.iter().enumerate().flat_map(|(place, lane)| {
+            lane.entries.iter().map(move |(number, value)| {
+                let number = *number;
+                (Dot { place, number }, value)
+            })
+        })
+    }
+
+    pub(super) fn values(&self) -> impl Iterator<Item = &T> + Clone {
+        let entries = self.lanes.iter().flat_map(|lane| lane.entries.iter());
+        entries.map(|(_, value)| value)
+    }
+
+    /// How many more entries `me` may add.
+    pub(super) fn room(&self, me: Member) -> usize {
+        let own = self.lanes.get(me.index());
+        own.map_or(0, |own| Q.saturating_sub(own.entries.len()))
+    }
+
+    pub(super) fn context(&self) -> Dense<N> {
+        Dense::from_counters(self.lanes.each_ref().map(|lane| lane.seen))
+    }
+}
+
+impl<T: Clone + Eq, const N: usize, const Q: usize> Dots<T, N, Q> {
+    pub(super) fn join(&mut self, other: &Self) -> bool {
+        let mut has_changed = false;
+        for (own, theirs) in self.lanes.iter_mut().zip(&other.lanes) {
+            has_changed |= own.merge(theirs, 0, &[]);
+        }
+        has_changed
+    }
+
+    pub(super) fn since(&self, before: &Self) -> Delta<T, N, Q> {
+        let mut steps = [Step::BLANK; N];
+        for (step, (lane, before)) in steps.iter_mut().zip(self.lanes.iter().zip(&before.lanes)) {
+            step.base = before.seen;
+            step.news.seen = lane.seen;
+            // Each list is a part of one that has the same capacity.
+            for entry in lane.after(before.seen) {
+                let _: Result<(), _> = step.news.entries.push(entry.clone());
+            }
+            let mut keeps = lane.keeps(0, &[]);
+            for (number, _) in before.entries.iter().filter(|entry| !keeps(entry)) {
+                let _: Result<(), _> = step.removed.push(*number);
+            }
+        }
+        Delta { steps }
+    }
+
+    pub(super) fn apply(&mut self, delta: &Delta<T, N, Q>) -> Result<bool, Gap> {
+        for (own, step) in self.lanes.iter().zip(&delta.steps) {
+            let mut keeps = step.news.keeps(step.base, &step.removed);
+            let kept = own.entries.iter().filter(|entry| keeps(entry)).count();
+            // An honest delta always fits. One that does not has left out a removal.
+            if own.seen < step.base || kept + step.news.after(own.seen).count() > Q {
+                return Err(Gap);
+            }
+        }
+        let mut has_changed = false;
+        for (own, step) in self.lanes.iter_mut().zip(&delta.steps) {
+            has_changed |= own.merge(&step.news, step.base, &step.removed);
+        }
+        Ok(has_changed)
+    }
+}
+
+impl<T, const Q: usize> Lane<T, Q> {
+    const BLANK: Self = Self {
+        seen: 0,
+        entries: Vec::new(),
+    };
+
+    fn after(&self, seen: u64) -> impl Iterator<Item = &(u64, T)> {
+        self.entries.iter().filter(move |entry| entry.0 > seen)
+    }
+}
+
+impl<T: Clone + Eq, const Q: usize> Lane<T, Q> {
+    /// Says for the entries of another lane, asked in their order, whether they survive a join with this one. Up to `base` this
+    /// lane lists nothing, and `removed` says what is gone.
+    fn keeps<'a>(&'a self, base: u64, mut removed: &'a [u64]) -> impl FnMut(&(u64, T)) -> bool {
+        let mut entries = self.entries.as_slice();
+        move |entry| {
+            while let [(number, _), rest @ ..] = entries
+                && *number < entry.0
+            {
+                entries = rest;
+            }
+            while let [number, rest @ ..] = removed
+                && *number < entry.0
+            {
+                removed = rest;
+            }
+            if entry.0 <= base {
+                return removed.first() != Some(&entry.0);
+            }
+            entry.0 > self.seen || entries.first() == Some(entry)
+        }
+    }
+
+    fn merge(&mut self, other: &Self, base: u64, removed: &[u64]) -> bool {
+        let len = self.entries.len();
+        self.entries.retain(other.keeps(base, removed));
+        let has_changed = self.entries.len() < len || other.seen > self.seen;
+        for entry in other.after(self.seen) {
+            // If the other lane has seen more, all that stays here is in it too, so there is room. `apply` has counted.
+            let _: Result<(), _> = self.entries.push(entry.clone());
+        }
+        self.seen = self.seen.max(other.seen);
+        has_changed
+    }
+}
+
+/// What was added to and removed from a set, a flag, a map or a register of many values: see [`Crdt::since`](super::Crdt::since).
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(transparent))]
+#[cfg_attr(feature = "serde", serde(bound(serialize = "T: serde::Serialize")))]
+#[cfg_attr(
+    feature = "serde",
+    serde(bound(deserialize = "T: serde::Deserialize<'de>"))
+)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Delta<T, const N: usize, const Q: usize> {
+    #[cfg_attr(feature = "serde", serde(with = "super::places"))]
+    steps: [Step<T, Q>; N],
+}
+
+/// How one lane has changed.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+struct Step<T, const Q: usize> {
+    /// What the receiver must have seen.
+    base: u64,
+    /// The entries after `base`.
+    news: Lane<T, Q>,
+    /// The numbers up to `base` that are gone, in rising order.
+    removed: Vec<u64, Q>,
+}
+
+impl<T, const Q: usize> Step<T, Q> {
+    const BLANK: Self = Self {
+        base: 0,
+        news: Lane::BLANK,
+        removed: Vec::new(),
+    };
+}
+
+/// Each value once, at its first occurrence. Quadratic, for it needs no memory.
+pub(super) fn distinct<'a, T: Eq + 'a>(
+    all: impl Iterator<Item = &'a T> + Clone,
+) -> impl Iterator<Item = &'a T> {
+    let from_start = all.clone();
+    let is_first = move |(index, value): &(usize, &T)| {
+        !from_start.clone().take(*index).any(|other| other == *value)
+    };
+    all.enumerate().filter(is_first).map(|(_, value)| value)
+}
+
+/// `Default` and [`Crdt`](super::Crdt) for a type that wraps [`Dots`], or wraps another such type.
+macro_rules! forward {
+    ([$($parameter:tt)*] $type:ty, $delta:ty $(, where $($element:ident),*)?) => {
+        impl<$($parameter)*> Default for $type {
+            fn default() -> Self {
+                Self::new()
+            }
+        }
+
+        impl<$($parameter)*> super::Crdt for $type $(where $($element: Clone + Eq),*)? {
+            type Delta = $delta;
+
+            fn join(&mut self, other: &Self) -> bool {
+                self.0.join(&other.0)
+            }
+
+            fn since(&self, before: &Self) -> $delta {
+                self.0.since(&before.0)
+            }
+
+            fn apply(&mut self, delta: &$delta) -> Result<bool, super::Gap> {
+                self.0.apply(delta)
+            }
+        }
+    };
+}
+pub(super) use forward;
+
+#[cfg(feature = "serde")]
+mod formats {
+    use heapless::Vec;
+    use serde::de::{Deserialize, Deserializer, Error};
+
+    use super::super::places::Place;
+    use super::{Lane, Step};
+
+    impl<T, const Q: usize> Place for Lane<T, Q> {
+        const UNUSED: Self = Self::BLANK;
+
+        fn is_unused(&self) -> bool {
+            self.seen == 0
+        }
+    }
+
+    impl<T, const Q: usize> Place for Step<T, Q> {
+        const UNUSED: Self = Self::BLANK;
+
+        fn is_unused(&self) -> bool {
+            self.base == 0 && self.news.seen == 0 && self.removed.is_empty()
+        }
+    }
+
+    #[derive(serde::Deserialize)]
+    #[serde(rename = "Lane")]
+    struct Unchecked<T, const Q: usize> {
+        seen: u64,
+        entries: Vec<(u64, T), Q>,
+    }
+
+    /// The bound of a join rests on the order of the entries, so a lane without it is refused.
+    impl<'de, T: Deserialize<'de>, const Q: usize> Deserialize<'de> for Lane<T, Q> {
+        fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+            let Unchecked { seen, entries } = Unchecked::deserialize(from)?;
+            let rises = |last, (number, _): &(u64, T)| (*number > last).then_some(*number);
+            match entries.iter().try_fold(0, rises) {
+                Some(last) if last <= seen => Ok(Self { seen, entries }),
+                Some(_) | None => Err(D::Error::custom("the entries are damaged: out of order")),
+            }
+        }
+    }
+}

@@ -1,0 +1,223 @@
+//! A counter that never falls below zero, because each unit belongs to one replica `[Balegas15]`.
+
+use core::fmt;
+
+use super::{ChangeError, Crdt, Gap, GrowCounter};
+use crate::Member;
+
+/// A stock that replicas spend without asking each other (bounded counter). `8 * N * (N + 2)` bytes.
+///
+/// A replica has the *rights* to what it has added and what it was given. It spends or gives away only those, so the sum stays at or
+/// above zero whatever the others do meanwhile. The price: a replica may have to refuse while others still have stock. For an upper
+/// limit, count the free room.
+///
+/// ```
+/// use replication_core::{Member, crdt::{Crdt, Escrow, SpendError}};
+///
+/// let (office, kiosk) = (Member::FIRST, Member::new(1).unwrap());
+/// let mut at_office = Escrow::<2>::new();
+/// at_office.increment(office, 100)?;
+/// at_office.transfer(office, kiosk, 30)?;
+///
+/// let mut at_kiosk = at_office.clone();
+/// at_kiosk.decrement(kiosk, 25)?;
+/// assert_eq!(at_kiosk.decrement(kiosk, 10), Err(SpendError::Lacks { rights: 5 }));
+/// at_office.decrement(office, 70)?;
+/// at_office.join(&at_kiosk);
+/// assert_eq!(at_office.value(), 5);
+/// # Ok::<(), Box<dyn core::error::Error>>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(transparent))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Escrow<const N: usize> {
+    #[cfg_attr(feature = "serde", serde(with = "super::places"))]
+    accounts: [Account<N>; N],
+}
+
+/// All that one replica has done. Only that replica raises these totals.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+struct Account<const N: usize> {
+    added: u64,
+    spent: u64,
+    /// By receiver.
+    given: GrowCounter<N>,
+}
+
+impl<const N: usize> Account<N> {
+    const BLANK: Self = Self {
+        added: 0,
+        spent: 0,
+        given: GrowCounter::new(),
+    };
+
+    fn join(&mut self, other: &Self) -> bool {
+        let has_changed = other.added > self.added || other.spent > self.spent;
+        self.added = self.added.max(other.added);
+        self.spent = self.spent.max(other.spent);
+        self.given.join(&other.given) | has_changed
+    }
+}
+
+#[cfg(feature = "serde")]
+impl<const N: usize> super::places::Place for Account<N> {
+    const UNUSED: Self = Self::BLANK;
+
+    fn is_unused(&self) -> bool {
+        *self == Self::BLANK
+    }
+}
+
+impl<const N: usize> Escrow<N> {
+    /// Zero.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            accounts: [Account::BLANK; N],
+        }
+    }
+
+    /// Adds `amount` on replica `me`, which gets the rights to it.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError::NoPlace`], or [`ChangeError::Overflow`] if all that `me` has added would exceed `u64::MAX`. Nothing changed.
+    pub fn increment(&mut self, me: Member, amount: u64) -> Result<(), ChangeError> {
+        let account = self.accounts.get_mut(me.index());
+        let added = &mut account.ok_or(ChangeError::NoPlace)?.added;
+        *added = added.checked_add(amount).ok_or(ChangeError::Overflow)?;
+        Ok(())
+    }
+
+    /// Spends `amount` on replica `me`.
+    ///
+    /// # Errors
+    ///
+    /// [`SpendError`]; nothing changed.
+    pub fn decrement(&mut self, me: Member, amount: u64) -> Result<(), SpendError> {
+        let spent = &mut self.covering(me, amount)?.spent;
+        *spent = spent.checked_add(amount).ok_or(ChangeError::Overflow)?;
+        Ok(())
+    }
+
+    /// Gives rights of `me` to another replica, which can use them once it has joined this state.
+    ///
+    /// # Errors
+    ///
+    /// [`SpendError`]; nothing changed.
+    pub fn transfer(&mut self, me: Member, to: Member, amount: u64) -> Result<(), SpendError> {
+        Ok(self.covering(me, amount)?.given.increment(to, amount)?)
+    }
+
+    /// All increments minus all decrements that are known here.
+    #[must_use]
+    pub fn value(&self) -> u128 {
+        let (mut added, mut spent) = (0, 0);
+        for account in &self.accounts {
+            added += u128::from(account.added);
+            spent += u128::from(account.spent);
+        }
+        added.saturating_sub(spent)
+    }
+
+    /// What a replica may spend, as far as is known here. Of other replicas this is a hint about which one to ask for a transfer.
+    #[must_use]
+    pub fn rights(&self, member: Member) -> u128 {
+        self.balance(member.index()).unwrap_or(0)
+    }
+
+    /// `None` if there is no such place, or if it has used rights whose transfer is not known here.
+    fn balance(&self, place: usize) -> Option<u128> {
+        let own = self.accounts.get(place)?;
+        let accounts = self.accounts.iter();
+        let received: u128 = accounts.map(|it| u128::from(it.given.total(place))).sum();
+        (received + u128::from(own.added)).checked_sub(own.given.value() + u128::from(own.spent))
+    }
+
+    fn covering(&mut self, me: Member, amount: u64) -> Result<&mut Account<N>, SpendError> {
+        let rights = u64::try_from(self.rights(me)).unwrap_or(u64::MAX);
+        let account = self.accounts.get_mut(me.index());
+        let account = account.ok_or(ChangeError::NoPlace)?;
+        if rights < amount {
+            return Err(SpendError::Lacks { rights });
+        }
+        Ok(account)
+    }
+}
+
+impl<const N: usize> Default for Escrow<N> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+/// The accounts of an [`Escrow`] that have changed. It is refused if it spends rights whose origin the receiver does not know.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct EscrowDelta<const N: usize>(Escrow<N>);
+
+impl<const N: usize> Crdt for Escrow<N> {
+    type Delta = EscrowDelta<N>;
+
+    fn join(&mut self, other: &Self) -> bool {
+        let pairs = self.accounts.iter_mut().zip(&other.accounts);
+        pairs.fold(false, |is_new, (own, theirs)| own.join(theirs) | is_new)
+    }
+
+    fn since(&self, before: &Self) -> EscrowDelta<N> {
+        let mut delta = before.clone();
+        for (account, own) in delta.accounts.iter_mut().zip(&self.accounts) {
+            // An account travels whole: half of one could show rights that are spent already.
+            if !account.join(own) {
+                *account = Account::BLANK;
+            }
+        }
+        EscrowDelta(delta)
+    }
+
+    fn apply(&mut self, delta: &EscrowDelta<N>) -> Result<bool, Gap> {
+        let mut joined = self.clone();
+        let has_changed = joined.join(&delta.0);
+        if (0..N).any(|place| joined.balance(place).is_none()) {
+            return Err(Gap);
+        }
+        *self = joined;
+        Ok(has_changed)
+    }
+}
+
+/// Why a replica refused to spend or to transfer. Nothing changed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum SpendError {
+    /// This replica has fewer rights than the amount. Ask another replica for a transfer, or spend less.
+    Lacks {
+        /// What it could spend.
+        rights: u64,
+    },
+    /// One of the two members has no place, or a total would overflow.
+    Change(ChangeError),
+}
+
+impl From<ChangeError> for SpendError {
+    fn from(error: ChangeError) -> Self {
+        Self::Change(error)
+    }
+}
+
+impl fmt::Display for SpendError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Lacks { rights } => {
+                write!(f, "this replica may spend {rights}; ask another for more")
+            }
+            Self::Change(error) => error.fmt(f),
+        }
+    }
+}
+
+impl core::error::Error for SpendError {}

@@ -1,0 +1,85 @@
+//! Flags: sets that can hold one element. A change replaces the last one of its replica, so the quota never refuses.
+
+use super::dots::{Delta, forward};
+use super::{AddWins, ChangeError, RemoveWins};
+use crate::Member;
+
+/// A flag that is on after one replica has enabled it and another has disabled it at the same time. It begins off.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct EnableWins<const N: usize>(AddWins<(), N, 1>);
+
+impl<const N: usize> EnableWins<N> {
+    /// Off.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self(AddWins::new())
+    }
+
+    /// Switches it on, on replica `me`.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError`], but never for the quota; nothing changed.
+    pub fn enable(&mut self, me: Member) -> Result<(), ChangeError> {
+        self.0.insert(me, &())
+    }
+
+    /// Switches it off, on replica `me`.
+    ///
+    /// # Errors
+    ///
+    /// As [`enable`](Self::enable).
+    pub fn disable(&mut self, me: Member) -> Result<(), ChangeError> {
+        self.0.remove(me, &()).map(drop)
+    }
+
+    /// Whether it is on.
+    #[must_use]
+    pub fn is_enabled(&self) -> bool {
+        self.0.contains(&())
+    }
+}
+
+forward!([const N: usize] EnableWins<N>, Delta<(), N, 1>);
+
+/// A flag that is off after one replica has enabled it and another has disabled it at the same time. It begins off.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct DisableWins<const N: usize>(RemoveWins<(), N, 1>);
+
+impl<const N: usize> DisableWins<N> {
+    /// Off.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self(RemoveWins::new())
+    }
+
+    /// Switches it on, on replica `me`.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError`], but never for the quota; nothing changed.
+    pub fn enable(&mut self, me: Member) -> Result<(), ChangeError> {
+        self.0.insert(me, &())
+    }
+
+    /// Switches it off, on replica `me`.
+    ///
+    /// # Errors
+    ///
+    /// As [`enable`](Self::enable).
+    pub fn disable(&mut self, me: Member) -> Result<(), ChangeError> {
+        self.0.remove(me, &())
+    }
+
+    /// Whether it is on.
+    #[must_use]
+    pub fn is_enabled(&self) -> bool {
+        self.0.contains(&())
+    }
+}
+
+forward!([const N: usize] DisableWins<N>, Delta<((), bool), N, 1>);

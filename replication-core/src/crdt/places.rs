@@ -1,0 +1,65 @@
+//! An array with a place for each replica in the formats of `serde`: a list without the unused places at its end.
+
+use core::fmt;
+use core::marker::PhantomData;
+
+use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
+use serde::ser::{Serialize, Serializer};
+
+pub(super) fn serialize<T, S, const N: usize>(places: &[T; N], to: S) -> Result<S::Ok, S::Error>
+where
+    T: Serialize + Place,
+    S: Serializer,
+{
+    let mut used = places.as_slice();
+    while let [rest @ .., last] = used
+        && last.is_unused()
+    {
+        used = rest;
+    }
+    used.serialize(to)
+}
+
+pub(super) fn deserialize<'de, T, D, const N: usize>(from: D) -> Result<[T; N], D::Error>
+where
+    T: Deserialize<'de> + Place,
+    D: Deserializer<'de>,
+{
+    from.deserialize_seq(Places(PhantomData))
+}
+
+/// What one replica has written.
+pub(super) trait Place {
+    const UNUSED: Self;
+
+    fn is_unused(&self) -> bool;
+}
+
+impl Place for u64 {
+    const UNUSED: Self = 0;
+
+    fn is_unused(&self) -> bool {
+        *self == 0
+    }
+}
+
+struct Places<T, const N: usize>(PhantomData<T>);
+
+impl<'de, T: Deserialize<'de> + Place, const N: usize> Visitor<'de> for Places<T, N> {
+    type Value = [T; N];
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the places of at most {N} replicas")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<[T; N], A::Error> {
+        let mut places = [T::UNUSED; N];
+        let mut len = 0;
+        while let Some(next) = list.next_element()? {
+            let too_many = || A::Error::invalid_length(len + 1, &self);
+            *places.get_mut(len).ok_or_else(too_many)? = next;
+            len += 1;
+        }
+        Ok(places)
+    }
+}

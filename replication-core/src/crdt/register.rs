@@ -1,0 +1,164 @@
+//! Registers: one picks a winner among concurrent writes, the other keeps them all `[Shapiro11 §3.2]`.
+
+use core::fmt;
+
+use clocks::hybrid::Stamp;
+
+use super::dots::{Delta, Dots, distinct, forward};
+use super::{ChangeError, Crdt, Gap};
+use crate::Member;
+
+/// A register in which the write with the latest hybrid stamp wins (LWW). Concurrent writes are lost without notice.
+///
+/// Writers need no place, only different identifiers `I`, so there may be any number of them. Let the
+/// [clock](clocks::hybrid::Clock) observe the [`stamp`](Self::stamp) after a join: then a write beats all that its writer has seen,
+/// even if its wall clock is behind. If two writes have the same stamp, the greater value wins. To delete, make `T` an `Option`.
+///
+/// ```
+/// use clocks::hybrid::{Stamp, Time};
+/// use replication_core::crdt::{Crdt, LastWriter};
+///
+/// let (mut here, mut there) = (LastWriter::new(), LastWriter::new());
+/// here.write(Stamp { time: Time::from_bits(20), id: 1_u8 }, &"red")?;
+/// there.write(Stamp { time: Time::from_bits(10), id: 2 }, &"green")?;
+/// there.join(&here);
+/// assert_eq!(there.value(), Some(&"red"));
+/// # Ok::<(), replication_core::crdt::Stale>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct LastWriter<T, I>(Option<(Stamp<I>, T)>);
+
+impl<T, I> LastWriter<T, I> {
+    /// Never written.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self(None)
+    }
+
+    /// The value of the latest write.
+    #[must_use]
+    pub fn value(&self) -> Option<&T> {
+        self.0.as_ref().map(|(_, value)| value)
+    }
+
+    /// The stamp of the latest write.
+    #[must_use]
+    pub fn stamp(&self) -> Option<&Stamp<I>> {
+        self.0.as_ref().map(|(stamp, _)| stamp)
+    }
+}
+
+impl<T: Clone, I: Ord> LastWriter<T, I> {
+    /// Replaces the value.
+    ///
+    /// # Errors
+    ///
+    /// [`Stale`]; nothing changed.
+    pub fn write(&mut self, stamp: Stamp<I>, value: &T) -> Result<(), Stale> {
+        if self.stamp() >= Some(&stamp) {
+            return Err(Stale);
+        }
+        self.0 = Some((stamp, value.clone()));
+        Ok(())
+    }
+}
+
+impl<T, I> Default for LastWriter<T, I> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<T: Clone + Ord, I: Clone + Ord> Crdt for LastWriter<T, I> {
+    /// The latest write, if it is new.
+    type Delta = Self;
+
+    fn join(&mut self, other: &Self) -> bool {
+        let is_later = other.0 > self.0;
+        if is_later {
+            self.0.clone_from(&other.0);
+        }
+        is_later
+    }
+
+    fn since(&self, before: &Self) -> Self {
+        Self(self.0.as_ref().filter(|_| self.0 > before.0).cloned())
+    }
+
+    fn apply(&mut self, delta: &Self) -> Result<bool, Gap> {
+        Ok(self.join(delta))
+    }
+}
+
+/// The write is not later than the current value, so it would be lost at once. Let the clock observe the stamp of the register,
+/// then write again. Nothing changed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Stale;
+
+impl fmt::Display for Stale {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the register has a later write; let the clock observe its stamp first")
+    }
+}
+
+impl core::error::Error for Stale {}
+
+/// A register that keeps all concurrent writes, at most one of each replica, until the next write replaces them (multi-value).
+///
+/// The replica itself is the writer here. If clients read on one replica and write through another, take
+/// `clocks::version::Siblings`, which replaces exactly what the client had read.
+///
+/// ```
+/// use replication_core::{Member, crdt::{Crdt, ManyValues}};
+///
+/// let (mut here, mut there) = (ManyValues::<_, 2>::new(), ManyValues::new());
+/// here.write(Member::FIRST, &"red")?;
+/// there.write(Member::new(1).unwrap(), &"green")?;
+/// here.join(&there);
+/// assert!(here.values().eq(&["red", "green"]));
+/// here.write(Member::FIRST, &"yellow")?;
+/// assert!(here.values().eq(&["yellow"]));
+/// # Ok::<(), replication_core::crdt::ChangeError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct ManyValues<T, const N: usize>(Dots<T, N, 1>);
+
+impl<T, const N: usize> ManyValues<T, N> {
+    /// Never written.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self(Dots::new())
+    }
+}
+
+impl<T: Clone + Eq, const N: usize> ManyValues<T, N> {
+    /// Replaces all values that replica `me` has seen.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError`], but never for the quota; nothing changed.
+    pub fn write(&mut self, me: Member, value: &T) -> Result<(), ChangeError> {
+        self.0.change(me, |_, _| true, Some(value.clone()))
+    }
+
+    /// Removes all values that replica `me` has seen, and says whether there were any.
+    ///
+    /// # Errors
+    ///
+    /// As [`write`](Self::write).
+    pub fn clear(&mut self, me: Member) -> Result<bool, ChangeError> {
+        self.0.remove(me, |_| true)
+    }
+
+    /// The different current values, by the place of their writer. More than one is a conflict.
+    pub fn values(&self) -> impl Iterator<Item = &T> {
+        distinct(self.0.values())
+    }
+}
+
+forward!([T, const N: usize] ManyValues<T, N>, Delta<T, N, 1>, where T);

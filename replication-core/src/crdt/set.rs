@@ -1,0 +1,211 @@
+//! Sets, with the two answers to an element that is added and removed at the same time `[Almeida18]`.
+
+use clocks::vector::Dense;
+
+use super::ChangeError;
+use super::dots::{Delta, Dot, Dots, distinct, forward};
+use crate::Member;
+
+/// A set in which a removal affects only the additions that it has seen (observed-remove set, ORSWOT).
+///
+/// Each of `N` replicas may have added `Q` of the current elements. A removal on any replica frees the place, and leaves nothing
+/// behind. Memory is `N * Q` elements with 8 bytes each. Every operation is one pass over the elements. The [module](super) has an
+/// example.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct AddWins<T, const N: usize, const Q: usize>(Dots<T, N, Q>);
+
+impl<T, const N: usize, const Q: usize> AddWins<T, N, Q> {
+    /// The empty set.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self(Dots::new())
+    }
+
+    /// How many more elements replica `me` may add.
+    #[must_use]
+    pub fn room(&self, me: Member) -> usize {
+        self.0.room(me)
+    }
+
+    /// How many changes of each replica this state includes. Equal contexts mean equal states.
+    #[must_use]
+    pub fn context(&self) -> Dense<N> {
+        self.0.context()
+    }
+}
+
+impl<T: Clone + Eq, const N: usize, const Q: usize> AddWins<T, N, Q> {
+    /// Adds an element on replica `me`. If it is there already, it now survives concurrent removals and counts against the quota of
+    /// `me`.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError`]; nothing changed.
+    pub fn insert(&mut self, me: Member, element: &T) -> Result<(), ChangeError> {
+        let new = Some(element.clone());
+        self.0.change(me, |_, old| old == element, new)
+    }
+
+    /// Removes an element on replica `me`, and says whether it was there.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError`], but never for the quota; nothing changed.
+    pub fn remove(&mut self, me: Member, element: &T) -> Result<bool, ChangeError> {
+        self.0.remove(me, |old| old == element)
+    }
+
+    /// Removes all elements that replica `me` has seen, and says whether there were any.
+    ///
+    /// # Errors
+    ///
+    /// As [`remove`](Self::remove).
+    pub fn clear(&mut self, me: Member) -> Result<bool, ChangeError> {
+        self.0.remove(me, |_| true)
+    }
+
+    /// Whether the element is in the set.
+    #[must_use]
+    pub fn contains(&self, element: &T) -> bool {
+        self.0.values().any(|own| own == element)
+    }
+
+    /// Each element once, in an order that is the same for equal states. Each step is a pass over the elements before it.
+    pub fn iter(&self) -> impl Iterator<Item = &T> {
+        distinct(self.0.values())
+    }
+}
+
+forward!([T, const N: usize, const Q: usize] AddWins<T, N, Q>, Delta<T, N, Q>, where T);
+
+/// A set in which a removal also beats the additions that it has not seen, as a revoked permission should.
+///
+/// A removal leaves a mark, which takes one of the `Q` entries of its replica. The next addition of the element replaces the mark.
+/// [`forget`](Self::forget) frees marks that every replica has seen. Without it, a replica that removes `Q` different elements has
+/// used its quota.
+///
+/// ```
+/// use replication_core::{Member, crdt::{Crdt, RemoveWins}};
+///
+/// let (door, desk) = (Member::FIRST, Member::new(1).unwrap());
+/// let (mut at_door, mut at_desk) = (RemoveWins::<u32, 2, 4>::new(), RemoveWins::new());
+/// at_door.insert(door, &7)?;
+/// at_desk.remove(desk, &7)?;
+/// at_door.join(&at_desk);
+/// at_desk.join(&at_door);
+/// assert!(!at_door.contains(&7));
+///
+/// assert_eq!(at_desk.forget(desk, &[at_door.context(), at_desk.context()]), Ok(1));
+/// assert_eq!(at_desk.room(desk), 4);
+/// # Ok::<(), replication_core::crdt::ChangeError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct RemoveWins<T, const N: usize, const Q: usize>(Dots<(T, bool), N, Q>);
+
+/// What an entry of a [`RemoveWins`] says about its element.
+const ADDED: bool = true;
+const REMOVED: bool = false;
+
+impl<T, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
+    /// The empty set.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self(Dots::new())
+    }
+
+    /// How many more elements replica `me` may add or remove.
+    #[must_use]
+    pub fn room(&self, me: Member) -> usize {
+        self.0.room(me)
+    }
+
+    /// How many changes of each replica this state includes. Equal contexts mean equal states.
+    #[must_use]
+    pub fn context(&self) -> Dense<N> {
+        self.0.context()
+    }
+}
+
+impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
+    /// Adds an element on replica `me`.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError`]; nothing changed.
+    pub fn insert(&mut self, me: Member, element: &T) -> Result<(), ChangeError> {
+        self.put(me, element, (element.clone(), ADDED))
+    }
+
+    /// Removes an element on replica `me`. It leaves a mark even if the element is not there, since an addition may be under way.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError`]; nothing changed.
+    pub fn remove(&mut self, me: Member, element: &T) -> Result<(), ChangeError> {
+        self.put(me, element, (element.clone(), REMOVED))
+    }
+
+    /// Frees the marks that no addition can be concurrent with any more, and the additions that they have beaten. Returns the number
+    /// of marks. The elements of the set stay the same.
+    ///
+    /// `contexts` has the [`context`](Self::context) of a state that was joined from each replica of the group, by place, with that
+    /// of `me`. Old contexts are safe and free less. Nothing is freed if the list lacks a replica that has made a change, or if a
+    /// replica had made changes that are missing here. A timeout cannot replace this: it would bring removed elements back.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError`], but never for the quota; nothing changed.
+    pub fn forget(&mut self, me: Member, contexts: &[Dense<N>]) -> Result<usize, ChangeError> {
+        let known = self.context();
+        known.get(me.index()).ok_or(ChangeError::NoPlace)?;
+        let has_caught_up = |(place, seen): (usize, &u64)| match contexts.get(place) {
+            Some(context) => context.get(place) <= Some(*seen),
+            None => *seen == 0 && place != me.index(),
+        };
+        if !known.counters().iter().enumerate().all(has_caught_up) {
+            return Ok(0);
+        }
+        let is_stable = |dot: Dot| {
+            let has_seen = |context: &Dense<N>| context.get(dot.place) >= Some(dot.number);
+            contexts.iter().all(has_seen)
+        };
+        let mut freed = 0;
+        loop {
+            let is_due = |(dot, entry): &(Dot, &(T, bool))| entry.1 == REMOVED && is_stable(*dot);
+            let Some((mark, (element, _))) = self.0.iter().find(is_due) else {
+                return Ok(freed);
+            };
+            let element = element.clone();
+            if freed == 0 {
+                self.0.change(me, |_, _| false, None)?;
+            }
+            self.0
+                .discard(|dot, old| dot == mark || (old.0 == element && old.1 == ADDED));
+            freed += 1;
+        }
+    }
+
+    /// Whether the element is in the set.
+    #[must_use]
+    pub fn contains(&self, element: &T) -> bool {
+        let mut entries = self.0.values().filter(|(own, _)| own == element);
+        let is_added = |entry: &(T, bool)| entry.1 == ADDED;
+        entries.next().is_some_and(is_added) && entries.all(is_added)
+    }
+
+    /// Each element once, in an order that is the same for equal states. Each step is two passes over the entries.
+    pub fn iter(&self) -> impl Iterator<Item = &T> {
+        let named = self.0.values().map(|(element, _)| element);
+        distinct(named).filter(|element| self.contains(element))
+    }
+
+    fn put(&mut self, me: Member, element: &T, entry: (T, bool)) -> Result<(), ChangeError> {
+        self.0.change(me, |_, old| old.0 == *element, Some(entry))
+    }
+}
+
+forward!([T, const N: usize, const Q: usize] RemoveWins<T, N, Q>, Delta<(T, bool), N, Q>, where T);

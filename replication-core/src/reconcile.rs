@@ -1,0 +1,132 @@
+//! Finds the keys in which two sorted stores differ, with traffic that follows the difference and not the size (anti-entropy).
+//!
+//! # The problem
+//!
+//! Two replicas hold 100,000 keys, and a few differ. To send all keys costs megabytes. A Merkle tree costs memory and work at every
+//! write, and it only finds the leaves that differ. A large message does not pass a small link at all.
+//!
+//! # The idea
+//!
+//! One side sends the [`Summary`] of a range of keys. If the other side has the same, the range is done. Otherwise it splits the
+//! range and sends the summaries of the parts, or lists the keys if they are few `[Meyer23]`. Summaries are computed from the
+//! caller's own [`Store`] when they are needed, so nothing is kept between two exchanges.
+//!
+//! The asking side runs a [`Session`], which reports each key that differs once, in order. The other side calls [`answer`] and has
+//! no state. The caller moves the values: it sends or fetches each key that is reported.
+//!
+//! ```
+//! use replication_core::reconcile::{Range, Session, Side, Step, answer};
+//! use replication_core::{Duration, Instant};
+//!
+//! // Keys in rising order, each with a digest of its value: a version, or a hash.
+//! let here = [("apple", 1), ("cherry", 7), ("plum", 2)];
+//! let there = [("apple", 1), ("banana", 4), ("cherry", 8), ("plum", 2)];
+//!
+//! // Keys of up to 16 bytes, frames of up to 64.
+//! let mut session = Session::<16, 32>::new(Range::ALL, 42, Duration::from_millis(200));
+//! let (mut question, mut reply, mut found) = ([0; 64], [0; 64], Vec::new());
+//! while let Some(step) = session.poll_step(Instant::ZERO, &here[..], &mut question)? {
+//!     match step {
+//!         Step::Ask(frame) => session.handle_frame(answer::<16, _>(&there[..], frame, &mut reply)?)?,
+//!         Step::Differs(key, side) => found.push((key.to_vec(), side)),
+//!     }
+//! }
+//! assert!(session.is_done());
+//! assert_eq!(found, [(b"banana".into(), Side::OnlyThere), (b"cherry".into(), Side::Both)]);
+//! # Ok::<(), Box<dyn core::error::Error>>(())
+//! ```
+//!
+//! # Bounds
+//!
+//! A frame fits the buffer that the caller offers, from [`Session::FRAME_MIN`] bytes up. Use one size on both sides. One question is
+//! under way at a time. A call reads each key of the store at most three times. To keep calls short on a large store, give each session
+//! a part of the keys, or keep a [`Tree`].
+//!
+//! Both stores may change meanwhile. The result is exact for every key that neither side changes during the session; the next
+//! session finds the others.
+//!
+//! # Deviations
+//!
+//! The paper splits until a range is small. Here a summary is two sums, and their differences name the key if only one differs in a
+//! range. That ends the search several levels earlier.
+//!
+//! # What this does not do
+//!
+//! A deleted key looks like one that never arrived, and would be copied back. Keep a tombstone with its own digest, such as an empty
+//! CRDT. Summaries resist accidents, with a chance near 2^-64 to miss a difference. They do not resist an attacker that chooses keys.
+//! Frames have no checksum and no sender: the transport provides both.
+
+mod answer;
+mod frame;
+mod key;
+mod session;
+mod store;
+mod summary;
+mod tree;
+
+use core::fmt;
+
+pub use answer::answer;
+pub use frame::is_question;
+pub use key::{Key, Range};
+pub use session::{Session, Step};
+pub use store::{Indexed, Store};
+pub use summary::{Summary, digest};
+pub use tree::Tree;
+
+/// Which store has a key that differs, as the asking side sees it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum Side {
+    /// The peer lacks it.
+    OnlyHere,
+    /// This store lacks it.
+    OnlyThere,
+    /// Both have it, with different digests.
+    Both,
+}
+
+/// The bytes are not a frame of the expected kind, or they hold a key longer than `KEY`. The peer or the transport is at fault. Drop
+/// the frame; nothing changed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Malformed;
+
+impl fmt::Display for Malformed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the frame is damaged, of the wrong kind, or for longer keys; drop it")
+    }
+}
+
+impl core::error::Error for Malformed {}
+
+/// Why there is no next step, or no answer. Nothing is lost: a session goes on once the cause is gone.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum Error<E> {
+    /// The store could not be read. Try again.
+    Store(E),
+    /// The store has a key of more than `KEY` bytes. Use a larger `KEY` on both sides.
+    KeyTooLong,
+    /// The store gave its keys out of order, or one of them twice. Sort them by their bytes.
+    Unsorted,
+    /// The caller's buffer is shorter than [`Session::FRAME_MIN`].
+    BufferTooSmall,
+    /// The question is [`Malformed`]. Drop it.
+    Malformed,
+}
+
+impl<E: fmt::Display> fmt::Display for Error<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Store(error) => return write!(f, "the store could not be read: {error}"),
+            Self::KeyTooLong => "the store has a key longer than KEY; use a larger KEY",
+            Self::Unsorted => "the keys of the store are not in rising order; sort them by bytes",
+            Self::BufferTooSmall => "the buffer is too small for a frame; offer FRAME_MIN bytes",
+            Self::Malformed => return Malformed.fmt(f),
+        })
+    }
+}
+
+impl<E: fmt::Debug + fmt::Display> core::error::Error for Error<E> {}

@@ -1,0 +1,222 @@
+//! The bytes of questions and answers; `docs/WIRE.md` has the table.
+//!
+//! A frame is a header, a first key and a row of ranges. Each range says something about itself and gives its end, where the next one
+//! begins. So a frame can stop after any range, and a full buffer needs no special case.
+
+use super::key::{Key, Range, is_before, shared_len};
+use super::{Error, Malformed, Summary};
+
+pub(super) const QUESTION: u8 = 0x51;
+pub(super) const ANSWER: u8 = 0x41;
+/// In the tag of a range that has no end.
+const ENDLESS: u8 = 0x80;
+
+/// The header, two keys, and a summary with its tag.
+pub(super) const fn len_min(key_len: usize) -> usize {
+    6 + 2 * (2 + key_len) + 17
+}
+
+/// Whether a frame is for [`answer`](super::answer). Any other is for [`Session::handle_frame`](super::Session::handle_frame).
+#[must_use]
+pub fn is_question(frame: &[u8]) -> bool {
+    frame.first() == Some(&QUESTION)
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Header {
+    pub(super) kind: u8,
+    /// An answer repeats that of its question.
+    pub(super) ticket: u32,
+    /// How many keys the asking side can take in one list.
+    pub(super) room: u8,
+}
+
+/// What is known about a range, or said about it by the sender of a frame.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub(super) enum Claim {
+    /// Nothing.
+    Open,
+    /// The sender has no key in it.
+    Empty,
+    /// The summary of the sender's keys.
+    Summary(Summary),
+    /// The sender has its first key, with this digest, and no other.
+    Only(u64),
+    /// Both sides have the same.
+    Same,
+    /// Both have the same, except that the asking side lacks the first key.
+    Missing,
+    /// Both have the same, except for the digest of the first key.
+    Changed,
+}
+
+impl Claim {
+    pub(super) fn of(summary: Summary) -> Self {
+        if summary == Summary::EMPTY {
+            Self::Empty
+        } else {
+            Self::Summary(summary)
+        }
+    }
+}
+
+pub(super) struct Writer<'a, const KEY: usize> {
+    buffer: &'a mut [u8],
+    /// May run past the buffer while a range is written.
+    len: usize,
+    /// Where the next range begins.
+    pub(super) at: Key<KEY>,
+    /// A range did not fit, so no later one may follow.
+    pub(super) is_full: bool,
+}
+
+impl<'a, const KEY: usize> Writer<'a, KEY> {
+    /// The buffer has [`len_min`] bytes, so the first range always fits.
+    pub(super) fn new(buffer: &'a mut [u8], header: Header, from: &Key<KEY>) -> Self {
+        let mut writer = Self {
+            buffer,
+            len: 0,
+            at: Key::FIRST,
+            is_full: false,
+        };
+        let [a, b, c, d] = header.ticket.to_be_bytes();
+        writer.put(&[header.kind, a, b, c, d, header.room]);
+        writer.put_key(from);
+        writer
+    }
+
+    /// Adds the range up to `until` if it fits. An empty range is left out.
+    pub(super) fn push<E>(
+        &mut self,
+        claim: &Claim,
+        until: Option<&Key<KEY>>,
+    ) -> Result<(), Error<E>> {
+        if self.is_full || until == Some(&self.at) {
+            return Ok(());
+        }
+        if !is_before(&self.at, until.map(|until| &**until)) {
+            return Err(Error::Unsorted);
+        }
+        let (tag, numbers): (u8, &[u64]) = match claim {
+            Claim::Open => (0, &[]),
+            Claim::Empty => (1, &[]),
+            Claim::Summary(summary) => (2, &[summary.sum, summary.weighted]),
+            Claim::Only(digest) => (3, &[*digest]),
+            Claim::Same => (4, &[]),
+            Claim::Missing => (5, &[]),
+            Claim::Changed => (6, &[]),
+        };
+        let len = self.len;
+        self.put(&[if until.is_some() { tag } else { tag | ENDLESS }]);
+        for number in numbers {
+            self.put(&number.to_be_bytes());
+        }
+        if let Some(until) = until {
+            self.put_key(until);
+        }
+        if self.len > self.buffer.len() {
+            (self.len, self.is_full) = (len, true);
+        }
+        Ok(())
+    }
+
+    /// How many bytes are free.
+    pub(super) fn room(&self) -> usize {
+        self.buffer.len().saturating_sub(self.len)
+    }
+
+    pub(super) fn finish(self) -> &'a [u8] {
+        self.buffer.get(..self.len).unwrap_or(&[])
+    }
+
+    /// A key leaves out what it shares with the one before.
+    fn put_key(&mut self, key: &Key<KEY>) {
+        let shared = shared_len(&self.at, key);
+        let rest = key.get(shared..).unwrap_or(&[]);
+        self.put(&[shared, rest.len()].map(|len| u8::try_from(len).unwrap_or(u8::MAX)));
+        self.put(rest);
+        self.at = *key;
+    }
+
+    fn put(&mut self, bytes: &[u8]) {
+        for byte in bytes {
+            if let Some(place) = self.buffer.get_mut(self.len) {
+                *place = *byte;
+            }
+            self.len = self.len.saturating_add(1);
+        }
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct Reader<'a, const KEY: usize> {
+    rest: &'a [u8],
+    pub(super) header: Header,
+    /// The range that was read last; before the first one an empty range at its beginning.
+    pub(super) range: Range<KEY>,
+}
+
+impl<'a, const KEY: usize> Reader<'a, KEY> {
+    /// Checks the whole frame, so that nothing is done about one that is damaged further on.
+    pub(super) fn new(frame: &'a [u8], expected: u8) -> Result<Self, Malformed> {
+        let (&[kind, a, b, c, d, room], rest) = frame.split_first_chunk().ok_or(Malformed)?;
+        let ticket = u32::from_be_bytes([a, b, c, d]);
+        let mut reader = Self {
+            rest,
+            header: Header { kind, ticket, room },
+            range: Range::ALL,
+        };
+        reader.range.from = reader.take_key().ok_or(Malformed)?;
+        reader.range.until = Some(reader.range.from);
+        let mut trial = reader.clone();
+        loop {
+            let claim = trial.next().ok_or(Malformed)?;
+            let may_ask = matches!(claim, Claim::Open | Claim::Empty | Claim::Summary(_));
+            if kind != expected || (kind == QUESTION && !may_ask) {
+                return Err(Malformed);
+            }
+            if trial.rest.is_empty() {
+                return Ok(reader);
+            }
+        }
+    }
+
+    /// Moves on to the next range.
+    pub(super) fn next(&mut self) -> Option<Claim> {
+        self.range.from = self.range.until?;
+        let (tag, rest) = self.rest.split_first()?;
+        self.rest = rest;
+        let claim = match tag & !ENDLESS {
+            0 => Claim::Open,
+            1 => Claim::Empty,
+            2 => Claim::Summary(Summary {
+                sum: self.take_number()?,
+                weighted: self.take_number()?,
+            }),
+            3 => Claim::Only(self.take_number()?),
+            4 => Claim::Same,
+            5 => Claim::Missing,
+            6 => Claim::Changed,
+            _ => return None,
+        };
+        self.range.until = match tag & ENDLESS {
+            0 => Some(self.take_key()?),
+            _ => None,
+        };
+        is_before(&self.range.from, self.range.end()).then_some(claim)
+    }
+
+    fn take_number(&mut self) -> Option<u64> {
+        let (bytes, rest) = self.rest.split_first_chunk()?;
+        self.rest = rest;
+        Some(u64::from_be_bytes(*bytes))
+    }
+
+    fn take_key(&mut self) -> Option<Key<KEY>> {
+        let (&[shared, len], rest) = self.rest.split_first_chunk()?;
+        let (back, rest) = rest.split_at_checked(usize::from(len))?;
+        self.rest = rest;
+        Key::joined(self.range.from.get(..usize::from(shared))?, back)
+    }
+}

@@ -1,0 +1,341 @@
+//! The side that asks: a short list of the ranges that are not settled yet.
+//!
+//! Differences are reported from the front of the list only. So all keys before the front are done, and one key is enough to resume.
+//! If the list is full, its last two ranges become one about which nothing is known. That costs a repeated question, never a result.
+
+use core::mem;
+
+use clocks::Jitter;
+use heapless::Vec;
+
+use super::answer::LISTED_MAX;
+use super::frame::{ANSWER, Claim, Header, QUESTION, Reader, Writer, len_min};
+use super::key::{Key, Range, is_before};
+use super::store::{Store, Verdict, compare, copy, summarise, within};
+use super::{Error, Malformed, Side, Summary};
+use crate::{Duration, Instant};
+
+/// What the answer about one range takes, roughly. A question has no more ranges than a frame has room to answer.
+const ANSWER_LEN: usize = 96;
+
+/// One comparison of the own store with that of a peer, for keys of up to `KEY` bytes.
+///
+/// | | |
+/// |---|---|
+/// | something happened | [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout) |
+/// | the session wants something | [`poll_step`](Self::poll_step) until it gives `None`, then [`poll_timeout`](Self::poll_timeout) |
+/// | questions | [`is_done`](Self::is_done), [`rest`](Self::rest) |
+///
+/// It remembers up to `RANGES` ranges of about `2 * KEY + 32` bytes each. Any number from 2 up finds all differences. With 32 few
+/// questions are repeated, and with 256 a question asks about many ranges at once, which saves round trips. The [module](super) shows the
+/// driving loop.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Session<const KEY: usize, const RANGES: usize> {
+    /// Of the next answer. A repeated question keeps it, so a slow answer still counts.
+    ticket: u32,
+    patience: Duration,
+    latest: Instant,
+    /// When the question is repeated, if one is under way.
+    deadline: Option<Instant>,
+    /// In rising order. The keys between them are settled.
+    spans: Vec<Span<KEY>, RANGES>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+struct Span<const KEY: usize> {
+    range: Range<KEY>,
+    state: State,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+enum State {
+    /// The peer has to be asked. With the own summary, once it is computed.
+    Open(Option<Summary>),
+    /// The peer has this summary, which is not compared yet.
+    Summed(Summary),
+    /// The peer has only the first key, with this digest, or no key at all.
+    Listed(Option<u64>),
+    /// Only the first key differs.
+    Found(Side),
+    /// Nothing more to report.
+    Settled,
+}
+
+/// What a [`Session`] wants of its caller.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum Step<'a, const KEY: usize> {
+    /// Send this frame to the peer, which gives it to [`answer`](super::answer).
+    Ask(&'a [u8]),
+    /// The stores differ in this key. It is after all keys that were reported before.
+    Differs(Key<KEY>, Side),
+}
+
+impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
+    /// The smallest buffer for a frame, in bytes: `2 * KEY + 27`.
+    pub const FRAME_MIN: usize = len_min(KEY);
+
+    /// Begins to compare a range, usually [`Range::ALL`].
+    ///
+    /// `seed` must differ for each session with a peer: it tells late answers to an earlier session from those to this one. A
+    /// question is repeated after `patience`, without end; drop the session to give up.
+    #[must_use]
+    pub fn new(range: Range<KEY>, seed: u64, patience: Duration) -> Self {
+        const { assert!(RANGES >= 2, "a range cannot be split without room for two") };
+        let [a, b, c, d, ..] = Jitter::new(seed).next_u64().to_be_bytes();
+        let mut session = Self {
+            ticket: u32::from_be_bytes([a, b, c, d]),
+            patience: patience.max(Duration::from_micros(1)),
+            latest: Instant::ZERO,
+            deadline: None,
+            spans: Vec::new(),
+        };
+        if is_before(&range.from, range.end()) {
+            let state = State::Open(None);
+            session.insert(0, Span { range, state });
+        }
+        session
+    }
+
+    /// An answer has arrived. One that is late, repeated or for another session is ignored.
+    ///
+    /// # Errors
+    ///
+    /// [`Malformed`]; nothing changed.
+    pub fn handle_frame(&mut self, frame: &[u8]) -> Result<(), Malformed> {
+        let mut answer = Reader::<KEY>::new(frame, ANSWER)?;
+        if answer.header.ticket != self.ticket {
+            return Ok(());
+        }
+        (self.ticket, self.deadline) = (self.ticket.wrapping_add(1), None);
+        while let Some(claim) = answer.next() {
+            let state = match claim {
+                Claim::Open => continue,
+                Claim::Empty => State::Listed(None),
+                Claim::Summary(theirs) => State::Summed(theirs),
+                Claim::Only(digest) => State::Listed(Some(digest)),
+                Claim::Same => State::Settled,
+                Claim::Missing => State::Found(Side::OnlyThere),
+                Claim::Changed => State::Found(Side::Both),
+            };
+            self.on_claim(&answer.range, state);
+        }
+        Ok(())
+    }
+
+    /// Time has passed. If the answer is overdue, the next step repeats the question.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        if self.deadline.is_some_and(|deadline| deadline <= now) {
+            (self.latest, self.deadline) = (now, None);
+        }
+    }
+
+    /// The next difference or the next question, which is written into `buffer`. `None` if the session waits or [is done](Self::is_done).
+    ///
+    /// The caller sets the pace: it may repair each key before it polls again.
+    ///
+    /// # Errors
+    ///
+    /// [`Error`], but never `Malformed`. No difference is lost or repeated if the caller polls again later.
+    pub fn poll_step<'a, S: Store>(
+        &mut self,
+        now: Instant,
+        mut store: S,
+        buffer: &'a mut [u8],
+    ) -> Result<Option<Step<'a, KEY>>, Error<S::Error>> {
+        if buffer.len() < Self::FRAME_MIN {
+            return Err(Error::BufferTooSmall);
+        }
+        let mut is_front = true;
+        for span in &mut self.spans {
+            span.compare(&mut store)?;
+            if is_front && let Some((key, side)) = span.take_difference(&mut store)? {
+                return Ok(Some(Step::Differs(key, side)));
+            }
+            is_front &= span.state == State::Settled;
+        }
+        self.drop_settled();
+        if self.deadline.is_some() {
+            return Ok(None);
+        }
+        let Some(question) = self.ask(&mut store, buffer)? else {
+            return Ok(None);
+        };
+        self.latest = self.latest.max(now);
+        self.deadline = Some(self.latest.saturating_add(self.patience));
+        Ok(Some(Step::Ask(question)))
+    }
+
+    /// When [`handle_timeout`](Self::handle_timeout) is due.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.deadline
+    }
+
+    /// Whether all differences have been reported.
+    #[must_use]
+    pub fn is_done(&self) -> bool {
+        self.rest().is_none()
+    }
+
+    /// The range that is still to be compared. A new session over it goes on where this one broke off, also after a restart.
+    #[must_use]
+    pub fn rest(&self) -> Option<Range<KEY>> {
+        let first = self.spans.iter().find(|it| it.state != State::Settled)?;
+        Some(Range {
+            from: first.range.from,
+            until: self.spans.last()?.range.until,
+        })
+    }
+
+    /// Takes what the peer says about the beginning of an open range. Anything else was not asked, or has lost its place in the list.
+    fn on_claim(&mut self, range: &Range<KEY>, state: State) {
+        if self.spans.is_full() {
+            self.drop_settled();
+        }
+        let is_meant =
+            |it: &Span<KEY>| matches!(it.state, State::Open(_)) && it.range.from == range.from;
+        let Some(index) = self.spans.iter().position(is_meant) else {
+            return;
+        };
+        let Some(span) = self.spans.get_mut(index) else {
+            return;
+        };
+        if span.range.until == range.until {
+            span.state = state;
+            return;
+        }
+        let Some(until) = range.until.filter(|it| is_before(it, span.range.end())) else {
+            return;
+        };
+        if state != State::Settled && self.spans.is_full() && !self.fold_after(index) {
+            return;
+        }
+        if let Some(span) = self.spans.get_mut(index) {
+            (span.range.from, span.state) = (until, State::Open(None));
+        }
+        if state != State::Settled {
+            let range = *range;
+            self.insert(index, Span { range, state });
+        }
+    }
+
+    fn drop_settled(&mut self) {
+        self.spans.retain(|span| span.state != State::Settled);
+    }
+
+    /// Makes one open range of the last two, unless the one at `index` is the last.
+    fn fold_after(&mut self, index: usize) -> bool {
+        let Some([.., before, last]) = self.spans.get_mut(index..) else {
+            return false;
+        };
+        (before.range.until, before.state) = (last.range.until, State::Open(None));
+        self.spans.pop();
+        true
+    }
+
+    /// There is room. `Vec::insert` would bring a panic into the program.
+    fn insert(&mut self, index: usize, mut span: Span<KEY>) {
+        for later in self.spans.iter_mut().skip(index) {
+            mem::swap(later, &mut span);
+        }
+        let _: Result<(), _> = self.spans.push(span);
+    }
+
+    /// Asks about as many open ranges as the frame and the list have room to take the answers of.
+    fn ask<'a, S: Store>(
+        &mut self,
+        store: &mut S,
+        buffer: &'a mut [u8],
+    ) -> Result<Option<&'a [u8]>, Error<S::Error>> {
+        let Some(first) = self.spans.first() else {
+            return Ok(None);
+        };
+        let (mut places, mut bytes) = (RANGES.saturating_sub(self.spans.len()), buffer.len());
+        let header = Header {
+            kind: QUESTION,
+            ticket: self.ticket,
+            room: u8::try_from(places.saturating_sub(1)).unwrap_or(u8::MAX),
+        };
+        let mut out = Writer::new(buffer, header, &first.range.from);
+        for Span { range, state } in &mut self.spans {
+            let State::Open(known) = state else {
+                continue;
+            };
+            let own = match *known {
+                Some(own) => own,
+                None => *known.insert(summarise(store, range)?),
+            };
+            out.push(&Claim::Open, Some(&range.from))?;
+            out.push(&Claim::of(own), range.until.as_ref())?;
+            places = places.saturating_sub(LISTED_MAX / 2);
+            bytes = bytes.saturating_sub(ANSWER_LEN);
+            if out.is_full || places < LISTED_MAX || bytes < ANSWER_LEN {
+                break;
+            }
+        }
+        Ok(Some(out.finish()))
+    }
+}
+
+impl<const KEY: usize> Span<KEY> {
+    /// Compares a summary of the peer with the store.
+    fn compare<S: Store>(&mut self, store: &mut S) -> Result<(), Error<S::Error>> {
+        if let State::Summed(theirs) = self.state {
+            self.state = match compare(store, &self.range, theirs)? {
+                Verdict::Same => State::Settled,
+                Verdict::One(key, side) => {
+                    self.range.from = key;
+                    State::Found(side)
+                }
+                Verdict::Unknown(own, _) => State::Open(Some(own)),
+            };
+        }
+        Ok(())
+    }
+
+    /// The first difference in this range, if it is known. The range then begins after it.
+    fn take_difference<S: Store>(
+        &mut self,
+        store: &mut S,
+    ) -> Result<Option<(Key<KEY>, Side)>, Error<S::Error>> {
+        while let State::Listed(theirs) = self.state {
+            let (own, next) = self.read_front(store)?;
+            let key = self.range.from;
+            self.state = next.map_or(State::Settled, |_| State::Listed(None));
+            self.range.from = next.unwrap_or(key);
+            match (own, theirs) {
+                (Some(_), None) => return Ok(Some((key, Side::OnlyHere))),
+                (None, Some(_)) => return Ok(Some((key, Side::OnlyThere))),
+                _ if own != theirs => return Ok(Some((key, Side::Both))),
+                _ => {}
+            }
+        }
+        let State::Found(side) = self.state else {
+            return Ok(None);
+        };
+        self.state = State::Settled;
+        Ok(Some((self.range.from, side)))
+    }
+
+    /// The own digest of the first key of the range, and the next own key in the range.
+    fn read_front<S: Store>(&self, store: &mut S) -> Result<Front<KEY>, Error<S::Error>> {
+        let mut own = None;
+        for item in within(store, &self.range) {
+            let (key, digest) = item?;
+            let key = copy(key.as_ref())?;
+            if is_before(&self.range.from, Some(&key)) {
+                return Ok((own, Some(key)));
+            }
+            if key != self.range.from || own.replace(digest).is_some() {
+                return Err(Error::Unsorted);
+            }
+        }
+        Ok((own, None))
+    }
+}
+
+type Front<const KEY: usize> = (Option<u64>, Option<Key<KEY>>);

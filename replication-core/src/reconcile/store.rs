@@ -1,0 +1,185 @@
+//! How the caller's keys are read: from a slice, from numbered records on flash, or from any sorted collection.
+
+use core::convert::Infallible;
+
+use super::key::{Key, Range, is_before};
+use super::{Error, Side, Summary};
+
+/// Keys in rising order of their bytes, each once and with a digest of its value.
+///
+/// A digest is any number that differs when the values do: a version, or the [`digest`](super::digest) of the bytes. For a plain set
+/// of keys it is a constant. Functions take a store by value, so implement this for a reference or a small view. A view may leave out
+/// keys, such as those that the peer does not hold.
+///
+/// ```
+/// use std::{collections::BTreeMap, convert::Infallible, ops::Bound};
+/// use replication_core::reconcile::{Store, digest};
+///
+/// struct View<'a>(&'a BTreeMap<Vec<u8>, Vec<u8>>);
+///
+/// impl Store for View<'_> {
+///     type Error = Infallible;
+///
+///     fn items(&mut self, from: &[u8]) -> impl Iterator<Item = Result<(impl AsRef<[u8]>, u64), Infallible>> {
+///         let items = self.0.range::<[u8], _>((Bound::Included(from), Bound::Unbounded));
+///         items.map(|(key, value)| Ok((key, digest(value))))
+///     }
+/// }
+/// ```
+pub trait Store {
+    /// Why a read can fail.
+    type Error;
+
+    /// The keys from `from` on, with their digests. `from` need not be a key, and may be shorter than any. The iterator is dropped
+    /// at the end of the range that is being looked at.
+    fn items(
+        &mut self,
+        from: &[u8],
+    ) -> impl Iterator<Item = Result<(impl AsRef<[u8]>, u64), Self::Error>>;
+
+    /// The summary of the keys from `from` up to but not including `until`, if the store knows it without reading them.
+    ///
+    /// With a running summary of all keys, two equal stores find that out without reading any.
+    fn summary(&mut self, from: &[u8], until: Option<&[u8]>) -> Option<Summary> {
+        let _ = (from, until);
+        None
+    }
+}
+
+impl<S: Store> Store for &mut S {
+    type Error = S::Error;
+
+    fn items(
+        &mut self,
+        from: &[u8],
+    ) -> impl Iterator<Item = Result<(impl AsRef<[u8]>, u64), S::Error>> {
+        S::items(self, from)
+    }
+
+    fn summary(&mut self, from: &[u8], until: Option<&[u8]>) -> Option<Summary> {
+        S::summary(self, from, until)
+    }
+}
+
+/// A sorted slice of keys and digests.
+impl<K: AsRef<[u8]>> Store for &[(K, u64)] {
+    type Error = Infallible;
+
+    fn items(
+        &mut self,
+        from: &[u8],
+    ) -> impl Iterator<Item = Result<(impl AsRef<[u8]>, u64), Infallible>> {
+        let first = self.partition_point(|(key, _)| is_before(key.as_ref(), Some(from)));
+        let items = self.get(first..).unwrap_or(&[]);
+        items.iter().map(|(key, digest)| Ok((key, *digest)))
+    }
+}
+
+/// Sorted records that are read by their index, such as a table on flash or in a file.
+///
+/// ```
+/// use replication_core::reconcile::{Indexed, Store};
+///
+/// // Records of 4 bytes: a key of 2, and a version.
+/// let flash = [0, 1, 0, 9, 0, 5, 0, 3];
+/// let mut store = Indexed {
+///     len: 2,
+///     read: |index: usize| match flash.get(4 * index..) {
+///         Some(&[a, b, c, d, ..]) => Ok(([a, b], u64::from(u16::from_be_bytes([c, d])))),
+///         _ => Err("beyond the flash"),
+///     },
+/// };
+/// assert_eq!(store.items(&[0, 2]).count(), 1);
+/// ```
+#[derive(Clone, Debug)]
+pub struct Indexed<F> {
+    /// How many records there are.
+    pub len: usize,
+    /// Reads the key and the digest of the record with this index.
+    pub read: F,
+}
+
+impl<K: AsRef<[u8]>, E, F: FnMut(usize) -> Result<(K, u64), E>> Store for Indexed<F> {
+    type Error = E;
+
+    fn items(&mut self, from: &[u8]) -> impl Iterator<Item = Result<(impl AsRef<[u8]>, u64), E>> {
+        let (mut low, mut high, mut failure) = (0, self.len, None);
+        while low < high && failure.is_none() {
+            let middle = low.midpoint(high);
+            match (self.read)(middle) {
+                Ok((key, _)) if is_before(key.as_ref(), Some(from)) => low = middle + 1,
+                Ok(_) => high = middle,
+                Err(error) => failure = Some(Err(error)),
+            }
+        }
+        let items = (low..self.len).map(&mut self.read);
+        failure.into_iter().chain(items)
+    }
+}
+
+/// The items of a store within a range.
+pub(super) fn within<'a, S: Store, const KEY: usize>(
+    store: &'a mut S,
+    range: &'a Range<KEY>,
+) -> impl Iterator<Item = Result<(impl AsRef<[u8]>, u64), Error<S::Error>>> {
+    let end = range.end();
+    store.items(&range.from).map_while(move |item| match item {
+        Ok(item) => is_before(item.0.as_ref(), end).then_some(Ok(item)),
+        Err(error) => Some(Err(Error::Store(error))),
+    })
+}
+
+pub(super) fn copy<E, const KEY: usize>(key: &[u8]) -> Result<Key<KEY>, Error<E>> {
+    Key::new(key).ok_or(Error::KeyTooLong)
+}
+
+pub(super) fn summarise<S: Store, const KEY: usize>(
+    store: &mut S,
+    range: &Range<KEY>,
+) -> Result<Summary, Error<S::Error>> {
+    if let Some(known) = store.summary(&range.from, range.end()) {
+        return Ok(known);
+    }
+    let mut summary = Summary::EMPTY;
+    for item in within(store, range) {
+        let (key, digest) = item?;
+        summary = summary.plus(Summary::of(key.as_ref(), digest));
+    }
+    Ok(summary)
+}
+
+/// How a range of this store relates to the summary that the peer has of it.
+pub(super) enum Verdict<const KEY: usize> {
+    Same,
+    /// Only this key differs, and this store has it.
+    One(Key<KEY>, Side),
+    /// More keys differ, or one that only the peer has. With the summary and the number of the keys here.
+    Unknown(Summary, usize),
+}
+
+pub(super) fn compare<S: Store, const KEY: usize>(
+    store: &mut S,
+    range: &Range<KEY>,
+    theirs: Summary,
+) -> Result<Verdict<KEY>, Error<S::Error>> {
+    let own = summarise(store, range)?;
+    if own == theirs {
+        return Ok(Verdict::Same);
+    }
+    let (difference, mut count) = (own.minus(theirs), 0_usize);
+    for item in within(store, range) {
+        let (key, digest) = item?;
+        let key = key.as_ref();
+        if difference.names(key) {
+            let is_missing = Summary::of(key, digest) == difference;
+            let side = if is_missing {
+                Side::OnlyHere
+            } else {
+                Side::Both
+            };
+            return Ok(Verdict::One(copy(key)?, side));
+        }
+        count = count.saturating_add(1);
+    }
+    Ok(Verdict::Unknown(own, count))
+}

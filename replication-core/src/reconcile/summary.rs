@@ -1,0 +1,82 @@
+//! The fingerprint of a range: two sums that name the key if only one key differs.
+//!
+//! Each key has a hash `g`, and a hash `h` of key and digest together. A summary is `Σ h` and `Σ h·g`, modulo 2^64. If two ranges differ
+//! in one key, the first sums differ by some `d` and the second by `d·g`. One pass over the keys finds the `g` that fits. This works for
+//! a missing key and for a changed digest alike.
+
+use clocks::Jitter;
+
+/// The fingerprint of a set of keys with their digests. The order of insertion does not matter.
+///
+/// A store can keep one up to date at each write, and return it from [`Store::summary`](super::Store::summary).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Summary {
+    pub(super) sum: u64,
+    pub(super) weighted: u64,
+}
+
+impl Summary {
+    /// Of no keys.
+    pub const EMPTY: Self = Self {
+        sum: 0,
+        weighted: 0,
+    };
+
+    /// Of one key with the digest of its value.
+    #[inline]
+    #[must_use]
+    pub fn of(key: &[u8], value: u64) -> Self {
+        let weight = digest(key);
+        let sum = mix(weight.wrapping_add(mix(value)));
+        let weighted = sum.wrapping_mul(weight);
+        Self { sum, weighted }
+    }
+
+    /// Of the keys of both.
+    #[inline]
+    #[must_use]
+    pub const fn plus(self, other: Self) -> Self {
+        Self {
+            sum: self.sum.wrapping_add(other.sum),
+            weighted: self.weighted.wrapping_add(other.weighted),
+        }
+    }
+
+    /// Without the keys of `other`.
+    #[inline]
+    #[must_use]
+    pub const fn minus(self, other: Self) -> Self {
+        Self {
+            sum: self.sum.wrapping_sub(other.sum),
+            weighted: self.weighted.wrapping_sub(other.weighted),
+        }
+    }
+
+    /// Whether this difference of two summaries comes from `key` alone.
+    #[inline]
+    pub(super) fn names(self, key: &[u8]) -> bool {
+        self.sum.wrapping_mul(digest(key)) == self.weighted
+    }
+}
+
+/// A hash of bytes, for the digest of a value. It is the same on every processor and in every release. It is not cryptographic.
+#[inline]
+#[must_use]
+pub fn digest(bytes: &[u8]) -> u64 {
+    let (words, rest) = bytes.as_chunks();
+    let mut state = 0;
+    for word in words {
+        state = mix(state ^ u64::from_be_bytes(*word));
+    }
+    // The leading 1 tells apart rests that differ only in their leading zeros.
+    let last = rest.iter().fold(1, |last, it| last << 8 | u64::from(*it));
+    mix(state ^ last)
+}
+
+/// SplitMix64: a permutation in which every bit depends on all others.
+#[inline]
+fn mix(number: u64) -> u64 {
+    Jitter::new(number).next_u64()
+}
