@@ -1,19 +1,27 @@
 //! Turns what the map says into replies.
 
+mod hash;
 mod script;
+mod stream;
+mod stream_info;
+
+use std::rc::Rc;
 
 use crate::command::{self, Command, Read, Write};
 use crate::glob;
 use crate::operation::{Change, Operation};
-use crate::store::{Lifetime, Outcome, Store, VALUE_BYTES_MAX};
+use crate::store::{Hash, Lifetime, Outcome, Store, VALUE_BYTES_MAX, Value, WrongType};
 use crate::timestamp::{Now, Timestamp};
 use resp::Protocol;
 use resp::decode::OwnedArgs;
 use resp::encode::Encoder;
 
 pub use script::Script;
+pub use stream::Following;
 
-/// With more keys than that, `KEYS` is refused.
+const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
+
+/// With more keys than that, `KEYS` is refused. So is a reply with more fields or entries.
 const KEYS_MAX: usize = 250_000;
 
 /// How many keys `SCAN` looks at, whatever its `COUNT`.
@@ -98,6 +106,8 @@ pub enum Inquiry {
     One(OwnedArgs),
     /// Those of a transaction that changes nothing.
     Each(Script),
+    /// That of a client that waits for entries of streams.
+    Following(Rc<Following>),
 }
 
 impl Inquiry {
@@ -105,6 +115,7 @@ impl Inquiry {
     pub fn size(&self) -> usize {
         match self {
             Self::One(args) => args.size(),
+            Self::Following(following) => following.size(),
             Self::Each(script) => script.size(),
         }
     }
@@ -118,14 +129,20 @@ impl Inquiry {
                 _ => encoder.error("ERR not a read"),
             },
             Self::Each(script) => script.answer(store, now, encoder),
+            Self::Following(following) => following.answer(store, now.time, encoder),
         }
     }
 }
 
 /// What the key of a change holds before that takes place.
 fn before(store: &Store, change: &Change<'_>, now: Timestamp) -> Outcome {
-    let value = change.first_key().and_then(|key| store.value(key, now));
-    Outcome::Value(value.map(Box::from))
+    match change
+        .first_key()
+        .map_or(Ok(None), |key| store.string(key, now))
+    {
+        Ok(value) => Outcome::Value(value.map(Box::from)),
+        Err(WrongType) => Outcome::WrongType,
+    }
 }
 
 /// Answers a write once it has been applied.
@@ -140,14 +157,23 @@ pub fn write(outcome: &Outcome, encoder: &mut Encoder<'_>) {
             "ERR string exceeds maximum allowed size (proto-max-bulk-len) of {VALUE_BYTES_MAX} bytes"
         )),
         Outcome::Overflow => encoder.error("ERR increment or decrement would overflow"),
+        Outcome::WrongType => encoder.error(WRONG_TYPE),
+        Outcome::Failed(text) => encoder.error(text),
+        Outcome::Added(id) => stream::id(*id, encoder),
+        Outcome::Batches(batches) => stream::batches(batches, encoder),
+        Outcome::Claimed(claimed) => stream::claimed(claimed, encoder),
     }
 }
 
 /// Answers a read from the map as it is at `now`.
 pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>) {
     let Now { time: now, ahead } = now;
+    let type_of = |key: &[u8]| store.held(key, now).map_or("none", Value::type_name);
     match *read {
-        Read::Get(key) => encoder.bulk_or_null(store.value(key, now)),
+        Read::Get(key) => match store.string(key, now) {
+            Ok(value) => encoder.bulk_or_null(value),
+            Err(WrongType) => encoder.error(WRONG_TYPE),
+        },
         Read::GetMany(keys) => {
             encoder.array(keys.len());
             for key in keys.iter() {
@@ -158,11 +184,20 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
             let there = keys.iter().filter(|key| store.contains(key, now));
             encoder.count(there.count());
         }
-        Read::Length(key) => encoder.count(store.value(key, now).map_or(0, <[u8]>::len)),
-        Read::Type(key) => encoder.simple(match store.contains(key, now) {
-            true => "string",
-            false => "none",
-        }),
+        Read::Length(key) => match store.string(key, now) {
+            Ok(value) => encoder.count(value.map_or(0, <[u8]>::len)),
+            Err(WrongType) => encoder.error(WRONG_TYPE),
+        },
+        Read::Type(key) => encoder.simple(type_of(key)),
+        Read::Hash(key, ref read) => match store.hash(key, now) {
+            Ok(held) => hash::read(held.unwrap_or(&Hash::default()), read, encoder),
+            Err(WrongType) => encoder.error(WRONG_TYPE),
+        },
+        Read::Stream(key, ref read) => match store.stream(key, now) {
+            Ok(held) => stream::read(key, held, read, now, encoder),
+            Err(WrongType) => encoder.error(WRONG_TYPE),
+        },
+        Read::Follow(ref follow, _) => Following::new(follow).answer(store, now, encoder),
         // Redis rounds to the nearest second, so that a TTL just set is the one that was set.
         Read::LifetimeSeconds(key) => lifetime(store.lifetime(key, now), encoder, |millis| {
             millis.saturating_add(500) / 1000
@@ -189,13 +224,13 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
             cursor,
             count,
             pattern,
-            is_string,
+            type_name,
         } => {
             let start = usize::try_from(cursor).unwrap_or(usize::MAX);
-            let count = usize::try_from(count).unwrap_or(usize::MAX).min(SCAN_MAX);
             let mut keys = Vec::new();
-            let next = store.scan(start, count, now, |key| {
-                if is_string && pattern.is_none_or(|pattern| glob::matches(pattern, key)) {
+            let next = store.scan(start, limited(count, SCAN_MAX), now, |key| {
+                let is_its_type = |name: &[u8]| name.eq_ignore_ascii_case(type_of(key).as_bytes());
+                if type_name.is_none_or(is_its_type) && pattern.is_none_or(|pattern| glob::matches(pattern, key)) {
                     keys.push(key);
                 }
             });
@@ -204,6 +239,17 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
             bulks(&keys, encoder);
         }
     }
+}
+
+/// A count that a client gave, but no more than `max`.
+fn limited(count: u64, max: usize) -> usize {
+    usize::try_from(count).map_or(max, |count| count.min(max))
+}
+
+fn too_many(advice: &str, encoder: &mut Encoder<'_>) {
+    encoder.error(&format!(
+        "ERR the reply would have more than {KEYS_MAX} items, and stop this node for too long: {advice}"
+    ));
 }
 
 fn bulks(strings: &[&[u8]], encoder: &mut Encoder<'_>) {

@@ -3,10 +3,12 @@
 //! The file begins with a line for people, `kv-backup 1 GROUP ENTRY TERM BYTES CHECKSUM`. Behind that the map stands as
 //! a node [saves](crate::store::Frozen::save) it, whose end is its checksum.
 
+mod commands;
+
 use core::fmt;
 use core::str::FromStr;
 use std::fs;
-use std::io::Write;
+use std::io::{BufWriter, Write};
 use std::path::Path;
 
 use anyhow::{Context, anyhow, bail};
@@ -92,7 +94,7 @@ pub fn read(path: &Path) -> anyhow::Result<(Origin, Store)> {
     Ok((origin, store))
 }
 
-/// Writes the keys of a backup as commands, sorted, in the form that `redis-cli --pipe` takes. Returns how many.
+/// Writes the keys of a backup as commands, sorted, in the form that `redis-cli --pipe` takes. Returns how many keys.
 ///
 /// # Errors
 /// What is wrong with the file, or with where the commands go.
@@ -100,20 +102,14 @@ pub fn export(path: &Path, out: &mut impl Write) -> anyhow::Result<usize> {
     let (_, store) = read(path)?;
     let mut entries: Vec<_> = store.entries().collect();
     entries.sort_unstable_by_key(|(key, ..)| *key);
-    let mut chunk = Vec::new();
+    let (mut out, mut request) = (BufWriter::with_capacity(CHUNK_BYTES, out), Vec::new());
     for (key, value, expiry) in &entries {
-        let expiry = expiry.map(|at| at.0.to_string());
-        let mut words = vec![&b"SET"[..], key, value];
-        if let Some(expiry) = &expiry {
-            words.extend([b"PXAT", expiry.as_bytes()]);
-        }
-        encode::request(&mut chunk, words.into_iter());
-        if chunk.len() >= CHUNK_BYTES {
-            out.write_all(&chunk)?;
-            chunk.clear();
-        }
+        commands::rebuild(key, *value, *expiry, &mut |words| {
+            request.clear();
+            encode::request(&mut request, words.iter().copied());
+            out.write_all(&request)
+        })?;
     }
-    out.write_all(&chunk)?;
     out.flush()?;
     Ok(entries.len())
 }

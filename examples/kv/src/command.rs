@@ -13,10 +13,13 @@
 mod admin;
 mod client;
 mod error;
+mod group;
+mod hash;
 mod keys;
 mod read;
 mod script;
 pub mod settings;
+mod stream;
 pub mod table;
 mod write;
 
@@ -26,8 +29,10 @@ use resp::decode::Args;
 pub use crate::operation::integer;
 pub use client::Selection;
 pub use error::CommandError;
+pub use hash::{HashRead, Shown};
 pub use read::Read;
 pub use script::Script;
+pub use stream::{Block, Follow, Span, StreamRead};
 pub use write::{Stay, When, Write};
 
 /// One understood request.
@@ -192,6 +197,8 @@ pub enum Describe<'a> {
     List,
     /// `COMMAND DOCS name…`: what people read; about all if none is named.
     Docs(Args<'a>),
+    /// `COMMAND GETKEYS request…`: which of its words are keys.
+    Keys(Args<'a>),
     /// `HELP` of the command with this name.
     Help(&'static str),
 }

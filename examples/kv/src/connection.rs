@@ -18,6 +18,7 @@ use tokio::time::{Sleep, sleep};
 use tracing::debug;
 
 use crate::backlog::{KEPT_BYTES_MAX, Share};
+use crate::blocking::{Blocked, Progress};
 use crate::clients::Client;
 use crate::node::Node;
 use crate::outbox::Outbox;
@@ -110,6 +111,8 @@ enum Pause {
     Owed,
     /// The log has no room.
     NoRoom,
+    /// A request that may wait for streams is on its way.
+    Asked,
 }
 
 struct Connection {
@@ -127,6 +130,8 @@ struct Connection {
     /// Held as long.
     ticket: Option<Ticket>,
     share: Share,
+    /// The request that waits for entries of streams, if there is one.
+    blocked: Option<Box<Blocked>>,
 }
 
 impl Connection {
@@ -144,6 +149,7 @@ impl Connection {
             patience: is_stranger.then(|| Box::pin(sleep(STRANGER_TIME_MAX))),
             ticket: None,
             share: Share::default(),
+            blocked: None,
         }
     }
 
@@ -165,8 +171,16 @@ impl Connection {
         }
         loop {
             let pause = match self.state {
-                State::Open => self.take_requests(node, client),
-                State::Closing => Pause::NothingLeft,
+                State::Open if self.blocked.is_none() => self.take_requests(node, client),
+                State::Open | State::Closing => Pause::NothingLeft,
+            };
+            let pause = match self.poll_blocked(node, context) {
+                Some(Progress::Done) => continue,
+                Some(Progress::NoRoom) => Pause::NoRoom,
+                Some(Progress::Asked) => Pause::Asked,
+                // Reading on shows when the client has gone, as long as there is room for what it sends.
+                Some(Progress::Waiting) if self.end - self.start >= KEPT_BYTES_MAX => Pause::Asked,
+                Some(Progress::Waiting) | None => pause,
             };
             self.recognise();
             let stream = &mut self.stream;
@@ -181,7 +195,7 @@ impl Connection {
             if let Poll::Ready(Err(error)) = sent {
                 return Poll::Ready(Err(error));
             }
-            let is_owed = sent.is_pending() || self.outbox.waiting() > 0;
+            let is_owed = sent.is_pending() || self.outbox.waiting() > 0 || self.blocked.is_some();
             match (self.state, pause) {
                 (State::Closing, _) if is_owed => return Poll::Pending,
                 (State::Closing, _) => return Poll::Ready(Ok(())),
@@ -189,6 +203,7 @@ impl Connection {
                     node.stall(context.waker());
                     return Poll::Pending;
                 }
+                (State::Open, Pause::Asked) => return Poll::Pending,
                 (State::Open, Pause::Owed) if self.is_owed_much() => return Poll::Pending,
                 (State::Open, Pause::Owed) => continue,
                 (State::Open, Pause::NothingLeft) => {}
@@ -200,6 +215,18 @@ impl Connection {
                 Poll::Pending => return Poll::Pending,
             }
         }
+    }
+
+    fn poll_blocked(&mut self, node: &Node, context: &mut Context<'_>) -> Option<Progress> {
+        let blocked = self.blocked.as_mut()?;
+        if self.state == State::Closing {
+            blocked.give_up();
+        }
+        let progress = node.with_engine(|engine| blocked.poll(engine, &self.outbox, context));
+        if progress == Progress::Done {
+            self.blocked = None;
+        }
+        Some(progress)
     }
 
     /// Who has given the password once has all the time, and keeps its place.
@@ -298,13 +325,14 @@ impl Connection {
                 match served {
                     Served::Yes(Next::Continue) => {}
                     Served::Yes(Next::Close) => self.state = State::Closing,
+                    Served::Blocked(blocked) => self.blocked = Some(blocked),
                     // The decoder starts over with the same request.
                     Served::NoRoom => break Pause::NoRoom,
                 }
                 self.start += consumed;
                 taken += 1;
                 self.decoder.limit(limits(&self.session));
-                if self.state == State::Closing {
+                if self.state == State::Closing || self.blocked.is_some() {
                     break Pause::NothingLeft;
                 }
             };

@@ -23,7 +23,7 @@
 //! what is agreed on  operation command store answer lock transaction archive
 //! around the log     storage transport settings slots session clients
 //! clients of others  demo access overview backup storm
-//! the replica        info metrics replica engine paxos
+//! the replica        info metrics replica engine paxos blocking
 //! the server         node shutdown serve connection http setup recover restore server
 //! ```
 
@@ -34,6 +34,7 @@ pub mod answer;
 pub mod archive;
 pub mod backlog;
 pub mod backup;
+mod blocking;
 pub mod clients;
 pub mod command;
 pub mod complaints;

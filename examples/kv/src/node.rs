@@ -24,6 +24,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::backlog::Backlog;
+use crate::blocking::Demands;
 use crate::clients::Clients;
 use crate::complaints::Complaints;
 use crate::lock::Scripts;
@@ -67,6 +68,8 @@ pub struct Node {
     pub(crate) scripts: Scripts,
     /// What they have not read yet.
     pub(crate) backlog: Backlog,
+    /// What those that wait for streams are asking for.
+    pub(crate) demands: Demands,
     is_ending: watch::Sender<bool>,
     dismissal: Notify,
     complaints: Complaints,
@@ -99,6 +102,7 @@ impl Node {
             clients: Clients::default(),
             scripts: Scripts::default(),
             backlog: Backlog::default(),
+            demands: Demands::default(),
             is_ending: watch::Sender::new(false),
             dismissal: Notify::new(),
             complaints: Complaints::default(),

@@ -27,6 +27,11 @@
 //! | 14 | `Expire` with `XX` and `LT` | as kind 5 |
 //! | 15 | `SetManyNew` | as kind 2 |
 //! | 16 | `Append` | key with its length, value to the end |
+//! | 17 | `Take` | key to the end |
+//! | 18 | `GetAndExpire` | whether the key goes away (1), the time if so (8 bytes), key to the end |
+//! | 19 | `Hash` | key with its length, a [`HashChange`] |
+//! | 20 | `Stream` | time (8 bytes), key with its length, a [`StreamChange`] |
+//! | 21 | `ReadGroup` | time (8 bytes), a [`GroupRead`] |
 //! | 64, 65 | `Publish`, to a sharded channel | channel with its length, message to the end |
 //!
 //! A comparison is 0 for equal or 1 for different, and the value with its length.
@@ -35,19 +40,26 @@
 //! one encoding, and decoding is total: any bytes are an operation or a typed error. A kind is never used
 //! again for something else, and whatever is new gets a kind of its own, which begins a [`Version`].
 
+mod encoding;
+mod error;
+mod hash;
 mod keys;
+mod layout;
 mod options;
+mod stream;
 mod strings;
 mod transaction;
-
-use core::error::Error;
-use core::fmt;
 
 use crate::timestamp::Timestamp;
 use crate::version::Version;
 
+pub use error::DecodeError;
+pub use hash::{HashChange, decimal};
+pub(crate) use layout::Layout;
 pub use options::{Answer, Comparison, Condition, ExpireCondition, Expiry};
-use options::{decode_set, expire_condition, expire_flags, set_flags};
+pub use stream::{
+    Claim, Delivered, GroupChange, GroupRead, Id, Keep, Position, StreamChange, Trim,
+};
 pub use strings::Strings;
 pub use transaction::{Draft, TimePlace, Transaction};
 
@@ -117,6 +129,24 @@ pub enum Change<'a> {
         /// The key.
         key: &'a [u8],
     },
+    /// Removes a key that holds a string, and comes to that string.
+    Take {
+        /// The key.
+        key: &'a [u8],
+    },
+    /// Sets how long a key stays that holds a string, and comes to that string.
+    GetAndExpire {
+        /// The key.
+        key: &'a [u8],
+        /// When it goes away, if it does.
+        at: Option<Timestamp>,
+    },
+    /// Changes the hash of a key.
+    Hash(&'a [u8], HashChange<'a>),
+    /// Changes the stream of a key. New ids and deliveries go by the time in the change, whatever the stamps before it were.
+    Stream(&'a [u8], Timestamp, StreamChange<'a>),
+    /// Hands entries of streams to a consumer, at this time.
+    ReadGroup(Timestamp, GroupRead<'a>),
     /// Removes every key.
     Clear,
     /// Hands a message to the subscribers of a channel, on every node.
@@ -156,38 +186,6 @@ pub enum Change<'a> {
     Trial,
 }
 
-/// Why bytes are no operation: an entry of a newer release, or damage that no checksum caught.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DecodeError {
-    /// The bytes end too early.
-    Truncated,
-    /// No operation has this kind.
-    Kind(u8),
-    /// No option has these bits.
-    Flags(u8),
-    /// A length or count is not in its shortest form or exceeds 32 bits.
-    Length,
-    /// Something follows the operation.
-    Trailing,
-    /// An address is not UTF-8.
-    Address,
-}
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Truncated => formatter.write_str("the operation ends too early"),
-            Self::Kind(kind) => write!(formatter, "operation of unknown kind {kind}"),
-            Self::Flags(flags) => write!(formatter, "operation with unknown options {flags:#010b}"),
-            Self::Length => formatter.write_str("malformed length in an operation"),
-            Self::Trailing => formatter.write_str("bytes after the end of an operation"),
-            Self::Address => formatter.write_str("an address in an operation is not UTF-8"),
-        }
-    }
-}
-
-impl Error for DecodeError {}
-
 const SET: u8 = 1;
 const SET_MANY: u8 = 2;
 const DELETE: u8 = 3;
@@ -204,13 +202,18 @@ const DELETE_IF: u8 = 13;
 const EXPIRE_BOTH: u8 = 14;
 const SET_MANY_NEW: u8 = 15;
 const APPEND: u8 = 16;
+const TAKE: u8 = 17;
+const GET_AND_EXPIRE: u8 = 18;
+const HASH: u8 = 19;
+const STREAM: u8 = 20;
+const READ_GROUP: u8 = 21;
 const PUBLISH: u8 = 64;
 const PUBLISH_SHARDED: u8 = 65;
 #[cfg(feature = "trial")]
 const TRIAL: u8 = 0xff;
 
 impl<'a> Operation<'a> {
-    /// Appends the encoding. It is longer than the strings in it by at most 28 bytes, plus 5 per string.
+    /// Appends the encoding.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.push(self.change.kind());
         push_time(out, self.stamp);
@@ -231,138 +234,6 @@ impl<'a> Operation<'a> {
 }
 
 impl<'a> Change<'a> {
-    /// Appends what follows its kind. Returns where the time stands at which a key goes away, if there is one.
-    fn encode(&self, out: &mut Vec<u8>) -> Option<usize> {
-        let mut place = None;
-        match *self {
-            Change::Set {
-                key,
-                value,
-                condition,
-                expiry,
-                answer,
-            } => {
-                if let Condition::If(comparison) = condition {
-                    comparison.encode(out);
-                }
-                out.push(set_flags(condition, expiry, answer));
-                if let Expiry::At(at) = expiry {
-                    place = Some(out.len());
-                    push_time(out, at);
-                }
-                strings::push(out, key);
-                out.extend_from_slice(value);
-            }
-            Change::SetMany(strings) | Change::SetManyNew(strings) | Change::Delete(strings) => {
-                strings.encode(out);
-            }
-            Change::Append { key, value } => {
-                strings::push(out, key);
-                out.extend_from_slice(value);
-            }
-            Change::DeleteIf { key, comparison } => {
-                comparison.encode(out);
-                out.extend_from_slice(key);
-            }
-            Change::Add { key, by } => {
-                out.extend_from_slice(&by.to_le_bytes());
-                out.extend_from_slice(key);
-            }
-            Change::Expire { key, at, condition } => {
-                out.push(expire_flags(condition));
-                place = Some(out.len());
-                push_time(out, at);
-                out.extend_from_slice(key);
-            }
-            Change::Persist { key } => out.extend_from_slice(key),
-            Change::Clear => {}
-            Change::Publish {
-                channel, message, ..
-            } => {
-                strings::push(out, channel);
-                out.extend_from_slice(message);
-            }
-            Change::Address { node, peer, client } => {
-                out.extend_from_slice(&node.to_le_bytes());
-                strings::push(out, peer.as_bytes());
-                out.extend_from_slice(client.as_bytes());
-            }
-            Change::Vote { node, is_wanted } => {
-                out.extend_from_slice(&node.to_le_bytes());
-                out.push(u8::from(is_wanted));
-            }
-            Change::Forget { node } => out.extend_from_slice(&node.to_le_bytes()),
-            Change::Transaction(transaction) => transaction.encode(out),
-            #[cfg(feature = "trial")]
-            Change::Trial => {}
-        }
-        place
-    }
-
-    /// Reads a change of this kind that takes all of `rest`.
-    fn decode(kind: u8, mut rest: &'a [u8]) -> Result<Self, DecodeError> {
-        let change = match kind {
-            SET => decode_set(&mut rest)?,
-            SET_IF => {
-                let comparison = Comparison::decode(&mut rest)?;
-                decode_set(&mut rest)?.only_if(comparison)?
-            }
-            SET_MANY => Change::SetMany(Strings::decode(&mut rest)?),
-            SET_MANY_NEW => Change::SetManyNew(Strings::decode(&mut rest)?),
-            APPEND => Change::Append {
-                key: strings::take(&mut rest)?,
-                value: core::mem::take(&mut rest),
-            },
-            DELETE_IF => Change::DeleteIf {
-                comparison: Comparison::decode(&mut rest)?,
-                key: core::mem::take(&mut rest),
-            },
-            DELETE => Change::Delete(Strings::decode(&mut rest)?),
-            ADD => Change::Add {
-                by: i64::from_le_bytes(take_array(&mut rest)?),
-                key: core::mem::take(&mut rest),
-            },
-            EXPIRE | EXPIRE_BOTH => Change::Expire {
-                condition: expire_condition(kind, take_byte(&mut rest)?)?,
-                at: take_time(&mut rest)?,
-                key: core::mem::take(&mut rest),
-            },
-            PERSIST => Change::Persist {
-                key: core::mem::take(&mut rest),
-            },
-            CLEAR => Change::Clear,
-            PUBLISH | PUBLISH_SHARDED => Change::Publish {
-                channel: strings::take(&mut rest)?,
-                message: core::mem::take(&mut rest),
-                is_sharded: kind == PUBLISH_SHARDED,
-            },
-            ADDRESS => Change::Address {
-                node: u64::from_le_bytes(take_array(&mut rest)?),
-                peer: text(strings::take(&mut rest)?)?,
-                client: text(core::mem::take(&mut rest))?,
-            },
-            VOTE => Change::Vote {
-                node: u64::from_le_bytes(take_array(&mut rest)?),
-                is_wanted: match take_byte(&mut rest)? {
-                    0 => false,
-                    1 => true,
-                    unknown => return Err(DecodeError::Flags(unknown)),
-                },
-            },
-            FORGET => Change::Forget {
-                node: u64::from_le_bytes(take_array(&mut rest)?),
-            },
-            TRANSACTION => Change::Transaction(Transaction::decode(&mut rest)?),
-            #[cfg(feature = "trial")]
-            TRIAL => Change::Trial,
-            unknown => return Err(DecodeError::Kind(unknown)),
-        };
-        if !rest.is_empty() {
-            return Err(DecodeError::Trailing);
-        }
-        Ok(change)
-    }
-
     /// Who can read it.
     pub fn version(&self) -> Version {
         match self {
@@ -379,7 +250,12 @@ impl<'a> Change<'a> {
             | Change::DeleteIf { key, .. }
             | Change::Add { key, .. }
             | Change::Expire { key, .. }
-            | Change::Persist { key } => Some(key),
+            | Change::Persist { key }
+            | Change::Take { key }
+            | Change::GetAndExpire { key, .. }
+            | Change::Hash(key, _)
+            | Change::Stream(key, ..) => Some(key),
+            Change::ReadGroup(_, read) => read.keys.iter().next(),
             Change::SetMany(keys) | Change::SetManyNew(keys) | Change::Delete(keys) => {
                 keys.iter().next()
             }
@@ -406,6 +282,11 @@ impl<'a> Change<'a> {
             } => EXPIRE_BOTH,
             Change::Expire { .. } => EXPIRE,
             Change::Persist { .. } => PERSIST,
+            Change::Take { .. } => TAKE,
+            Change::GetAndExpire { .. } => GET_AND_EXPIRE,
+            Change::Hash(..) => HASH,
+            Change::Stream(..) => STREAM,
+            Change::ReadGroup(..) => READ_GROUP,
             Change::Clear => CLEAR,
             Change::Publish { is_sharded, .. } if *is_sharded => PUBLISH_SHARDED,
             Change::Publish { .. } => PUBLISH,
@@ -459,6 +340,7 @@ const fn version(kind: u8) -> Version {
         #[cfg(feature = "trial")]
         TRIAL => Version::TRIAL,
         TRANSACTION..=APPEND => Version::SECOND,
+        TAKE..=READ_GROUP => Version::THIRD,
         PUBLISH | PUBLISH_SHARDED => Version::THIRD,
         _ => Version::FIRST,
     }
@@ -480,10 +362,6 @@ fn take_array<const LEN: usize>(rest: &mut &[u8]) -> Result<[u8; LEN], DecodeErr
     let (bytes, tail) = rest.split_first_chunk().ok_or(DecodeError::Truncated)?;
     *rest = tail;
     Ok(*bytes)
-}
-
-fn text(bytes: &[u8]) -> Result<&str, DecodeError> {
-    core::str::from_utf8(bytes).map_err(|_| DecodeError::Address)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use crate::answer::{Inquiry, Reply};
 use crate::backlog::KEPT_BYTES_MAX;
+use crate::blocking::Blocked;
 use crate::clients::Client;
 use crate::command::{
     self, Client as ClientCommand, Command, Read, Script as ScriptCommand, Session, Transaction,
@@ -25,6 +26,8 @@ pub(crate) enum Served {
     Yes(Next),
     /// There is no room for it now: hand it over again later.
     NoRoom,
+    /// The client waits for entries of streams.
+    Blocked(Box<Blocked>),
 }
 
 const PROCEED: Served = Served::Yes(Next::Continue);
@@ -63,6 +66,13 @@ impl Service<'_> {
             }
             Command::Session(Session::Quit | Session::Reset) => self.answer_now(&command),
             command if self.session.transaction.queue.is_some() => self.queue(&command, request),
+            Command::Read(Read::Follow(follow, Some(block))) => {
+                Served::Blocked(Box::new(Blocked::follow(&follow, block, self.session)))
+            }
+            Command::Write(Write::ReadGroup(_, Some(block))) => {
+                let blocked = Blocked::read_group(args, block, self.session, &self.node.demands);
+                Served::Blocked(Box::new(blocked))
+            }
             Command::Write(write) => self.write(&write),
             Command::Read(read) => self.read(&read, args),
             Command::Script(script) => self.script(&script),

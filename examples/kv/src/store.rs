@@ -11,37 +11,43 @@
 //!
 //! # Bounds
 //! Each call of `apply` removes at most [`SWEEP_MAX`] expired keys besides what it is asked to do. A key
-//! costs its bytes, its value's, 17 besides, and one table slot; with an expiry, its bytes once more in the index.
+//! costs its bytes, those of its string, 1 besides, and one table slot; with an expiry, 8 more and its bytes once more in the index.
 //! The table hashes with SipHash under a random key: clients choose the keys, and must not be able to
 //! choose collisions.
 
 mod address;
 mod changes;
 mod entry;
+mod hash;
 mod news;
 mod parts;
 mod rehearsal;
 mod snapshot;
+mod sorted;
+pub mod stream;
 mod table;
+mod value;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hashring::hash::xx64;
-
-use crate::operation::{Change, Operation, first_keys_of};
+use crate::operation::{Change, Id, Operation, first_keys_of};
 use crate::timestamp::Timestamp;
 use crate::version::Version;
 
 pub use address::Address;
-use changes::count;
 use entry::Entry;
+pub use hash::Hash;
 pub use news::Item;
 use news::News;
 pub use parts::FETCHED_MAX;
 pub use snapshot::{Frozen, LoadError};
+use stream::Claimed;
+pub use stream::Stream;
 use table::Table;
 use table::discard;
+use value::Effect;
+pub use value::{Value, WrongType};
 pub use watch::Mark;
 use watch::Watches;
 
@@ -68,6 +74,22 @@ pub enum Outcome {
     Overflow,
     /// The value would have more than [`VALUE_BYTES_MAX`]; nothing changed.
     TooLong,
+    /// The key holds another type; nothing changed.
+    WrongType,
+    /// A hash or a stream does not allow the change, for this reason; nothing changed.
+    Failed(Box<str>),
+    /// The id of a new entry of a stream.
+    Added(Id),
+    /// What a consumer was handed, from each stream that had something for it.
+    Batches(Vec<(Box<[u8]>, Vec<stream::Item>)>),
+    /// What a consumer has taken over from others.
+    Claimed(Box<Claimed>),
+}
+
+impl Outcome {
+    fn failure(text: &str) -> (Self, Effect) {
+        (Self::Failed(text.into()), Effect::None)
+    }
 }
 
 /// How long a key stays.
@@ -195,13 +217,15 @@ impl Store {
             }
             Change::Append { key, value } => self.append(key, value),
             Change::Delete(keys) => self.delete(keys),
-            Change::DeleteIf { key, comparison } => {
-                let held = self.value(key, self.clock);
-                count(usize::from(comparison.is_met(held) && self.remove(key)))
-            }
+            Change::DeleteIf { key, comparison } => self.delete_if(key, comparison),
             Change::Add { key, by } => self.add(key, by),
             Change::Expire { key, at, condition } => self.expire(key, at, condition),
             Change::Persist { key } => self.persist(key),
+            Change::Take { key } => self.get_and_expire(key, Some(self.clock)),
+            Change::GetAndExpire { key, at } => self.get_and_expire(key, at),
+            Change::Hash(key, ref change) => self.change_hash(key, change),
+            Change::Stream(key, now, ref change) => self.change_stream(key, now, change),
+            Change::ReadGroup(now, ref read) => self.read_group(now, read),
             Change::Clear => {
                 let (entries, clock) = (&self.entries, self.clock);
                 let is_there =
@@ -252,9 +276,9 @@ impl Store {
         }
     }
 
-    /// What a key holds at `now`, or at the latest stamp applied if that is later.
+    /// The string that a key holds at `now`; none if it holds something else.
     pub fn value(&self, key: &[u8], now: Timestamp) -> Option<&[u8]> {
-        self.live(key, now).map(Entry::value)
+        self.held(key, now)?.string()
     }
 
     /// Whether a key holds anything at `now`.
@@ -288,7 +312,7 @@ impl Store {
     pub fn fingerprint(&self, key: &[u8], now: Timestamp) -> Option<u64> {
         let entry = self.live(key, now)?;
         let expiry = entry.expiry().unwrap_or_default();
-        Some(xx64(expiry.0, entry.value()))
+        Some(entry.value().fingerprint(expiry.0))
     }
 
     /// Sets the mark at the next change of a key, or of how long it stays.
@@ -336,7 +360,7 @@ impl Store {
     }
 
     /// What has not expired: keys, values, and until when they stay, in no order.
-    pub fn entries(&self) -> impl Iterator<Item = (&[u8], &[u8], Option<Timestamp>)> {
+    pub fn entries(&self) -> impl Iterator<Item = (&[u8], Value<'_>, Option<Timestamp>)> {
         let live = self.entries.iter();
         let live = live.filter(|entry| entry.is_live(self.clock));
         live.map(|entry| (entry.key(), entry.value(), entry.expiry()))

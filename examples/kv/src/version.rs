@@ -20,7 +20,7 @@ impl Version {
     pub const FIRST: Self = Self(1);
     /// Transactions, comparisons, and what else has a kind from 11 to 16.
     pub const SECOND: Self = Self(2);
-    /// Published messages.
+    /// Hashes, streams, published messages, and what else has a kind from 17 on.
     pub const THIRD: Self = Self(3);
     /// That of the operation with which tests try all this.
     #[cfg(feature = "trial")]

@@ -134,6 +134,10 @@ pub(super) fn describe(mut words: Words<'_>) -> Parsed<'_> {
             b"LIST" => Describe::List,
             b"INFO" => Describe::Some(words.rest()),
             b"DOCS" => Describe::Docs(words.rest()),
+            b"GETKEYS" if words.rest().is_empty() => {
+                return Err(CommandError::arity_of("command", word));
+            }
+            b"GETKEYS" => Describe::Keys(words.rest()),
             b"HELP" => Describe::Help("COMMAND"),
             _ => return Err(CommandError::subcommand("COMMAND", word)),
         },

@@ -49,6 +49,12 @@ pub enum CommandError {
     Keys(&'static str),
     /// `DECRBY` of the least number.
     Decrement,
+    /// A subcommand with options it does not know; holds the command's name, then the subcommand.
+    Suboption(&'static str, Box<str>),
+    /// `XREADGROUP` with `$` or `+`, as only `XREAD` takes them.
+    GroupStart(char),
+    /// Something else about a hash or a stream; says what.
+    Other(&'static str),
 }
 
 impl CommandError {
@@ -67,6 +73,10 @@ impl CommandError {
 
     pub(super) fn subcommand(command: &'static str, word: &[u8]) -> Self {
         Self::Subcommand(command, printable(word, SHOWN_LEN_MAX).into())
+    }
+
+    pub(super) fn suboption(command: &'static str, word: &[u8]) -> Self {
+        Self::Suboption(command, printable(word, SHOWN_LEN_MAX).into())
     }
 
     /// Too few or too many arguments for a subcommand.
@@ -107,7 +117,21 @@ impl fmt::Display for CommandError {
             }
             Self::Option(text, option) => return write!(formatter, "ERR {text} '{option}'"),
             Self::Keys(why) => return write!(formatter, "ERR Number of keys can't be {why}"),
-            Self::ClientId(text) => return write!(formatter, "ERR {text}"),
+            Self::Suboption(command, name) => {
+                return write!(
+                    formatter,
+                    "ERR unknown subcommand or wrong number of arguments for '{name}'. Try {command} HELP."
+                );
+            }
+            Self::GroupStart(sign) => {
+                return write!(
+                    formatter,
+                    "ERR The {sign} ID is meaningless in the context of XREADGROUP: you want to read the history of \
+                     this consumer by specifying a proper ID, or use the > ID to get new messages. The {sign} ID would \
+                     just return an empty result set."
+                );
+            }
+            Self::ClientId(text) | Self::Other(text) => return write!(formatter, "ERR {text}"),
             Self::Name(what) => {
                 return write!(
                     formatter,

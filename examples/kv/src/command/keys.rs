@@ -9,6 +9,9 @@ type Parsed<'a> = Result<Command<'a>, CommandError>;
 /// The latest time, and the longest one from now on: together they fit 64 bits.
 const MILLIS_MAX: i64 = i64::MAX - (1 << 43);
 
+/// How many keys or fields a scan looks at unless it is told.
+pub(super) const SCAN_COUNT: u64 = 10;
+
 /// How a client counts time.
 #[derive(Clone, Copy)]
 enum Unit {
@@ -168,7 +171,7 @@ pub(super) fn set_many_new(words: Words<'_>) -> Parsed<'_> {
     pairs(words, "msetnx").map(|pairs| Command::Write(Write::SetManyNew(pairs)))
 }
 
-fn pairs<'a>(words: Words<'a>, name: &str) -> Result<Strings<'a>, CommandError> {
+pub(super) fn pairs<'a>(words: Words<'a>, name: &str) -> Result<Strings<'a>, CommandError> {
     let pairs = words.rest();
     match pairs.len() % 2 {
         0 => Ok(pairs.into()),
@@ -360,18 +363,26 @@ pub(super) fn list(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Read(Read::Keys { pattern }))
 }
 
+pub(super) fn cursor(words: &mut Words<'_>) -> Result<u64, CommandError> {
+    unsigned(words.word()?).map_err(|_| CommandError::Cursor)
+}
+
+/// The number behind `COUNT`.
+pub(super) fn scan_count(words: &mut Words<'_>) -> Result<u64, CommandError> {
+    let wanted = u64::try_from(words.integer()?).ok();
+    wanted
+        .filter(|wanted| *wanted > 0)
+        .ok_or(CommandError::Syntax)
+}
+
 pub(super) fn scan(mut words: Words<'_>) -> Parsed<'_> {
-    let cursor = unsigned(words.word()?).map_err(|_| CommandError::Cursor)?;
-    let (mut count, mut pattern, mut is_string) = (10, None, true);
+    let cursor = cursor(&mut words)?;
+    let (mut count, mut pattern, mut type_name) = (SCAN_COUNT, None, None);
     while let Some(option) = words.next() {
         match option.to_ascii_uppercase().as_slice() {
-            b"COUNT" => {
-                let wanted = words.integer()?;
-                let wanted = u64::try_from(wanted).ok().filter(|wanted| *wanted > 0);
-                count = wanted.ok_or(CommandError::Syntax)?;
-            }
+            b"COUNT" => count = scan_count(&mut words)?,
             b"MATCH" => pattern = Some(words.word()?),
-            b"TYPE" => is_string = is(words.word()?, "string"),
+            b"TYPE" => type_name = Some(words.word()?),
             _ => return Err(CommandError::Syntax),
         }
     }
@@ -379,6 +390,6 @@ pub(super) fn scan(mut words: Words<'_>) -> Parsed<'_> {
         cursor,
         count,
         pattern,
-        is_string,
+        type_name,
     }))
 }

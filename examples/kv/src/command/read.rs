@@ -1,6 +1,6 @@
 //! Commands that look into the map.
 
-use super::Args;
+use super::{Args, Block, Follow, HashRead, StreamRead};
 
 /// A command that looks into the map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,9 +38,15 @@ pub enum Read<'a> {
         count: u64,
         /// `MATCH`.
         pattern: Option<&'a [u8]>,
-        /// Whether keys of the `TYPE` are strings, as all are.
-        is_string: bool,
+        /// `TYPE`.
+        type_name: Option<&'a [u8]>,
     },
+    /// A question about the hash of a key.
+    Hash(&'a [u8], HashRead<'a>),
+    /// A question about the stream of a key.
+    Stream(&'a [u8], StreamRead<'a>),
+    /// `XREAD`. In a transaction or a script it does not wait.
+    Follow(Follow<'a>, Option<Block>),
 }
 
 impl<'a> Read<'a> {
@@ -48,6 +54,7 @@ impl<'a> Read<'a> {
     pub fn keys(&self, show: &mut dyn FnMut(&'a [u8])) {
         match *self {
             Self::GetMany(keys) | Self::Exists(keys) => keys.iter().for_each(show),
+            Self::Follow(follow, _) => follow.keys.iter().for_each(show),
             _ => self.first_key().into_iter().for_each(show),
         }
     }
@@ -58,6 +65,8 @@ impl<'a> Read<'a> {
             Self::Get(key) | Self::Length(key) | Self::Type(key) => Some(key),
             Self::LifetimeSeconds(key) | Self::LifetimeMillis(key) => Some(key),
             Self::ExpirySeconds(key) | Self::ExpiryMillis(key) => Some(key),
+            Self::Hash(key, _) | Self::Stream(key, _) => Some(key),
+            Self::Follow(follow, _) => follow.keys.at(0),
             Self::Size | Self::Keys { .. } | Self::Scan { .. } => None,
             Self::GetMany(keys) | Self::Exists(keys) => keys.at(0),
         }

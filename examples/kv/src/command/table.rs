@@ -4,7 +4,8 @@
 //! key positions where to find the keys whose slot decides the node. So it is one table that both the
 //! parser and `COMMAND` go by; they cannot disagree.
 
-use super::{Command, CommandError, Describe, Words, admin, client, keys, script};
+use super::{Command, CommandError, Describe, Read, Words, Write, admin, client, keys, script};
+use super::{group, hash, stream};
 use resp::decode::Args;
 use resp::encode::Encoder;
 
@@ -37,6 +38,10 @@ impl Access {
 pub enum Group {
     /// Values.
     String,
+    /// Fields with values.
+    Hash,
+    /// Entries in order, and groups that read them.
+    Stream,
     /// Keys, whatever they hold.
     Generic,
     /// Several commands at once.
@@ -58,6 +63,8 @@ impl Group {
     pub const fn name(self) -> &'static str {
         match self {
             Self::String => "string",
+            Self::Hash => "hash",
+            Self::Stream => "stream",
             Self::Generic => "generic",
             Self::Transactions => "transactions",
             Self::Scripting => "scripting",
@@ -76,6 +83,10 @@ pub enum Keys {
     None,
     /// Argument 1.
     First,
+    /// Argument 2, behind a subcommand.
+    Second,
+    /// The first half of what follows `STREAMS`. Clients ask `COMMAND GETKEYS` for them.
+    Streams,
     /// From argument 1 to the last.
     All,
     /// From argument 1 to the last, every other one.
@@ -86,7 +97,8 @@ impl Keys {
     /// The first, the last (negative: from the end), and the step between them.
     const fn positions(self) -> (i64, i64, i64) {
         match self {
-            Self::None => (0, 0, 0),
+            Self::None | Self::Streams => (0, 0, 0),
+            Self::Second => (2, 2, 1),
             Self::First => (1, 1, 1),
             Self::All => (1, -1, 1),
             Self::EveryOther => (1, -1, 2),
@@ -134,14 +146,35 @@ impl Specification {
         }
     }
 
+    /// The keys among the words of a request for this command.
+    pub fn keys_of<'a>(&self, args: Args<'a>) -> Vec<&'a [u8]> {
+        let behind = args.iter().skip(1);
+        match self.keys {
+            Keys::None => Vec::new(),
+            Keys::First => behind.take(1).collect(),
+            Keys::Second => behind.skip(1).take(1).collect(),
+            Keys::All => behind.collect(),
+            Keys::EveryOther => behind.step_by(2).collect(),
+            Keys::Streams => match self.understand(args) {
+                Ok(Command::Read(Read::Follow(follow, _))) => follow.keys.iter().collect(),
+                Ok(Command::Write(Write::ReadGroup(read, _))) => read.keys.iter().collect(),
+                _ => Vec::new(),
+            },
+        }
+    }
+
     /// The row as `COMMAND` shows it: the first six columns, and four that newer clients expect.
     fn describe(&self, encoder: &mut Encoder<'_>) {
         let (first, last, step) = self.keys.positions();
         encoder.array(10);
         encoder.bulk(self.name.as_bytes());
         encoder.integer(self.arity);
-        encoder.set(1);
+        let is_movable = self.keys == Keys::Streams;
+        encoder.set(1 + usize::from(is_movable));
         encoder.simple(self.access.flag());
+        if is_movable {
+            encoder.simple("movablekeys");
+        }
         encoder.integer(first);
         encoder.integer(last);
         encoder.integer(step);
@@ -189,6 +222,13 @@ commands! {
     "mget" -2 String ReadOnly All "" keys::get_many, "Returns the values of keys.";
     "mset" -3 String Write EveryOther "" keys::set_many, "Gives keys values, all at once.";
     "ping" -1 Connection Fast None "" admin::ping, "Answers PONG, or the argument.";
+    "hget" 3 Hash ReadOnly First "" hash::get, "Returns the value of a field.";
+    "hset" -4 Hash Write First "" hash::set, "Gives fields values.";
+    "hgetall" 2 Hash ReadOnly First "" hash::all, "Returns all fields and their values.";
+    "xadd" -5 Stream Write First "NOMKSTREAM MAXLEN MINID LIMIT" stream::add, "Appends an entry to a stream.";
+    "xreadgroup" -7 Stream Write Streams "COUNT BLOCK NOACK" stream::read_group, "Hands entries to one consumer of a group.";
+    "xack" -4 Stream Write First "" group::acknowledge, "Says that a consumer is done with entries.";
+    "xread" -4 Stream ReadOnly Streams "COUNT BLOCK" stream::follow, "Returns the entries behind an id, or waits for some.";
     "exists" -2 Generic ReadOnly All "" keys::exists, "Counts how many of the keys there are.";
     "expire" -3 Generic Write First "NX XX GT LT" keys::expire_seconds, "Lets a key go away after seconds.";
     "pexpire" -3 Generic Write First "NX XX GT LT" keys::expire_millis, "Lets a key go away after milliseconds.";
@@ -212,9 +252,33 @@ commands! {
     "getset" 3 String Write First "" keys::get_and_set, "Gives a key a value and returns the one before.";
     "unlink" -2 Generic Write All "" keys::delete, "Removes keys.";
     "strlen" 2 String ReadOnly First "" keys::length, "Returns how long the value of a key is.";
-    "type" 2 Generic ReadOnly First "" keys::kind, "Returns what a key holds: string or none.";
+    "type" 2 Generic ReadOnly First "" keys::kind, "Returns what a key holds: string, hash, stream or none.";
     "expiretime" 2 Generic ReadOnly First "" keys::expiry_seconds, "Returns at which Unix time in seconds a key goes away.";
     "pexpiretime" 2 Generic ReadOnly First "" keys::expiry_millis, "Returns at which Unix time in milliseconds a key goes away.";
+    "hmget" -3 Hash ReadOnly First "" hash::get_many, "Returns the values of fields.";
+    "hmset" -4 Hash Write First "" hash::set_many, "Gives fields values.";
+    "hsetnx" 4 Hash Write First "" hash::set_new, "Gives a field a value unless it has one.";
+    "hdel" -3 Hash Write First "" hash::delete, "Removes fields.";
+    "hincrby" 4 Hash Write First "" hash::add, "Adds to the whole number in a field.";
+    "hincrbyfloat" 4 Hash Write First "" hash::add_decimal, "Adds to the decimal number in a field.";
+    "hexists" 3 Hash ReadOnly First "" hash::exists, "Returns whether there is such a field.";
+    "hlen" 2 Hash ReadOnly First "" hash::size, "Counts the fields.";
+    "hstrlen" 3 Hash ReadOnly First "" hash::length, "Returns how long the value of a field is.";
+    "hkeys" 2 Hash ReadOnly First "" hash::fields, "Returns all fields.";
+    "hvals" 2 Hash ReadOnly First "" hash::values, "Returns the values of all fields.";
+    "hscan" -3 Hash ReadOnly First "MATCH COUNT NOVALUES" hash::scan, "Returns some fields, and where to go on.";
+    "hrandfield" -2 Hash ReadOnly First "WITHVALUES" hash::sample, "Returns fields by chance.";
+    "xlen" 2 Stream ReadOnly First "" stream::size, "Counts the entries.";
+    "xrange" -4 Stream ReadOnly First "COUNT" stream::range, "Returns the entries between two ids, oldest first.";
+    "xrevrange" -4 Stream ReadOnly First "COUNT" stream::reversed, "Returns the entries between two ids, newest first.";
+    "xtrim" -4 Stream Write First "MAXLEN MINID LIMIT" stream::trim, "Removes the oldest entries.";
+    "xdel" -3 Stream Write First "" stream::delete, "Removes entries.";
+    "xsetid" -3 Stream Write First "ENTRIESADDED MAXDELETEDID" stream::set_id, "Sets the id that the next entry has to exceed.";
+    "xgroup" -2 Stream Write Second "CREATE SETID DESTROY CREATECONSUMER DELCONSUMER" group::manage, "Creates and removes groups and consumers.";
+    "xpending" -3 Stream ReadOnly First "IDLE" group::pending, "Returns what was handed out and not acknowledged.";
+    "xclaim" -6 Stream Write First "IDLE TIME RETRYCOUNT FORCE JUSTID LASTID" group::claim, "Hands pending entries to another consumer.";
+    "xautoclaim" -6 Stream Write First "COUNT JUSTID" group::claim_next, "Hands the next idle entries to another consumer.";
+    "xinfo" -2 Stream ReadOnly Second "STREAM GROUPS CONSUMERS" group::info, "Describes a stream, its groups or their consumers.";
     "dbsize" 1 Server ReadOnly None "" keys::size, "Counts the keys.";
     "keys" 2 Generic ReadOnly None "" keys::list, "Returns all keys that look like a pattern.";
     "scan" -2 Generic ReadOnly None "MATCH COUNT TYPE" keys::scan, "Returns some keys, and where to go on.";
@@ -234,7 +298,7 @@ commands! {
     "reset" 1 Connection Fast None "" admin::reset, "Makes the connection as new.";
     "client" -2 Connection Fast None "GETNAME ID INFO KILL LIST NO-EVICT NO-TOUCH SETINFO SETNAME" client::client, "Names the connection, lists clients, ends connections.";
     "cluster" -2 Cluster Fast None "INFO KEYSLOT MYID NODES SHARDS SLOTS" admin::cluster, "Says which node serves what.";
-    "command" -1 Server Fast None "COUNT DOCS INFO LIST" admin::describe, "Describes commands.";
+    "command" -1 Server Fast None "COUNT DOCS GETKEYS INFO LIST" admin::describe, "Describes commands.";
     "config" -2 Server Admin None "GET" admin::config, "Reads settings.";
     "info" -1 Server Fast None "" admin::info, "Returns facts about this node.";
     "eval" -3 Scripting Write None "" script::run, "Releases or extends a lock, by a script for that.";
@@ -266,8 +330,24 @@ pub fn answer(question: &Describe<'_>, encoder: &mut Encoder<'_>) {
         Describe::Count => encoder.count(COMMANDS.len()),
         Describe::List => list(encoder),
         Describe::Docs(names) => document(names, encoder),
+        Describe::Keys(request) => list_keys(request, encoder),
         Describe::Help(name) => help(name, encoder),
     }
+}
+
+fn list_keys(request: Args<'_>, encoder: &mut Encoder<'_>) {
+    let Some(row) = request.at(0).and_then(find) else {
+        return encoder.error("ERR Invalid command specified");
+    };
+    if !row.accepts(request.len()) {
+        return encoder.error("ERR Invalid number of arguments specified for command");
+    }
+    let keys = row.keys_of(request);
+    if keys.is_empty() {
+        return encoder.error("ERR The command has no key arguments");
+    }
+    encoder.array(keys.len());
+    keys.iter().for_each(|key| encoder.bulk(key));
 }
 
 fn help(name: &str, encoder: &mut Encoder<'_>) {

@@ -1,7 +1,9 @@
 //! Commands that change the map, and the operations that they become.
 
+use super::Block;
 use crate::operation::{
-    Answer, Change, Comparison, Condition, ExpireCondition, Expiry, Operation, Strings, Transaction,
+    Answer, Change, Comparison, Condition, ExpireCondition, Expiry, GroupRead, HashChange,
+    Operation, StreamChange, Strings, Transaction,
 };
 use crate::timestamp::{Now, Timestamp};
 
@@ -68,6 +70,12 @@ pub enum Write<'a> {
     },
     /// `PERSIST`.
     Persist(&'a [u8]),
+    /// A change to the hash of a key.
+    Hash(&'a [u8], HashChange<'a>),
+    /// A change to the stream of a key.
+    Stream(&'a [u8], StreamChange<'a>),
+    /// `XREADGROUP`. In a transaction or a script it does not wait.
+    ReadGroup(GroupRead<'a>, Option<Block>),
     /// `FLUSHALL`, `FLUSHDB`.
     Clear,
     /// `PUBLISH`, `SPUBLISH`.
@@ -149,20 +157,24 @@ impl<'a> Write<'a> {
             Self::SetMany(strings) => Change::SetMany(strings),
             Self::SetManyNew(strings) => Change::SetManyNew(strings),
             Self::Append { key, value } => Change::Append { key, value },
-            Self::Delete(keys) | Self::Take(keys) => Change::Delete(keys),
-            Self::DeleteIf { key, comparison } => Change::DeleteIf { key, comparison },
-            Self::GetAndExpire { key, at: None } => Change::Persist { key },
-            Self::GetAndExpire { key, at: Some(at) } => Change::Expire {
-                key,
-                at: at.since(now),
-                condition: ExpireCondition::Always,
+            Self::Delete(keys) => Change::Delete(keys),
+            Self::Take(keys) => Change::Take {
+                key: keys.iter().next().unwrap_or_default(),
             },
+            Self::DeleteIf { key, comparison } => Change::DeleteIf { key, comparison },
+            Self::GetAndExpire { key, at } => {
+                let at = at.map(|at| at.since(now));
+                Change::GetAndExpire { key, at }
+            }
             Self::Add { key, by } => Change::Add { key, by },
             Self::Expire { key, at, condition } => {
                 let at = at.since(now);
                 Change::Expire { key, at, condition }
             }
             Self::Persist(key) => Change::Persist { key },
+            Self::Hash(key, change) => Change::Hash(key, change),
+            Self::Stream(key, change) => Change::Stream(key, now.time, change),
+            Self::ReadGroup(read, _) => Change::ReadGroup(now.time, read),
             Self::Clear => Change::Clear,
             Self::Publish {
                 channel,
@@ -179,7 +191,7 @@ impl<'a> Write<'a> {
         }
     }
 
-    /// When its key goes away, if the client said so.
+    /// The time in its change: when the key goes away, if the client said so, or now for a stream.
     pub fn when(&self) -> Option<When> {
         match *self {
             Self::Set {
@@ -188,6 +200,7 @@ impl<'a> Write<'a> {
             } => Some(when),
             Self::Expire { at, .. } => Some(at),
             Self::GetAndExpire { at, .. } => at,
+            Self::Stream(..) | Self::ReadGroup(..) => Some(When::In(0)),
             _ => None,
         }
     }
@@ -198,7 +211,9 @@ impl<'a> Write<'a> {
             Self::Set { key, .. } | Self::Add { key, .. } => Some(key),
             Self::Append { key, .. } | Self::DeleteIf { key, .. } => Some(key),
             Self::Expire { key, .. } | Self::GetAndExpire { key, .. } => Some(key),
-            Self::Persist(key) | Self::Publish { channel: key, .. } => Some(key),
+            Self::Persist(key) | Self::Hash(key, _) | Self::Stream(key, _) => Some(key),
+            Self::ReadGroup(read, _) => read.keys.iter().next(),
+            Self::Publish { channel, .. } => Some(channel),
             Self::SetMany(strings) | Self::SetManyNew(strings) => strings.iter().next(),
             Self::Delete(strings) | Self::Take(strings) => strings.iter().next(),
             Self::Clear | Self::Transaction(_) => None,

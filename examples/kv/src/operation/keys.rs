@@ -1,6 +1,6 @@
 //! Which keys a change is about, and what subscribers hear of it.
 
-use super::Change;
+use super::{Change, GroupChange, HashChange, StreamChange};
 
 impl<'a> Change<'a> {
     /// Shows each key that it looks at or changes. [`Change::Clear`] names none.
@@ -11,7 +11,12 @@ impl<'a> Change<'a> {
             | Change::DeleteIf { key, .. }
             | Change::Add { key, .. }
             | Change::Expire { key, .. }
-            | Change::Persist { key } => show(key),
+            | Change::Persist { key }
+            | Change::Take { key }
+            | Change::GetAndExpire { key, .. }
+            | Change::Hash(key, _)
+            | Change::Stream(key, ..) => show(key),
+            Change::ReadGroup(_, read) => read.keys.iter().for_each(show),
             Change::SetMany(strings) | Change::SetManyNew(strings) => {
                 strings.pairs().for_each(|(key, _)| show(key));
             }
@@ -35,11 +40,34 @@ impl<'a> Change<'a> {
         match self {
             Change::Set { .. } | Change::SetMany(_) | Change::SetManyNew(_) => "set",
             Change::Append { .. } => "append",
-            Change::Delete(_) | Change::DeleteIf { .. } => "del",
+            Change::Delete(_) | Change::DeleteIf { .. } | Change::Take { .. } => "del",
             Change::Add { .. } => "incrby",
-            Change::Expire { .. } => "expire",
-            Change::Persist { .. } => "persist",
-            Change::Clear
+            Change::Expire { .. } | Change::GetAndExpire { at: Some(_), .. } => "expire",
+            Change::Persist { .. } | Change::GetAndExpire { at: None, .. } => "persist",
+            Change::Hash(_, change) => match change {
+                HashChange::Set { .. } | HashChange::SetNew { .. } => "hset",
+                HashChange::Delete { .. } => "hdel",
+                HashChange::Add { .. } => "hincrby",
+                HashChange::AddDecimal { .. } => "hincrbyfloat",
+            },
+            Change::Stream(_, _, change) => match change {
+                StreamChange::Add { .. } => "xadd",
+                StreamChange::Trim { .. } => "xtrim",
+                StreamChange::Delete { .. } => "xdel",
+                StreamChange::SetId { .. } => "xsetid",
+                StreamChange::CreateGroup { .. } => "xgroup-create",
+                StreamChange::Group { change, .. } => match change {
+                    GroupChange::Move { .. } => "xgroup-setid",
+                    GroupChange::Destroy => "xgroup-destroy",
+                    GroupChange::CreateConsumer { .. } => "xgroup-createconsumer",
+                    GroupChange::DeleteConsumer { .. } => "xgroup-delconsumer",
+                    GroupChange::Acknowledge { .. }
+                    | GroupChange::Claim { .. }
+                    | GroupChange::ClaimNext { .. } => "",
+                },
+            },
+            Change::ReadGroup(..)
+            | Change::Clear
             | Change::Transaction(_)
             | Change::Publish { .. }
             | Change::Address { .. }

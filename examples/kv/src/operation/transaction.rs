@@ -80,7 +80,7 @@ pub struct Draft {
     changes: Gathered,
 }
 
-/// Where in a draft the time stands at which a key goes away.
+/// Where in a draft the time of a change stands: when its key goes away, or when a stream is changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimePlace(usize);
 
@@ -97,7 +97,7 @@ impl Draft {
         self.watched.clear();
     }
 
-    /// Adds a change behind the others. If it says when a key goes away, that can still be [changed](Self::set_time).
+    /// Adds a change behind the others. If it has a time, that can still be [changed](Self::set_time).
     pub fn add(&mut self, change: &Change<'_>) -> Option<TimePlace> {
         if self.changes.strings().is_empty() {
             self.changes.reserve(ROOM_AT_FIRST);
@@ -109,7 +109,7 @@ impl Draft {
         place.map(TimePlace)
     }
 
-    /// Sets the time at which a key goes away.
+    /// Sets the time of a change.
     pub fn set_time(&mut self, place: TimePlace, time: Timestamp) {
         let bytes = self.changes.bytes_mut().get_mut(place.0..);
         if let Some(bytes) = bytes.and_then(<[u8]>::first_chunk_mut) {

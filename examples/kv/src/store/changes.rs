@@ -1,7 +1,7 @@
 //! What each kind of operation does to one key, or to some.
 
-use super::{Outcome, Store, VALUE_BYTES_MAX};
-use crate::operation::{Answer, Condition, ExpireCondition, Expiry, Strings, integer};
+use super::{Outcome, Store, VALUE_BYTES_MAX, WrongType};
+use crate::operation::{Answer, Comparison, Condition, ExpireCondition, Expiry, Strings, integer};
 use crate::timestamp::Timestamp;
 
 impl Store {
@@ -19,16 +19,21 @@ impl Store {
             return Outcome::Done;
         }
         let previous = self.live(key, self.clock);
+        let held = previous.and_then(|entry| entry.value().string());
+        let is_looked_at = answer == Answer::Previous || matches!(condition, Condition::If(_));
+        if is_looked_at && previous.is_some() && held.is_none() {
+            return Outcome::WrongType;
+        }
         let met = match condition {
             Condition::Always => true,
             Condition::IfAbsent => previous.is_none(),
             Condition::IfPresent => previous.is_some(),
-            Condition::If(comparison) => comparison.is_met(previous.map(|entry| entry.value())),
+            Condition::If(comparison) => comparison.is_met(held),
         };
         let outcome = match answer {
             Answer::Status if met => Outcome::Done,
             Answer::Status => Outcome::Refused,
-            Answer::Previous => Outcome::Value(previous.map(|entry| entry.value().into())),
+            Answer::Previous => Outcome::Value(held.map(Box::from)),
             Answer::Count => Outcome::Integer(i64::from(met)),
         };
         let is_timed = matches!(expiry, Expiry::At(_));
@@ -51,12 +56,42 @@ impl Store {
         count(deleted)
     }
 
-    pub(super) fn add(&mut self, key: &[u8], by: i64) -> Outcome {
-        let (value, expiry) = match self.live(key, self.clock) {
-            None => (Some(0), None),
-            Some(entry) => (integer(entry.value()), entry.expiry()),
+    pub(super) fn delete_if(&mut self, key: &[u8], comparison: Comparison<'_>) -> Outcome {
+        let Ok(held) = self.string(key, self.clock) else {
+            return Outcome::WrongType;
         };
-        let Some(value) = value else {
+        count(usize::from(comparison.is_met(held) && self.remove(key)))
+    }
+
+    pub(super) fn get_and_expire(&mut self, key: &[u8], at: Option<Timestamp>) -> Outcome {
+        let Ok(held) = self.string(key, self.clock) else {
+            return Outcome::WrongType;
+        };
+        let outcome = Outcome::Value(held.map(Box::from));
+        match at {
+            Some(at) => self.expire(key, at, ExpireCondition::Always),
+            None => self.persist(key),
+        };
+        outcome
+    }
+
+    /// The string that a key holds, and when it goes away; `absent` if there is no such key.
+    fn string_or<'a>(
+        &'a self,
+        key: &[u8],
+        absent: &'a [u8],
+    ) -> Result<(&'a [u8], Option<Timestamp>), WrongType> {
+        match self.live(key, self.clock) {
+            None => Ok((absent, None)),
+            Some(entry) => Ok((entry.value().string().ok_or(WrongType)?, entry.expiry())),
+        }
+    }
+
+    pub(super) fn add(&mut self, key: &[u8], by: i64) -> Outcome {
+        let Ok((held, expiry)) = self.string_or(key, b"0") else {
+            return Outcome::WrongType;
+        };
+        let Some(value) = integer(held) else {
             return Outcome::NotAnInteger;
         };
         let Some(sum) = value.checked_add(by) else {
@@ -67,9 +102,8 @@ impl Store {
     }
 
     pub(super) fn append(&mut self, key: &[u8], value: &[u8]) -> Outcome {
-        let (before, expiry) = match self.live(key, self.clock) {
-            None => (&[][..], None),
-            Some(entry) => (entry.value(), entry.expiry()),
+        let Ok((before, expiry)) = self.string_or(key, b"") else {
+            return Outcome::WrongType;
         };
         if before.len() + value.len() > VALUE_BYTES_MAX {
             return Outcome::TooLong;

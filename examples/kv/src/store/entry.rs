@@ -1,81 +1,124 @@
-//! A key and all that the map holds of it, in one piece of memory.
+//! A key and all that the map holds of it.
 //!
-//! A large map does not fit the caches of a processor, and then an access costs as much as there are places to look at. With a piece
-//! for the key and one for the value these were twice as many, and the table itself three times as large.
-//!
-//! The piece has the length of the key, what becomes of the key (1 byte), when (8), the key, and the value.
+//! A large map does not fit the caches of a processor, and then an access costs as much as there are places to look at. So a string
+//! lies in one piece of memory with its key. The piece begins with one byte: what becomes of the key (2 bits) and the length of
+//! the key (6 bits). Then come the length of a longer key, the time if the key goes away (8 bytes), the key, and the value.
 
+use super::value::{Collection, Value};
 use crate::timestamp::Timestamp;
-
-const LENGTH_BYTES: usize = size_of::<usize>();
 
 /// The key stays.
 const STAYS: u8 = 0;
-/// It goes away at the time behind.
+/// It goes away at the time before it.
 const EXPIRES: u8 = 1;
 /// It was removed: this stands in front of an older entry.
 const REMOVED: u8 = 2;
+const FATE_BITS: u8 = 2;
+/// The length of the key does not fit the first byte, and follows it.
+const LONG: u8 = u8::MAX >> FATE_BITS;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Entry(Box<[u8]>);
+pub(super) enum Entry {
+    String(Box<[u8]>),
+    Collection(Box<Keyed>),
+}
 
-/// What becomes of a key, and when.
-type Fate = [u8; 9];
+// The table has a place of this size for each key, and as many that are free.
+const _: () = assert!(size_of::<Entry>() == size_of::<Box<[u8]>>());
 
-fn fate(expiry: Option<Timestamp>) -> Fate {
-    let mut fate = [STAYS; 9];
-    if let (Some(at), [kind, time @ ..]) = (expiry, &mut fate) {
-        *kind = EXPIRES;
-        *time = at.0.to_le_bytes();
+/// A hash or a stream with its key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Keyed {
+    key: Box<[u8]>,
+    expiry: Option<Timestamp>,
+    collection: Collection,
+}
+
+/// What lies in the piece of a string.
+#[derive(Default)]
+struct Unpacked<'a> {
+    expiry: Option<Timestamp>,
+    key: &'a [u8],
+    value: &'a [u8],
+}
+
+fn pack(fate: u8, Unpacked { expiry, key, value }: Unpacked<'_>) -> Box<[u8]> {
+    let short = u8::try_from(key.len()).map_or(LONG, |len| len.min(LONG));
+    let long = (short == LONG).then(|| key.len().to_ne_bytes());
+    let time = expiry.map(|at| at.0.to_le_bytes());
+    let long = long.as_ref().map_or(&[][..], |bytes| bytes);
+    let time = time.as_ref().map_or(&[][..], |bytes| bytes);
+    let first = [short << FATE_BITS | fate];
+    [&first, long, time, key, value].concat().into()
+}
+
+#[inline]
+fn unpack(piece: &[u8]) -> Option<Unpacked<'_>> {
+    let (first, mut rest) = piece.split_first()?;
+    let mut len = usize::from(first >> FATE_BITS);
+    if len == usize::from(LONG) {
+        let (long, tail) = rest.split_first_chunk()?;
+        (len, rest) = (usize::from_ne_bytes(*long), tail);
     }
-    fate
+    let mut expiry = None;
+    if first & EXPIRES != 0 {
+        let (time, tail) = rest.split_first_chunk()?;
+        (expiry, rest) = (Some(Timestamp(u64::from_le_bytes(*time))), tail);
+    }
+    let (key, value) = rest.split_at_checked(len)?;
+    Some(Unpacked { expiry, key, value })
 }
 
 impl Entry {
     pub(super) fn new(key: &[u8], value: &[u8], expiry: Option<Timestamp>) -> Self {
-        Self::with_fate(key, value, fate(expiry))
+        let fate = expiry.map_or(STAYS, |_| EXPIRES);
+        Self::String(pack(fate, Unpacked { expiry, key, value }))
+    }
+
+    pub(super) fn with(key: &[u8], collection: Collection, expiry: Option<Timestamp>) -> Self {
+        Self::Collection(Box::new(Keyed {
+            key: key.into(),
+            expiry,
+            collection,
+        }))
     }
 
     /// What stands in front of an older entry of a key that was removed.
     pub(super) fn removed(key: &[u8]) -> Self {
-        Self::with_fate(key, &[], [REMOVED; 9])
-    }
-
-    fn with_fate(key: &[u8], value: &[u8], fate: Fate) -> Self {
-        let length = key.len().to_ne_bytes();
-        Self([&length[..], &fate, key, value].concat().into())
-    }
-
-    #[inline]
-    fn fate(&self) -> Fate {
-        let fate = self.0.get(LENGTH_BYTES..).and_then(<[u8]>::first_chunk);
-        fate.copied().unwrap_or_default()
-    }
-
-    /// The key and the value.
-    #[inline]
-    fn halves(&self) -> (&[u8], &[u8]) {
-        let halves = self.0.split_first_chunk().and_then(|(length, rest)| {
-            let texts = rest.get(size_of::<Fate>()..)?;
-            texts.split_at_checked(usize::from_ne_bytes(*length))
-        });
-        halves.unwrap_or_default()
+        let nothing = Unpacked::default();
+        Self::String(pack(REMOVED, Unpacked { key, ..nothing }))
     }
 
     #[inline]
     pub(super) fn key(&self) -> &[u8] {
-        self.halves().0
+        match self {
+            Self::String(piece) => unpack(piece).unwrap_or_default().key,
+            Self::Collection(keyed) => &keyed.key,
+        }
     }
 
     #[inline]
-    pub(super) fn value(&self) -> &[u8] {
-        self.halves().1
+    pub(super) fn value(&self) -> Value<'_> {
+        match self {
+            Self::String(piece) => Value::String(unpack(piece).unwrap_or_default().value),
+            Self::Collection(keyed) => keyed.collection.value(),
+        }
+    }
+
+    pub(super) fn collection_mut(&mut self) -> Option<&mut Collection> {
+        match self {
+            Self::String(_) => None,
+            Self::Collection(keyed) => Some(&mut keyed.collection),
+        }
     }
 
     /// When the key goes away, if it does.
+    #[inline]
     pub(super) fn expiry(&self) -> Option<Timestamp> {
-        let [kind, time @ ..] = self.fate();
-        (kind == EXPIRES).then(|| Timestamp(u64::from_le_bytes(time)))
+        match self {
+            Self::String(piece) => unpack(piece)?.expiry,
+            Self::Collection(keyed) => keyed.expiry,
+        }
     }
 
     pub(super) fn is_live(&self, now: Timestamp) -> bool {
@@ -83,33 +126,65 @@ impl Entry {
     }
 
     pub(super) fn is_removed(&self) -> bool {
-        let [kind, ..] = self.fate();
-        kind == REMOVED
+        matches!(self, Self::String(piece) if piece.first().is_some_and(|first| first & REMOVED != 0))
     }
 
-    /// Gives the key another value, and another time to go away. Returns the time before.
+    /// Gives the key a string, and another time to go away. Returns the time before.
     pub(super) fn put(&mut self, value: &[u8], expiry: Option<Timestamp>) -> Option<Timestamp> {
-        let (key, held) = self.halves();
-        if held.len() != value.len() {
-            let before = self.expiry();
-            *self = Self::new(key, value, expiry);
-            return before;
+        let before = self.expiry();
+        let fits = matches!(self.value(), Value::String(held) if held.len() == value.len());
+        match self {
+            // Values of one size are the usual case, and then the memory is kept.
+            Self::String(piece) if fits => {
+                let start = piece.len() - value.len();
+                piece[start..].copy_from_slice(value);
+                self.expire(expiry);
+            }
+            _ => *self = Self::new(self.key(), value, expiry),
         }
-        // Values of one size are the usual case, and then the memory is kept.
-        let start = self.0.len() - value.len();
-        if let Some(held) = self.0.get_mut(start..) {
-            held.copy_from_slice(value);
-        }
-        self.expire(expiry)
+        before
     }
 
     /// Gives the key another time to go away. Returns the one before.
     pub(super) fn expire(&mut self, expiry: Option<Timestamp>) -> Option<Timestamp> {
-        let before = self.expiry();
-        let place = self.0.get_mut(LENGTH_BYTES..);
-        if let Some(place) = place.and_then(<[u8]>::first_chunk_mut) {
-            *place = fate(expiry);
+        let piece = match self {
+            Self::String(piece) => piece,
+            Self::Collection(keyed) => return core::mem::replace(&mut keyed.expiry, expiry),
+        };
+        let held = unpack(piece).unwrap_or_default();
+        let before = held.expiry;
+        match (before, expiry) {
+            (None, None) => {}
+            (Some(_), Some(at)) => {
+                let end = piece.len() - held.key.len() - held.value.len();
+                piece[end - size_of::<u64>()..end].copy_from_slice(&at.0.to_le_bytes());
+            }
+            _ => *self = Self::new(held.key, held.value, expiry),
         }
         before
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_string_keeps_its_key_and_its_time_at_every_length_of_the_key() {
+        for len in [0, 1, 62, 63, 64, 255, 256, 70_000] {
+            let key = vec![b'k'; len];
+            let (mut entry, mut before) = (Entry::new(&key, b"old", None), None);
+            let times = [Some(5), Some(6), None, None, Some(7), Some(8)];
+            for (value, time) in ["new", "two", "one", "longer", "", ""].iter().zip(times) {
+                let expiry = time.map(Timestamp);
+                assert_eq!(entry.put(value.as_bytes(), expiry), before);
+                assert_eq!(entry.value(), Value::String(value.as_bytes()));
+                assert_eq!((entry.key(), entry.expiry()), (&key[..], expiry));
+                assert!(!entry.is_removed());
+                before = expiry;
+            }
+            let removed = Entry::removed(&key);
+            assert!(removed.is_removed() && removed.key() == key);
+        }
     }
 }

@@ -11,6 +11,9 @@
 //!
 //! Version 3 says besides, behind its version byte, which [`Version`] of operations led to the map (1). It is written only
 //! once that is not the first, so a node that reads no later one can be sent the map as long as it can be sent the log.
+//! Version 4 is written while there are hashes or streams. It is version 3 for the strings, and has before the checksum the number
+//! of the other keys (8); per key in ascending order its expiry (8), the key behind its length, whether it is a stream (1), and what
+//! `Hash::save` or `Stream::save` writes.
 //! Version 1, of which there are no files any more, said nothing of learners.
 //!
 //! The checksum finds damage, not malice: a snapshot comes from the own disk or from a peer. Loading still
@@ -25,16 +28,20 @@ use std::sync::Arc;
 use super::entry::Entry;
 use super::parts::Parts;
 use super::table::Table;
+use super::value::Collection;
 use super::watch::Watches;
-use super::{Address, Store};
+use super::{Address, Hash, Store, Stream, Value};
+use crate::operation::Layout;
 use crate::timestamp::Timestamp;
 use crate::version::Version;
 
 const MAGIC: &[u8; 7] = b"kv-map\n";
 /// That of a map which operations of the first version led to.
 const VERSION: u8 = 2;
-/// That of any other.
+/// That of any other map of strings.
 const VERSION_LATER: u8 = 3;
+/// That of a map with hashes or streams.
+const VERSION_TYPES: u8 = 4;
 /// What is gathered before it is checksummed and written.
 const CHUNK_LEN: usize = 64 * 1024;
 
@@ -59,7 +66,7 @@ impl fmt::Display for LoadError {
             Self::Foreign => formatter.write_str("not a saved map"),
             Self::Version(version) => write!(
                 formatter,
-                "saved map of version {version}; this program reads versions {VERSION} and {VERSION_LATER}"
+                "saved map of version {version}; this program reads versions {VERSION} to {VERSION_TYPES}"
             ),
             Self::Operations(version) => write!(
                 formatter,
@@ -132,7 +139,7 @@ impl Store {
     pub fn load(bytes: &[u8]) -> Result<Self, LoadError> {
         let header = bytes.strip_prefix(MAGIC).ok_or(LoadError::Foreign)?;
         let version = *header.first().ok_or(LoadError::Checksum)?;
-        if ![VERSION, VERSION_LATER].contains(&version) {
+        if !(VERSION..=VERSION_TYPES).contains(&version) {
             return Err(LoadError::Version(version));
         }
         let (body, sum) = bytes.split_last_chunk().ok_or(LoadError::Checksum)?;
@@ -150,7 +157,7 @@ impl Store {
         if operations > Version::LATEST {
             return Err(LoadError::Operations(operations));
         }
-        let store = parse(body).ok_or(LoadError::Malformed)?;
+        let store = parse(body, version).ok_or(LoadError::Malformed)?;
         Ok(Self {
             version: operations,
             ..store
@@ -169,25 +176,31 @@ fn save<'a>(
     sorted.sort_unstable_by(|(first, one), (second, other)| {
         first.cmp(second).then_with(|| one.key().cmp(other.key()))
     });
+    let is_collection = |(_, entry): &mut (_, &Entry)| matches!(entry, Entry::Collection(_));
+    let collections: Vec<_> = sorted
+        .extract_if(.., is_collection)
+        .map(|(_, entry)| entry)
+        .collect();
 
     let mut sink = Sink::new(out);
     sink.push(&[MAGIC])?;
     match version {
         Version::FIRST => sink.push(&[&[VERSION]])?,
-        later => sink.push(&[&[VERSION_LATER, later.number()]])?,
+        later if collections.is_empty() => sink.push(&[&[VERSION_LATER, later.number()]])?,
+        later => sink.push(&[&[VERSION_TYPES, later.number()]])?,
     }
     sink.push(&[&clock.0.to_le_bytes()])?;
     sink.push(&[&length::<u64>(sorted.len())?.to_le_bytes()])?;
     sink.push(&[&length::<u32>(addresses.len())?.to_le_bytes()])?;
     for (_, entry) in sorted {
-        let key = entry.key();
+        let (key, value) = (entry.key(), entry.value().string().unwrap_or_default());
         sink.push(&[
             &length::<u32>(key.len())?.to_le_bytes(),
-            &length::<u32>(entry.value().len())?.to_le_bytes(),
+            &length::<u32>(value.len())?.to_le_bytes(),
             // An expiry of 0 has always passed, so no live entry has one.
             &entry.expiry().unwrap_or_default().0.to_le_bytes(),
             key,
-            entry.value(),
+            value,
         ])?;
     }
     for (node, address) in addresses {
@@ -200,7 +213,45 @@ fn save<'a>(
             address.client.as_bytes(),
         ])?;
     }
+    if !collections.is_empty() {
+        sink.push(&[&length::<u64>(collections.len())?.to_le_bytes()])?;
+    }
+    for entry in collections {
+        save_collection(entry, &mut sink)?;
+    }
     sink.finish()
+}
+
+fn save_collection(entry: &Entry, sink: &mut Sink<'_, impl Write>) -> io::Result<()> {
+    let (mut bytes, mut written) = (Vec::new(), Ok(()));
+    let mut flush = |bytes: &mut Vec<u8>| {
+        if written.is_ok() {
+            written = sink.push(&[bytes]);
+        }
+        bytes.clear();
+    };
+    (entry.expiry().unwrap_or_default(), entry.key()).put(&mut bytes);
+    matches!(entry.value(), Value::Stream(_)).put(&mut bytes);
+    match entry.value() {
+        Value::Hash(hash) => hash.save(&mut bytes, &mut flush),
+        Value::Stream(stream) => stream.save(&mut bytes, &mut flush),
+        Value::String(_) => {}
+    }
+    flush(&mut bytes);
+    written
+}
+
+fn parse_collection(rest: &mut &[u8]) -> Option<Entry> {
+    let (expiry, key): (Timestamp, &[u8]) = Layout::take(rest).ok()?;
+    let collection = match bool::take(rest).ok()? {
+        false => Collection::Hash(Hash::load(rest).ok()?),
+        true => Collection::Stream(Box::new(Stream::load(rest).ok()?)),
+    };
+    Some(Entry::with(
+        key,
+        collection,
+        (expiry.0 != 0).then_some(expiry),
+    ))
 }
 
 /// The first bytes of a key, in an order that is never against that of the keys. Most comparisons need no more, and here they lie side
@@ -212,13 +263,22 @@ fn beginning(key: &[u8]) -> u128 {
     u128::from_be_bytes(bytes)
 }
 
-fn parse(mut rest: &[u8]) -> Option<Store> {
+fn parse(mut rest: &[u8], version: u8) -> Option<Store> {
     let clock = Timestamp(u64::from_le_bytes(take(&mut rest)?));
     let entries_len = usize::try_from(u64::from_le_bytes(take(&mut rest)?)).ok()?;
     let addresses_len = u32::from_le_bytes(take(&mut rest)?);
 
     let mut entries = Parts::default();
     let mut expiring = BTreeSet::new();
+    // Nothing is saved that has expired, and no key twice.
+    let mut add = |entry: Entry| {
+        let (len, is_live) = (entries.len(), entry.is_live(clock));
+        if let Some(expiry) = entry.expiry() {
+            expiring.insert((expiry, entry.key().into()));
+        }
+        entries.insert(entry);
+        (is_live && entries.len() > len).then_some(())
+    };
     let mut last_key: Option<&[u8]> = None;
     for _ in 0..entries_len {
         let key_len = u32::from_le_bytes(take(&mut rest)?);
@@ -230,14 +290,7 @@ fn parse(mut rest: &[u8]) -> Option<Store> {
         if last_key.replace(key).is_some_and(|last| last >= key) {
             return None;
         }
-        let entry = Entry::new(key, value, expiry);
-        if !entry.is_live(clock) {
-            return None;
-        }
-        if let Some(expiry) = expiry {
-            expiring.insert((expiry, key.into()));
-        }
-        entries.insert(entry);
+        add(Entry::new(key, value, expiry))?;
     }
 
     let mut addresses: BTreeMap<u64, Address> = BTreeMap::new();
@@ -262,6 +315,11 @@ fn parse(mut rest: &[u8]) -> Option<Store> {
             is_learner,
         };
         addresses.insert(node, address);
+    }
+    if version == VERSION_TYPES {
+        for _ in 0..u64::from_le_bytes(take(&mut rest)?) {
+            add(parse_collection(&mut rest)?)?;
+        }
     }
     rest.is_empty().then_some(Store {
         news: Default::default(),

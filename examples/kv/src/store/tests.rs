@@ -351,13 +351,13 @@ fn damaged_snapshots_are_refused() {
     }
     assert_eq!(Store::load(b"something else"), Err(LoadError::Foreign));
     // Whole maps of other versions.
-    for version in [1, 4] {
+    for version in [1, 5] {
         let mut other = bytes.clone();
         other[7] = version;
         let refused = Store::load(&other);
         assert_eq!(refused, Err(LoadError::Version(version)));
         let expected =
-            format!("saved map of version {version}; this program reads versions 2 and 3");
+            format!("saved map of version {version}; this program reads versions 2 to 4");
         assert_eq!(LoadError::Version(version).to_string(), expected);
     }
     assert_eq!(

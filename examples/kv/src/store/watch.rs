@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
+use std::task::Waker;
 
 /// Keys are looked through for those that nobody watches any more when there are twice as many as after the last time,
 /// and more than this.
@@ -13,18 +14,32 @@ const KEPT_MIN: usize = 64;
 
 /// Whether any of the keys that one client watches was touched.
 #[derive(Clone, Debug, Default)]
-pub struct Mark(Arc<AtomicBool>);
+pub struct Mark(Arc<Flag>);
+
+#[derive(Debug, Default)]
+struct Flag {
+    is_touched: AtomicBool,
+    waker: Option<Waker>,
+}
 
 impl Mark {
+    /// A mark that wakes a task when it is set.
+    pub fn waking(waker: &Waker) -> Self {
+        Self(Arc::new(Flag {
+            is_touched: AtomicBool::new(false),
+            waker: Some(waker.clone()),
+        }))
+    }
+
     /// Whether one was.
     pub fn is_touched(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
+        self.0.is_touched.load(Ordering::Relaxed)
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Watches {
-    keys: HashMap<Box<[u8]>, Vec<Weak<AtomicBool>>>,
+    keys: HashMap<Box<[u8]>, Vec<Weak<Flag>>>,
     kept: usize,
 }
 
@@ -36,7 +51,11 @@ impl Watches {
             self.kept = self.keys.len();
         }
         let marks = self.keys.entry(key.into()).or_default();
-        marks.retain(|mark| mark.strong_count() > 0);
+        // Thousands may wait for one stream, so the list is looked through only when it would have to grow.
+        if marks.len() == marks.capacity() {
+            marks.retain(|mark| mark.strong_count() > 0);
+            marks.reserve(marks.len());
+        }
         marks.push(Arc::downgrade(&mark.0));
     }
 
@@ -61,9 +80,11 @@ impl Watches {
     }
 }
 
-fn set(marks: &[Weak<AtomicBool>]) {
-    let marks = marks.iter().filter_map(Weak::upgrade);
-    marks.for_each(|mark| mark.store(true, Ordering::Relaxed));
+fn set(marks: &[Weak<Flag>]) {
+    for flag in marks.iter().filter_map(Weak::upgrade) {
+        flag.is_touched.store(true, Ordering::Relaxed);
+        flag.waker.iter().for_each(Waker::wake_by_ref);
+    }
 }
 
 impl Drop for Watches {

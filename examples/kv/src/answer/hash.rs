@@ -1,0 +1,116 @@
+//! Replies about hashes.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+
+use super::{KEYS_MAX, SCAN_MAX, limited, too_many};
+use crate::command::{HashRead, Shown};
+use crate::glob;
+use crate::store::Hash;
+use resp::Protocol;
+use resp::encode::Encoder;
+
+type Pair<'a> = (&'a [u8], &'a [u8]);
+
+pub(super) fn read(hash: &Hash, read: &HashRead<'_>, encoder: &mut Encoder<'_>) {
+    match *read {
+        HashRead::Get(field) => encoder.bulk_or_null(hash.get(field)),
+        HashRead::GetMany(fields) => {
+            encoder.array(fields.len());
+            fields
+                .iter()
+                .for_each(|field| encoder.bulk_or_null(hash.get(field)));
+        }
+        HashRead::Exists(field) => encoder.count(hash.get(field).is_some().into()),
+        HashRead::Length(field) => encoder.count(hash.get(field).map_or(0, <[u8]>::len)),
+        HashRead::Size => encoder.count(hash.len()),
+        HashRead::All(_) if hash.len() > KEYS_MAX => too_many("use HSCAN", encoder),
+        HashRead::All(shown) => {
+            match shown {
+                Shown::Both => encoder.map(hash.len()),
+                Shown::Field | Shown::Value => encoder.array(hash.len()),
+            }
+            hash.iter().for_each(|pair| show(pair, shown, encoder));
+        }
+        HashRead::Any => encoder.bulk_or_null(draw(hash, 1).first().map(|(field, _)| *field)),
+        HashRead::Sample(count, shown) => sample(hash, count, shown, encoder),
+        HashRead::Scan {
+            cursor,
+            count,
+            pattern,
+            shown,
+        } => {
+            let mut fields = hash.numbered(cursor).enumerate().peekable();
+            // A small hash has no numbers to go on from, and is shown whole.
+            let is_next = |(seen, (number, ..)): &(usize, (u64, _, _))| {
+                *number == 0 || *seen < limited(count, SCAN_MAX)
+            };
+            let seen = core::iter::from_fn(|| fields.next_if(is_next));
+            let pairs = seen.map(|(_, (_, field, value))| (field, value));
+            let is_wanted =
+                |(field, _): &Pair<'_>| pattern.is_none_or(|pattern| glob::matches(pattern, field));
+            let pairs: Vec<_> = pairs.filter(is_wanted).collect();
+            let next = fields.next().map_or(0, |(_, (number, ..))| number);
+            encoder.array(2);
+            encoder.bulk(next.to_string().as_bytes());
+            list(&pairs, shown, encoder);
+        }
+    }
+}
+
+fn show((field, value): Pair<'_>, shown: Shown, encoder: &mut Encoder<'_>) {
+    if shown != Shown::Value {
+        encoder.bulk(field);
+    }
+    if shown != Shown::Field {
+        encoder.bulk(value);
+    }
+}
+
+fn list(pairs: &[Pair<'_>], shown: Shown, encoder: &mut Encoder<'_>) {
+    encoder.array(pairs.len() * if shown == Shown::Both { 2 } else { 1 });
+    pairs.iter().for_each(|pair| show(*pair, shown, encoder));
+}
+
+fn sample(hash: &Hash, count: i64, shown: Shown, encoder: &mut Encoder<'_>) {
+    let len = hash.len() as u64;
+    let drawn = if count < 0 {
+        count.unsigned_abs()
+    } else {
+        len.min(count.unsigned_abs())
+    };
+    if drawn > SCAN_MAX as u64 {
+        return encoder.error(&format!(
+            "ERR HRANDFIELD draws at most {SCAN_MAX} fields at once"
+        ));
+    }
+    let pairs = draw(hash, count);
+    if shown == Shown::Field || encoder.protocol() == Protocol::Resp2 {
+        return list(&pairs, shown, encoder);
+    }
+    encoder.array(pairs.len());
+    pairs.iter().for_each(|pair| list(&[*pair], shown, encoder));
+}
+
+/// Fields by chance, each at most once unless the count is negative.
+fn draw(hash: &Hash, count: i64) -> Vec<Pair<'_>> {
+    let (len, chance) = (hash.len(), RandomState::new());
+    let wanted = limited(count.unsigned_abs(), SCAN_MAX);
+    let below = |turn: usize, end: usize| (chance.hash_one(turn) as usize).checked_rem(end);
+    if count < 0 {
+        return (0..wanted)
+            .filter_map(|turn| hash.nth(below(turn, len)?))
+            .collect();
+    }
+    if wanted >= len {
+        return hash.iter().collect();
+    }
+    // The first steps of a shuffle, which remembers only the places that have changed.
+    let mut moved = HashMap::new();
+    let next = |turn: usize| {
+        let place = turn + below(turn, len - turn)?;
+        let first = moved.get(&turn).copied().unwrap_or(turn);
+        hash.nth(moved.insert(place, first).unwrap_or(place))
+    };
+    (0..wanted).filter_map(next).collect()
+}

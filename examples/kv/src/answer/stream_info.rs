@@ -1,0 +1,127 @@
+//! What `XINFO` says of a stream, its groups and their consumers.
+
+use super::stream::{entry, id, number};
+use crate::operation::Id;
+use crate::store::Stream;
+use crate::store::stream::{Entries, Group};
+use crate::timestamp::Timestamp;
+use resp::encode::Encoder;
+
+/// Writes the name of a fact; its value has to follow.
+fn named<'a, 'b>(name: &str, encoder: &'a mut Encoder<'b>) -> &'a mut Encoder<'b> {
+    encoder.bulk(name.as_bytes());
+    encoder
+}
+
+/// The seven facts with which both forms of `XINFO STREAM` begin.
+fn head(entries: &Entries, encoder: &mut Encoder<'_>) {
+    named("length", encoder).count(entries.len());
+    // There is no radix tree here, but clients expect these two.
+    named("radix-tree-keys", encoder).count(0);
+    named("radix-tree-nodes", encoder).count(0);
+    id(entries.last, named("last-generated-id", encoder));
+    id(entries.deleted, named("max-deleted-entry-id", encoder));
+    number(entries.added, named("entries-added", encoder));
+    id(entries.first(), named("recorded-first-entry-id", encoder));
+}
+
+/// The three facts that say how far a group has read.
+fn progress(group: &Group, entries: &Entries, encoder: &mut Encoder<'_>) {
+    id(group.last, named("last-delivered-id", encoder));
+    for (name, known) in [("entries-read", group.read), ("lag", group.lag(entries))] {
+        match known {
+            Some(known) => number(known, named(name, encoder)),
+            None => named(name, encoder).null(),
+        }
+    }
+}
+
+fn number_or_never(known: Option<u64>, encoder: &mut Encoder<'_>) {
+    match known {
+        Some(known) => number(known, encoder),
+        None => encoder.integer(-1),
+    }
+}
+
+pub(super) fn stream(stream: &Stream, encoder: &mut Encoder<'_>) {
+    let entries = stream.entries();
+    encoder.map(10);
+    head(entries, encoder);
+    named("groups", encoder).count(stream.groups().len());
+    let first = ("first-entry", entries.up_from(Id::ZERO).next());
+    let last = ("last-entry", entries.down_from(Id::MAX).next());
+    for (name, found) in [first, last] {
+        match found {
+            Some((id, fields)) => entry(*id, Some(fields), named(name, encoder)),
+            None => named(name, encoder).null(),
+        }
+    }
+}
+
+pub(super) fn groups(stream: &Stream, encoder: &mut Encoder<'_>) {
+    encoder.array(stream.groups().len());
+    for (name, group) in stream.groups() {
+        encoder.map(6);
+        named("name", encoder).bulk(name);
+        named("consumers", encoder).count(group.consumers().len());
+        named("pending", encoder).count(group.pending_len());
+        progress(group, stream.entries(), encoder);
+    }
+}
+
+pub(super) fn consumers(group: &Group, now: Timestamp, encoder: &mut Encoder<'_>) {
+    encoder.array(group.consumers().len());
+    for (name, consumer) in group.consumers() {
+        encoder.map(4);
+        named("name", encoder).bulk(name);
+        named("pending", encoder).count(consumer.pending_len());
+        number(now.millis_since(consumer.seen), named("idle", encoder));
+        let inactive = consumer.active.map(|at| now.millis_since(at));
+        number_or_never(inactive, named("inactive", encoder));
+    }
+}
+
+/// With at most `count` entries in each list.
+pub(super) fn full(stream: &Stream, count: usize, encoder: &mut Encoder<'_>) {
+    let entries = stream.entries();
+    encoder.map(9);
+    head(entries, encoder);
+    named("entries", encoder).array(entries.len().min(count));
+    for (id, fields) in entries.up_from(Id::ZERO).take(count) {
+        entry(*id, Some(fields), encoder);
+    }
+    named("groups", encoder).array(stream.groups().len());
+    for (name, group) in stream.groups() {
+        encoder.map(7);
+        named("name", encoder).bulk(name);
+        progress(group, entries, encoder);
+        named("pel-count", encoder).count(group.pending_len());
+        pending(group, None, count, encoder);
+        named("consumers", encoder).array(group.consumers().len());
+        for (name, consumer) in group.consumers() {
+            encoder.map(5);
+            named("name", encoder).bulk(name);
+            number(consumer.seen.0, named("seen-time", encoder));
+            number_or_never(
+                consumer.active.map(|at| at.0),
+                named("active-time", encoder),
+            );
+            named("pel-count", encoder).count(consumer.pending_len());
+            pending(group, Some(name), count, encoder);
+        }
+    }
+}
+
+fn pending(group: &Group, consumer: Option<&[u8]>, count: usize, encoder: &mut Encoder<'_>) {
+    let shown: Vec<_> = group.pending(Id::ZERO, consumer).take(count).collect();
+    named("pending", encoder).array(shown.len());
+    for (pending, delivery) in shown {
+        encoder.array(3 + usize::from(consumer.is_none()));
+        id(pending, encoder);
+        if consumer.is_none() {
+            encoder.bulk(&delivery.consumer);
+        }
+        number(delivery.at.0, encoder);
+        number(delivery.count, encoder);
+    }
+}

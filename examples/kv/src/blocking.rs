@@ -1,0 +1,324 @@
+//! Clients that wait for entries of streams: `XREAD` and `XREADGROUP` with `BLOCK`.
+//!
+//! Only the node that serves the client knows that it waits. It makes the request as if it had no `BLOCK`. If the answer is null, it
+//! keeps that to itself, and makes the request again when its map has something for the client. So a client that waits costs the
+//! log nothing, and every answer is one that an ordinary request got.
+//!
+//! Many consumers of one group may wait when one entry comes. They do not all ask for it: a consumer asks only if the stream has more
+//! new entries than the others are asking for at that moment.
+
+use core::cell::RefCell;
+use core::pin::Pin;
+use core::task::{Context, Poll, Waker};
+use core::time::Duration;
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use tokio::time::{Instant, Sleep, sleep};
+
+use crate::answer::{Following, Inquiry, Reply};
+use crate::command::{self, Block, Command, Follow, Write};
+use crate::operation::GroupRead;
+use crate::outbox::Outbox;
+use crate::replica::{Replica, Taken};
+use crate::session::{ClientSession, Consistency};
+use crate::store::stream::BATCH_LEN_MAX;
+use crate::store::{Mark, Store};
+use crate::timestamp::Timestamp;
+use resp::Protocol;
+use resp::decode::{Args, OwnedArgs};
+use resp::encode::Encoder;
+
+/// How often a client that waits looks whether this node still leads, and whether a key has expired.
+const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A client that waits. Its connection takes no further requests meanwhile.
+#[derive(Debug)]
+pub(crate) struct Blocked {
+    request: Request,
+    protocol: Protocol,
+    deadline: Option<Instant>,
+    alarm: Pin<Box<Sleep>>,
+    phase: Phase,
+    /// Where the answer to each attempt arrives.
+    answers: Rc<Outbox>,
+    mark: Option<Mark>,
+    /// What the attempt that is on its way asks for.
+    demand: Option<Demand>,
+}
+
+#[derive(Debug)]
+enum Request {
+    Follow(Rc<Following>, Consistency),
+    ReadGroup(OwnedArgs, Demands),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// The request is to be made.
+    Due,
+    /// It is on its way.
+    Asked,
+    /// There was nothing.
+    Waiting,
+}
+
+/// How far a client that waits has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    /// It has its reply.
+    Done,
+    /// A request is on its way.
+    Asked,
+    /// There is nothing for it.
+    Waiting,
+    /// There is no room for its request now.
+    NoRoom,
+}
+
+impl Blocked {
+    /// A client that said `XREAD`.
+    pub(crate) fn follow(follow: &Follow<'_>, block: Block, session: &ClientSession) -> Self {
+        let request = Request::Follow(Rc::new(Following::new(follow)), session.consistency());
+        Self::new(request, block, session)
+    }
+
+    /// A client that said `XREADGROUP` in these words.
+    pub(crate) fn read_group(
+        args: Args<'_>,
+        block: Block,
+        session: &ClientSession,
+        demands: &Demands,
+    ) -> Self {
+        Self::new(
+            Request::ReadGroup(args.to_owned(), demands.clone()),
+            block,
+            session,
+        )
+    }
+
+    fn new(request: Request, block: Block, session: &ClientSession) -> Self {
+        let (deadline, first_look) = match block {
+            Block::For(time) => (Instant::now().checked_add(time), time.min(LOOK_INTERVAL)),
+            Block::Forever => (None, LOOK_INTERVAL),
+        };
+        Self {
+            request,
+            protocol: session.protocol(),
+            deadline,
+            alarm: Box::pin(sleep(first_look)),
+            phase: Phase::Due,
+            answers: Rc::default(),
+            mark: None,
+            demand: None,
+        }
+    }
+
+    /// The client waits no longer than for an answer that is on its way.
+    pub(crate) fn give_up(&mut self) {
+        self.deadline = Some(Instant::now());
+    }
+
+    /// Does what is possible. The reply goes to `outbox`.
+    pub(crate) fn poll(
+        &mut self,
+        engine: &mut dyn Replica,
+        outbox: &Outbox,
+        context: &mut Context<'_>,
+    ) -> Progress {
+        let mut null = Vec::new();
+        Encoder::new(&mut null, self.protocol).null_array();
+        let reply = loop {
+            let phase = self.phase;
+            match phase {
+                Phase::Due if self.ask(engine) == Taken::Yes => self.phase = Phase::Asked,
+                Phase::Asked => match self.take_answer(context) {
+                    None => return Progress::Asked,
+                    Some(answer) if answer != null => break answer,
+                    Some(_) => (self.phase, self.demand) = (Phase::Waiting, None),
+                },
+                Phase::Due | Phase::Waiting if self.is_over(context) => break null,
+                Phase::Due => return Progress::NoRoom,
+                Phase::Waiting if self.is_worth_asking(engine, context.waker()) => {
+                    self.phase = Phase::Due
+                }
+                Phase::Waiting => {
+                    self.watch(engine, context.waker());
+                    return Progress::Waiting;
+                }
+            }
+        };
+        outbox.reply(|out| out.extend_from_slice(&reply));
+        Progress::Done
+    }
+
+    fn ask(&self, engine: &mut dyn Replica) -> Taken {
+        let (answers, protocol) = (&self.answers, self.protocol);
+        match &self.request {
+            Request::Follow(following, Consistency::Local) => {
+                let (store, now) = (engine.store(), engine.time().time);
+                answers.reply(|out| following.answer(store, now, &mut Encoder::new(out, protocol)));
+                Taken::Yes
+            }
+            Request::Follow(following, Consistency::Linearizable) => {
+                let question = Inquiry::Following(Rc::clone(following));
+                engine.read(question, following.keys().next(), answers, protocol)
+            }
+            Request::ReadGroup(args, _) => group_read(args).map_or(Taken::Yes, |read| {
+                engine.write(
+                    &Write::ReadGroup(read, None),
+                    Reply::default(),
+                    answers,
+                    protocol,
+                )
+            }),
+        }
+    }
+
+    fn take_answer(&self, context: &mut Context<'_>) -> Option<Vec<u8>> {
+        if self.answers.waiting() > 0 {
+            self.answers.register(context.waker());
+            return None;
+        }
+        let mut answer = Vec::new();
+        // This takes all of it, and cannot fail.
+        let _ = self.answers.poll_send(context, |_, bytes| {
+            answer.extend_from_slice(bytes);
+            Poll::Ready(Ok(bytes.len()))
+        });
+        Some(answer)
+    }
+
+    /// Whether the time is over. If not, the task is woken for the next look.
+    fn is_over(&mut self, context: &mut Context<'_>) -> bool {
+        loop {
+            let now = Instant::now();
+            if self.deadline.is_some_and(|deadline| deadline <= now) {
+                return true;
+            }
+            if self.alarm.as_mut().poll(context).is_pending() {
+                return false;
+            }
+            let next = now + LOOK_INTERVAL;
+            self.alarm
+                .as_mut()
+                .reset(self.deadline.map_or(next, |deadline| deadline.min(next)));
+        }
+    }
+
+    /// Whether the answer would be something else than null: entries, an error, or the way to another leader.
+    fn is_worth_asking(&mut self, engine: &dyn Replica, waker: &Waker) -> bool {
+        let (store, now) = (engine.store(), engine.time().time);
+        match &self.request {
+            Request::Follow(following, Consistency::Local) => following.has_news(store, now),
+            _ if !engine.leads() => true,
+            Request::Follow(following, _) => following.has_news(store, now),
+            Request::ReadGroup(args, demands) => {
+                self.demand =
+                    group_read(args).and_then(|read| demands.add(&read, store, now, waker));
+                self.demand.is_some()
+            }
+        }
+    }
+
+    /// Lets the task be woken by the next change to one of the streams.
+    fn watch(&mut self, engine: &mut dyn Replica, waker: &Waker) {
+        if self.mark.as_ref().is_some_and(|mark| !mark.is_touched()) {
+            return;
+        }
+        let mark = self.mark.insert(Mark::waking(waker));
+        match &self.request {
+            Request::Follow(following, _) => {
+                following.keys().for_each(|key| engine.watch(key, mark))
+            }
+            Request::ReadGroup(args, _) => {
+                let keys = group_read(args)
+                    .into_iter()
+                    .flat_map(|read| read.keys.iter());
+                keys.for_each(|key| engine.watch(key, mark));
+            }
+        }
+    }
+}
+
+/// The request was understood before; only its words were kept.
+fn group_read(args: &OwnedArgs) -> Option<GroupRead<'_>> {
+    match command::parse(args.args()) {
+        Ok(Command::Write(Write::ReadGroup(read, _))) => Some(read),
+        _ => None,
+    }
+}
+
+/// A stream and one of its groups.
+type Source = (Box<[u8]>, Box<[u8]>);
+
+/// How many entries the consumers that have waited at this node are asking for, and which others hold back for that reason.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Demands(Rc<RefCell<HashMap<Source, Asked>>>);
+
+#[derive(Debug, Default)]
+struct Asked {
+    count: usize,
+    holding_back: Vec<Waker>,
+}
+
+/// The part of one consumer in that, until it has its answer.
+#[derive(Debug)]
+struct Demand {
+    demands: Demands,
+    source: Source,
+    count: usize,
+}
+
+impl Demands {
+    /// The demand of a consumer, if there is something left for it. If others ask for all there is, it is woken when one of them is done.
+    fn add(
+        &self,
+        read: &GroupRead<'_>,
+        store: &Store,
+        now: Timestamp,
+        waker: &Waker,
+    ) -> Option<Demand> {
+        let mut all = self.0.borrow_mut();
+        let source = |key: &[u8]| (key.into(), read.group.into());
+        let is_worth_it = |key: &&[u8]| {
+            let stream = store.stream(key, now).ok().flatten();
+            let Some((stream, group)) =
+                stream.and_then(|stream| Some((stream, stream.group(read.group)?)))
+            else {
+                // The consumer is to hear that its group is gone.
+                return true;
+            };
+            let mut new = stream.entries().behind(group.last);
+            let Some(asked) = all.get_mut(&source(key)) else {
+                return new.next().is_some();
+            };
+            asked.holding_back.push(waker.clone());
+            new.nth(asked.count).is_some()
+        };
+        let source = source(read.keys.iter().find(is_worth_it)?);
+        let count =
+            usize::try_from(read.count).map_or(BATCH_LEN_MAX, |count| count.min(BATCH_LEN_MAX));
+        all.entry(source.clone()).or_default().count += count;
+        let demands = self.clone();
+        Some(Demand {
+            demands,
+            source,
+            count,
+        })
+    }
+}
+
+impl Drop for Demand {
+    fn drop(&mut self) {
+        let mut all = self.demands.0.borrow_mut();
+        let Some(asked) = all.get_mut(&self.source) else {
+            return;
+        };
+        asked.count -= self.count;
+        asked.holding_back.drain(..).for_each(Waker::wake);
+        if asked.count == 0 {
+            all.remove(&self.source);
+        }
+    }
+}

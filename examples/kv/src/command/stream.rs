@@ -1,0 +1,408 @@
+//! Commands about the entries of streams. Those about groups are in [`group`](super::group).
+
+use core::time::Duration;
+
+use super::{Args, Command, CommandError, Read, Words, Write, integer, is, keys};
+use crate::operation::{GroupRead, Id, Keep, StreamChange, Trim};
+
+type Parsed<'a> = Result<Command<'a>, CommandError>;
+
+/// How many entries go at once with `~`, unless `LIMIT` says otherwise.
+const ROUGH_LIMIT: u64 = 10_000;
+
+const INVALID_ID: CommandError =
+    CommandError::Other("Invalid stream ID specified as stream command argument");
+
+/// A question about one stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StreamRead<'a> {
+    /// `XLEN`.
+    Size,
+    /// `XRANGE`.
+    Range(Span),
+    /// `XREVRANGE`.
+    Reversed(Span),
+    /// `XPENDING` with nothing but a group.
+    PendingSummary(&'a [u8]),
+    /// `XPENDING` with a range.
+    Pending {
+        /// The group.
+        group: &'a [u8],
+        /// Which entries.
+        span: Span,
+        /// Only those delivered at least so many milliseconds ago.
+        idle_min: u64,
+        /// Only those of this consumer.
+        consumer: Option<&'a [u8]>,
+    },
+    /// `XINFO STREAM`.
+    Info,
+    /// `XINFO STREAM … FULL`, with at most so many items in each list.
+    FullInfo(u64),
+    /// `XINFO GROUPS`.
+    Groups,
+    /// `XINFO CONSUMERS` of a group.
+    Consumers(&'a [u8]),
+}
+
+/// Some entries between two ids, both included.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Span {
+    /// The least id.
+    pub start: Id,
+    /// The greatest.
+    pub end: Id,
+    /// How many at most.
+    pub count: u64,
+}
+
+/// `XREAD`: the entries behind an id in each of some streams.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Follow<'a> {
+    /// How many entries of each stream at most.
+    pub count: u64,
+    /// The streams.
+    pub keys: Args<'a>,
+    /// For each an id, `$` for what comes from now on, or `+` for the newest entry.
+    pub ids: Args<'a>,
+}
+
+/// `BLOCK`: how long a client waits if there is nothing to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Block {
+    /// At most so long.
+    For(Duration),
+    /// Until there is something.
+    Forever,
+}
+
+pub(super) fn write<'a>(key: &'a [u8], change: StreamChange<'a>) -> Parsed<'a> {
+    Ok(Command::Write(Write::Stream(key, change)))
+}
+
+pub(super) fn read<'a>(key: &'a [u8], read: StreamRead<'a>) -> Parsed<'a> {
+    Ok(Command::Read(Read::Stream(key, read)))
+}
+
+pub(super) fn id(word: &[u8]) -> Result<Id, CommandError> {
+    Id::parse(word).ok_or(INVALID_ID)
+}
+
+/// An id, or `-` or `+` for the least or the greatest one.
+pub(super) fn any_id(word: &[u8]) -> Result<Id, CommandError> {
+    match word {
+        b"-" => Ok(Id::ZERO),
+        b"+" => Ok(Id::MAX),
+        word => id(word),
+    }
+}
+
+/// All words that are left, which have to be ids.
+pub(super) fn ids(words: Words<'_>) -> Result<Args<'_>, CommandError> {
+    words
+        .rest()
+        .iter()
+        .try_for_each(|word| id(word).map(drop))?;
+    Ok(words.rest())
+}
+
+/// The lower end of a range; behind `(` it is left out.
+pub(super) fn start(word: &[u8]) -> Result<Id, CommandError> {
+    let invalid = CommandError::Other("invalid start ID for the interval");
+    match word.strip_prefix(b"(") {
+        Some(word) => id(word)?.next().ok_or(invalid),
+        None => any_id(word),
+    }
+}
+
+/// The upper end of a range. A millisecond alone stands for all its entries.
+pub(super) fn end(word: &[u8]) -> Result<Id, CommandError> {
+    let filled = |id: Id| match word.contains(&b'-') {
+        true => id,
+        false => Id::new(id.millis, u64::MAX),
+    };
+    let invalid = CommandError::Other("invalid end ID for the interval");
+    match word.strip_prefix(b"(") {
+        Some(word) => filled(id(word)?).previous().ok_or(invalid),
+        None => any_id(word).map(filled),
+    }
+}
+
+/// The next word as a number; a negative one counts as 0.
+pub(super) fn at_least_zero(words: &mut Words<'_>) -> Result<u64, CommandError> {
+    Ok(words.integer()?.try_into().unwrap_or(0))
+}
+
+/// The next word as a number; a negative one is this error.
+fn not_negative(words: &mut Words<'_>, error: &'static str) -> Result<u64, CommandError> {
+    let number = words.integer()?;
+    number.try_into().map_err(|_| CommandError::Other(error))
+}
+
+/// For a count in which 0 means that there is no limit.
+pub(super) fn or_all(count: u64) -> u64 {
+    if count == 0 { u64::MAX } else { count }
+}
+
+/// The options of trimming, as far as they are read.
+#[derive(Default)]
+struct Trimming {
+    keep: Option<Keep>,
+    is_rough: bool,
+    limit: Option<u64>,
+}
+
+impl Trimming {
+    /// Says whether the word begins one of them.
+    fn take(&mut self, option: &[u8], words: &mut Words<'_>) -> Result<bool, CommandError> {
+        if is(option, "LIMIT") {
+            self.limit = Some(not_negative(words, "The LIMIT argument must be >= 0.")?);
+            return Ok(true);
+        }
+        if !is(option, "MAXLEN") && !is(option, "MINID") {
+            return Ok(false);
+        }
+        if self.keep.is_some() {
+            let text = "syntax error, MAXLEN and MINID options at the same time are not compatible";
+            return Err(CommandError::Other(text));
+        }
+        if let Some(sign @ (b"~" | b"=")) = words.rest().at(0).filter(|_| words.rest().len() > 1) {
+            self.is_rough = sign == b"~";
+            words.next();
+        }
+        self.keep = Some(match is(option, "MINID") {
+            true => Keep::From {
+                id: id(words.word()?)?,
+            },
+            false => Keep::Newest {
+                len: not_negative(words, "The MAXLEN argument must be >= 0.")?,
+            },
+        });
+        Ok(true)
+    }
+
+    fn end(self) -> Result<Option<Trim>, CommandError> {
+        let text = match (self.keep, self.limit) {
+            (None, Some(1..)) => {
+                "syntax error, LIMIT cannot be used without specifying a trimming strategy"
+            }
+            (_, Some(_)) if !self.is_rough => {
+                "syntax error, LIMIT cannot be used without the special ~ option"
+            }
+            (keep, limit) => {
+                let roughly = self.is_rough.then(|| limit.map_or(ROUGH_LIMIT, or_all));
+                return Ok(keep.map(|keep| Trim { keep, roughly }));
+            }
+        };
+        Err(CommandError::Other(text))
+    }
+}
+
+pub(super) fn add(mut words: Words<'_>) -> Parsed<'_> {
+    let arity = || CommandError::Arity("xadd".into());
+    let key = words.word()?;
+    let (mut trimming, mut creates) = (Trimming::default(), true);
+    let word = loop {
+        match words.next().ok_or_else(arity)? {
+            word if is(word, "NOMKSTREAM") => creates = false,
+            word if !trimming.take(word, &mut words)? => break word,
+            _ => {}
+        }
+    };
+    let (millis, sequence) = match word.strip_suffix(b"-*") {
+        None if word == b"*" => (None, None),
+        None => id(word).map(|id| (Some(id.millis), Some(id.sequence)))?,
+        Some(millis) if millis.contains(&b'-') => return Err(INVALID_ID),
+        Some(millis) => (Some(id(millis)?.millis), None),
+    };
+    let (trim, pairs) = (trimming.end()?, keys::pairs(words, "xadd")?);
+    if pairs.is_empty() {
+        return Err(arity());
+    }
+    if (millis, sequence) == (Some(0), Some(0)) {
+        return Err(CommandError::Other(
+            "The ID specified in XADD must be greater than 0-0",
+        ));
+    }
+    write(
+        key,
+        StreamChange::Add {
+            millis,
+            sequence,
+            pairs,
+            trim,
+            creates,
+        },
+    )
+}
+
+pub(super) fn trim(mut words: Words<'_>) -> Parsed<'_> {
+    let (key, mut trimming) = (words.word()?, Trimming::default());
+    while let Some(option) = words.next() {
+        if !trimming.take(option, &mut words)? {
+            return Err(CommandError::Syntax);
+        }
+    }
+    let trim = trimming.end()?.ok_or(CommandError::Syntax)?;
+    write(key, StreamChange::Trim { trim })
+}
+
+pub(super) fn delete(mut words: Words<'_>) -> Parsed<'_> {
+    let (key, ids) = (words.word()?, ids(words)?.into());
+    write(key, StreamChange::Delete { ids })
+}
+
+pub(super) fn set_id(mut words: Words<'_>) -> Parsed<'_> {
+    let (key, last) = (words.word()?, id(words.word()?)?);
+    let (mut added, mut deleted) = (None, Id::ZERO);
+    while let Some(option) = words.next() {
+        match option.to_ascii_uppercase().as_slice() {
+            b"ENTRIESADDED" => {
+                added = Some(not_negative(&mut words, "entries_added must be positive")?)
+            }
+            b"MAXDELETEDID" => deleted = id(words.word()?)?,
+            _ => return Err(CommandError::Syntax),
+        }
+    }
+    if last < deleted {
+        let text = "The ID specified in XSETID is smaller than the provided max_deleted_entry_id";
+        return Err(CommandError::Other(text));
+    }
+    write(
+        key,
+        StreamChange::SetId {
+            last,
+            added,
+            deleted,
+        },
+    )
+}
+
+pub(super) fn size(mut words: Words<'_>) -> Parsed<'_> {
+    read(words.word()?, StreamRead::Size)
+}
+
+pub(super) fn range(mut words: Words<'_>) -> Parsed<'_> {
+    let (key, lower, upper) = (words.word()?, words.word()?, words.word()?);
+    read(key, StreamRead::Range(span(lower, upper, words)?))
+}
+
+pub(super) fn reversed(mut words: Words<'_>) -> Parsed<'_> {
+    let (key, upper, lower) = (words.word()?, words.word()?, words.word()?);
+    read(key, StreamRead::Reversed(span(lower, upper, words)?))
+}
+
+fn span(lower: &[u8], upper: &[u8], mut words: Words<'_>) -> Result<Span, CommandError> {
+    let (start, end, mut count) = (start(lower)?, end(upper)?, u64::MAX);
+    while let Some(option) = words.next() {
+        if !is(option, "COUNT") {
+            return Err(CommandError::Syntax);
+        }
+        count = at_least_zero(&mut words)?;
+    }
+    Ok(Span { start, end, count })
+}
+
+/// What `XREAD` and `XREADGROUP` say.
+struct Reading<'a> {
+    follow: Follow<'a>,
+    block: Option<Block>,
+    /// The group and the consumer.
+    member: Option<(&'a [u8], &'a [u8])>,
+    is_tracked: bool,
+}
+
+fn reading<'a>(
+    mut words: Words<'a>,
+    unbalanced: &'static str,
+) -> Result<Reading<'a>, CommandError> {
+    let (mut count, mut block, mut member, mut is_tracked) = (u64::MAX, None, None, true);
+    loop {
+        match words.word()?.to_ascii_uppercase().as_slice() {
+            b"COUNT" => count = or_all(at_least_zero(&mut words)?),
+            b"BLOCK" => block = Some(timeout(words.word()?)?),
+            b"GROUP" => member = Some((words.word()?, words.word()?)),
+            b"NOACK" => is_tracked = false,
+            b"STREAMS" if !words.rest().is_empty() => break,
+            _ => return Err(CommandError::Syntax),
+        }
+    }
+    let rest = words.rest();
+    if rest.len() % 2 == 1 {
+        return Err(CommandError::Other(unbalanced));
+    }
+    let (keys, ids) = (rest.first(rest.len() / 2), rest.skip(rest.len() / 2));
+    let follow = Follow { count, keys, ids };
+    Ok(Reading {
+        follow,
+        block,
+        member,
+        is_tracked,
+    })
+}
+
+fn timeout(word: &[u8]) -> Result<Block, CommandError> {
+    match integer(word).map(u64::try_from) {
+        Some(Ok(0)) => Ok(Block::Forever),
+        Some(Ok(millis)) => Ok(Block::For(Duration::from_millis(millis))),
+        Some(Err(_)) => Err(CommandError::Other("timeout is negative")),
+        None => Err(CommandError::Other(
+            "timeout is not an integer or out of range",
+        )),
+    }
+}
+
+pub(super) fn follow(words: Words<'_>) -> Parsed<'_> {
+    let unbalanced = "Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified.";
+    let Reading {
+        follow,
+        block,
+        member,
+        is_tracked,
+    } = reading(words, unbalanced)?;
+    if member.is_some() {
+        return Err(CommandError::Other(
+            "The GROUP option is only supported by XREADGROUP. You called XREAD instead.",
+        ));
+    }
+    if !is_tracked {
+        return Err(CommandError::Other(
+            "The NOACK option is only supported by XREADGROUP. You called XREAD instead.",
+        ));
+    }
+    follow.ids.iter().try_for_each(|word| match word {
+        b"$" | b"+" => Ok(()),
+        b">" => Err(CommandError::Other(
+            "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
+        )),
+        word => id(word).map(drop),
+    })?;
+    Ok(Command::Read(Read::Follow(follow, block)))
+}
+
+pub(super) fn read_group(words: Words<'_>) -> Parsed<'_> {
+    let unbalanced = "Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified.";
+    let Reading {
+        follow,
+        block,
+        member,
+        is_tracked,
+    } = reading(words, unbalanced)?;
+    let (group, consumer) =
+        member.ok_or(CommandError::Other("Missing GROUP option for XREADGROUP"))?;
+    follow.ids.iter().try_for_each(|word| match word {
+        b">" => Ok(()),
+        [sign @ (b'$' | b'+')] => Err(CommandError::GroupStart(char::from(*sign))),
+        word => id(word).map(drop),
+    })?;
+    let (count, keys, ids) = (follow.count, follow.keys.into(), follow.ids.into());
+    let read = GroupRead {
+        group,
+        consumer,
+        count,
+        is_tracked,
+        keys,
+        ids,
+    };
+    Ok(Command::Write(Write::ReadGroup(read, block)))
+}

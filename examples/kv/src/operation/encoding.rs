@@ -1,0 +1,173 @@
+//! A change as bytes, and back. The [module above](super) has the table of layouts.
+
+#[cfg(feature = "trial")]
+use super::TRIAL;
+use super::options::{decode_set, expire_condition, expire_flags, set_flags};
+use super::{
+    ADD, ADDRESS, APPEND, CLEAR, DELETE, DELETE_IF, EXPIRE, EXPIRE_BOTH, FORGET, GET_AND_EXPIRE,
+    HASH, PERSIST, PUBLISH, PUBLISH_SHARDED, READ_GROUP, SET, SET_IF, SET_MANY, SET_MANY_NEW,
+    STREAM, TAKE, TRANSACTION, VOTE,
+};
+use super::{Change, Comparison, Condition, DecodeError, Expiry, Layout, Strings, Transaction};
+use super::{push_time, strings, take_array, take_byte, take_time};
+
+impl<'a> Change<'a> {
+    /// Appends what follows its kind. Returns where its time stands, if it has one.
+    pub(super) fn encode(&self, out: &mut Vec<u8>) -> Option<usize> {
+        let mut place = None;
+        match *self {
+            Change::Set {
+                key,
+                value,
+                condition,
+                expiry,
+                answer,
+            } => {
+                if let Condition::If(comparison) = condition {
+                    comparison.encode(out);
+                }
+                out.push(set_flags(condition, expiry, answer));
+                if let Expiry::At(at) = expiry {
+                    place = Some(out.len());
+                    push_time(out, at);
+                }
+                strings::push(out, key);
+                out.extend_from_slice(value);
+            }
+            Change::SetMany(strings) | Change::SetManyNew(strings) | Change::Delete(strings) => {
+                strings.encode(out);
+            }
+            Change::Append { key, value } => {
+                strings::push(out, key);
+                out.extend_from_slice(value);
+            }
+            Change::DeleteIf { key, comparison } => {
+                comparison.encode(out);
+                out.extend_from_slice(key);
+            }
+            Change::Add { key, by } => {
+                out.extend_from_slice(&by.to_le_bytes());
+                out.extend_from_slice(key);
+            }
+            Change::Expire { key, at, condition } => {
+                out.push(expire_flags(condition));
+                place = Some(out.len());
+                push_time(out, at);
+                out.extend_from_slice(key);
+            }
+            Change::Persist { key } | Change::Take { key } => out.extend_from_slice(key),
+            Change::GetAndExpire { key, at } => {
+                place = at.map(|_| out.len() + 1);
+                at.put(out);
+                out.extend_from_slice(key);
+            }
+            Change::Hash(key, change) => (key, change).put(out),
+            Change::Stream(key, now, change) => {
+                place = Some(out.len());
+                (now, (key, change)).put(out);
+            }
+            Change::ReadGroup(now, read) => {
+                place = Some(out.len());
+                (now, read).put(out);
+            }
+            Change::Clear => {}
+            Change::Publish {
+                channel, message, ..
+            } => {
+                strings::push(out, channel);
+                out.extend_from_slice(message);
+            }
+            Change::Address { node, peer, client } => {
+                out.extend_from_slice(&node.to_le_bytes());
+                strings::push(out, peer.as_bytes());
+                out.extend_from_slice(client.as_bytes());
+            }
+            Change::Vote { node, is_wanted } => {
+                out.extend_from_slice(&node.to_le_bytes());
+                out.push(u8::from(is_wanted));
+            }
+            Change::Forget { node } => out.extend_from_slice(&node.to_le_bytes()),
+            Change::Transaction(transaction) => transaction.encode(out),
+            #[cfg(feature = "trial")]
+            Change::Trial => {}
+        }
+        place
+    }
+
+    /// Reads a change of this kind that takes all of `rest`.
+    pub(super) fn decode(kind: u8, mut rest: &'a [u8]) -> Result<Self, DecodeError> {
+        let change = match kind {
+            SET => decode_set(&mut rest)?,
+            SET_IF => {
+                let comparison = Comparison::decode(&mut rest)?;
+                decode_set(&mut rest)?.only_if(comparison)?
+            }
+            SET_MANY => Change::SetMany(Strings::decode(&mut rest)?),
+            SET_MANY_NEW => Change::SetManyNew(Strings::decode(&mut rest)?),
+            APPEND => Change::Append {
+                key: strings::take(&mut rest)?,
+                value: core::mem::take(&mut rest),
+            },
+            DELETE_IF => Change::DeleteIf {
+                comparison: Comparison::decode(&mut rest)?,
+                key: core::mem::take(&mut rest),
+            },
+            DELETE => Change::Delete(Strings::decode(&mut rest)?),
+            ADD => Change::Add {
+                by: i64::from_le_bytes(take_array(&mut rest)?),
+                key: core::mem::take(&mut rest),
+            },
+            EXPIRE | EXPIRE_BOTH => Change::Expire {
+                condition: expire_condition(kind, take_byte(&mut rest)?)?,
+                at: take_time(&mut rest)?,
+                key: core::mem::take(&mut rest),
+            },
+            PERSIST => Change::Persist {
+                key: core::mem::take(&mut rest),
+            },
+            TAKE => Change::Take {
+                key: core::mem::take(&mut rest),
+            },
+            GET_AND_EXPIRE => Change::GetAndExpire {
+                at: Layout::take(&mut rest)?,
+                key: core::mem::take(&mut rest),
+            },
+            HASH => Change::Hash(Layout::take(&mut rest)?, Layout::take(&mut rest)?),
+            STREAM => {
+                let (now, (key, change)) = Layout::take(&mut rest)?;
+                Change::Stream(key, now, change)
+            }
+            READ_GROUP => Change::ReadGroup(Layout::take(&mut rest)?, Layout::take(&mut rest)?),
+            CLEAR => Change::Clear,
+            PUBLISH | PUBLISH_SHARDED => Change::Publish {
+                channel: strings::take(&mut rest)?,
+                message: core::mem::take(&mut rest),
+                is_sharded: kind == PUBLISH_SHARDED,
+            },
+            ADDRESS => Change::Address {
+                node: u64::from_le_bytes(take_array(&mut rest)?),
+                peer: text(strings::take(&mut rest)?)?,
+                client: text(core::mem::take(&mut rest))?,
+            },
+            VOTE => Change::Vote {
+                node: u64::from_le_bytes(take_array(&mut rest)?),
+                is_wanted: Layout::take(&mut rest)?,
+            },
+            FORGET => Change::Forget {
+                node: u64::from_le_bytes(take_array(&mut rest)?),
+            },
+            TRANSACTION => Change::Transaction(Transaction::decode(&mut rest)?),
+            #[cfg(feature = "trial")]
+            TRIAL => Change::Trial,
+            unknown => return Err(DecodeError::Kind(unknown)),
+        };
+        if !rest.is_empty() {
+            return Err(DecodeError::Trailing);
+        }
+        Ok(change)
+    }
+}
+
+fn text(bytes: &[u8]) -> Result<&str, DecodeError> {
+    core::str::from_utf8(bytes).map_err(|_| DecodeError::Address)
+}

@@ -1,0 +1,36 @@
+//! Why bytes are no operation.
+
+use core::error::Error;
+use core::fmt;
+
+/// Why bytes are no operation: an entry of a newer release, or damage that no checksum caught.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DecodeError {
+    /// The bytes end too early.
+    Truncated,
+    /// No operation has this kind.
+    Kind(u8),
+    /// No option has these bits.
+    Flags(u8),
+    /// A length or count is not in its shortest form or exceeds 32 bits.
+    Length,
+    /// Something follows the operation.
+    Trailing,
+    /// An address is not UTF-8.
+    Address,
+}
+
+impl fmt::Display for DecodeError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Truncated => formatter.write_str("the operation ends too early"),
+            Self::Kind(kind) => write!(formatter, "operation of unknown kind {kind}"),
+            Self::Flags(flags) => write!(formatter, "operation with unknown options {flags:#010b}"),
+            Self::Length => formatter.write_str("malformed length in an operation"),
+            Self::Trailing => formatter.write_str("bytes after the end of an operation"),
+            Self::Address => formatter.write_str("an address in an operation is not UTF-8"),
+        }
+    }
+}
+
+impl Error for DecodeError {}

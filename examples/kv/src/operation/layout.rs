@@ -1,0 +1,139 @@
+//! How the parts of a change to a hash or a stream stand in the log, and those of a saved one in a snapshot.
+//!
+//! A number takes 8 bytes, little-endian. A string stands behind its length. A flag is 0 or 1, and so is the byte before
+//! something optional. A struct is its fields in order; an enum has the number of its variant in front of them.
+
+use super::{DecodeError, Strings, strings, take_array, take_byte};
+use crate::timestamp::Timestamp;
+
+/// A value with exactly one encoding.
+pub(crate) trait Layout<'a>: Sized {
+    /// Appends the encoding.
+    fn put(&self, out: &mut Vec<u8>);
+
+    /// Takes a value off the front.
+    fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError>;
+}
+
+/// States the order of a type's fields, and the numbers of its variants, once for both directions.
+macro_rules! layout {
+    (struct $type:ty { $($field:ident),* }) => {
+        impl<'a> Layout<'a> for $type {
+            fn put(&self, out: &mut Vec<u8>) {
+                $(self.$field.put(out);)*
+            }
+
+            fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
+                Ok(Self { $($field: Layout::take(rest)?),* })
+            }
+        }
+    };
+    (enum $type:ty { $($number:literal $variant:ident { $($field:ident),* })* }) => {
+        impl<'a> Layout<'a> for $type {
+            fn put(&self, out: &mut Vec<u8>) {
+                match self {
+                    $(Self::$variant { $($field),* } => {
+                        out.push($number);
+                        $($field.put(out);)*
+                    })*
+                }
+            }
+
+            fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
+                match super::take_byte(rest)? {
+                    $($number => Ok(Self::$variant { $($field: Layout::take(rest)?),* }),)*
+                    unknown => Err(DecodeError::Flags(unknown)),
+                }
+            }
+        }
+    };
+}
+pub(super) use layout;
+
+impl Layout<'_> for u64 {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.to_le_bytes());
+    }
+
+    fn take(rest: &mut &[u8]) -> Result<Self, DecodeError> {
+        take_array(rest).map(Self::from_le_bytes)
+    }
+}
+
+impl Layout<'_> for i64 {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.cast_unsigned().put(out);
+    }
+
+    fn take(rest: &mut &[u8]) -> Result<Self, DecodeError> {
+        u64::take(rest).map(u64::cast_signed)
+    }
+}
+
+impl Layout<'_> for Timestamp {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.0.put(out);
+    }
+
+    fn take(rest: &mut &[u8]) -> Result<Self, DecodeError> {
+        u64::take(rest).map(Self)
+    }
+}
+
+impl Layout<'_> for bool {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.push(u8::from(*self));
+    }
+
+    fn take(rest: &mut &[u8]) -> Result<Self, DecodeError> {
+        match take_byte(rest)? {
+            0 => Ok(false),
+            1 => Ok(true),
+            unknown => Err(DecodeError::Flags(unknown)),
+        }
+    }
+}
+
+impl<'a> Layout<'a> for &'a [u8] {
+    fn put(&self, out: &mut Vec<u8>) {
+        strings::push(out, self);
+    }
+
+    fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
+        strings::take(rest)
+    }
+}
+
+impl<'a> Layout<'a> for Strings<'a> {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.encode(out);
+    }
+
+    fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
+        Self::decode(rest)
+    }
+}
+
+impl<'a, T: Layout<'a>> Layout<'a> for Option<T> {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.is_some().put(out);
+        if let Some(value) = self {
+            value.put(out);
+        }
+    }
+
+    fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
+        bool::take(rest)?.then(|| T::take(rest)).transpose()
+    }
+}
+
+impl<'a, A: Layout<'a>, B: Layout<'a>> Layout<'a> for (A, B) {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.0.put(out);
+        self.1.put(out);
+    }
+
+    fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
+        Ok((A::take(rest)?, B::take(rest)?))
+    }
+}

@@ -1,0 +1,294 @@
+//! A hash: fields with values, in the order in which the fields were added.
+//!
+//! Most hashes are small. Their fields lie one after the other in one piece of memory, which is searched from the start. In a large
+//! hash each field gets a number when it is added. The numbers are the same on all replicas, so the cursor of `HSCAN` holds across
+//! a change of the leader.
+
+use std::sync::Arc;
+
+use hashring::hash::xx64;
+
+use super::changes::count;
+use super::sorted::Sorted;
+use super::value::{Collection, Effect};
+use super::{Outcome, Store};
+use crate::operation::{DecodeError, HashChange, Layout, decimal, integer};
+
+/// A hash is large from the moment at which its fields take more bytes. This never changes, as all replicas have to agree on it.
+const SMALL_BYTES_MAX: usize = 2048;
+
+/// The most digits behind the point of a sum.
+const DECIMALS_MAX: usize = 17;
+
+/// Fields with values.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hash(Form);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Form {
+    /// Field, value, field, value, each behind its length.
+    Small(Box<[u8]>),
+    Large(Box<Large>),
+}
+
+type Bytes = Arc<[u8]>;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Large {
+    numbers: Sorted<Bytes, u64>,
+    pairs: Sorted<u64, (Bytes, Bytes)>,
+    /// The number of the field that was added last. The first one has 1.
+    last: u64,
+    /// The sum of the digests of all fields.
+    digest: u64,
+}
+
+impl Default for Hash {
+    fn default() -> Self {
+        Self(Form::Small(Box::default()))
+    }
+}
+
+impl Hash {
+    /// How many fields there are.
+    pub fn len(&self) -> usize {
+        match &self.0 {
+            Form::Small(bytes) => unpack(bytes).count(),
+            Form::Large(large) => large.pairs.len(),
+        }
+    }
+
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.nth(0).is_none()
+    }
+
+    /// The value of a field.
+    pub fn get(&self, field: &[u8]) -> Option<&[u8]> {
+        match &self.0 {
+            Form::Small(bytes) => {
+                unpack(bytes).find_map(|(name, value)| (name == field).then_some(value))
+            }
+            Form::Large(large) => Some(&large.pairs.get(large.numbers.get(field)?)?.1),
+        }
+    }
+
+    /// The field that has so many before it, and its value.
+    pub fn nth(&self, rank: usize) -> Option<(&[u8], &[u8])> {
+        match &self.0 {
+            Form::Small(bytes) => unpack(bytes).nth(rank),
+            Form::Large(large) => large.pairs.nth(rank).map(|(_, pair)| (&*pair.0, &*pair.1)),
+        }
+    }
+
+    /// All fields and their values.
+    pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        self.numbered(0).map(|(_, field, value)| (field, value))
+    }
+
+    /// The fields from a number on, with their numbers and values. Those of a small hash all have the number 0.
+    pub fn numbered(&self, start: u64) -> impl Iterator<Item = (u64, &[u8], &[u8])> {
+        let (small, large) = match &self.0 {
+            Form::Small(bytes) => (&**bytes, None),
+            Form::Large(large) => (&[][..], Some(large.pairs.up_from(start))),
+        };
+        let large = large.into_iter().flatten();
+        let large = large.map(|(number, (field, value))| (*number, &**field, &**value));
+        let small = unpack(small).map(|(field, value)| (0, field, value));
+        small.chain(large)
+    }
+
+    pub(super) fn digest(&self) -> u64 {
+        match &self.0 {
+            Form::Small(bytes) => xx64(0, bytes),
+            Form::Large(large) => large.digest,
+        }
+    }
+
+    /// Says whether the field is new.
+    fn insert(&mut self, field: &[u8], value: &[u8]) -> bool {
+        let bytes = match &mut self.0 {
+            Form::Small(bytes) => bytes,
+            Form::Large(large) => return large.insert(field, value),
+        };
+        let (before, behind) = around(bytes, field).unwrap_or((bytes, &[]));
+        let is_new = before.len() == bytes.len();
+        let mut pair = Vec::with_capacity(field.len() + value.len() + 2);
+        field.put(&mut pair);
+        value.put(&mut pair);
+        *bytes = [before, &pair, behind].concat().into();
+        if bytes.len() > SMALL_BYTES_MAX {
+            let mut large = Box::<Large>::default();
+            for (field, value) in unpack(bytes) {
+                large.insert(field, value);
+            }
+            self.0 = Form::Large(large);
+        }
+        is_new
+    }
+
+    /// Says whether the field was there.
+    fn remove(&mut self, field: &[u8]) -> bool {
+        match &mut self.0 {
+            Form::Small(bytes) => {
+                let rest = around(bytes, field).map(|(before, behind)| [before, behind].concat());
+                rest.map(|rest| *bytes = rest.into()).is_some()
+            }
+            Form::Large(large) => large.remove(field).is_some(),
+        }
+    }
+
+    fn change(&mut self, change: &HashChange<'_>) -> (Outcome, Effect) {
+        match *change {
+            HashChange::Set { pairs, is_counted } => {
+                let all = pairs.pairs();
+                let new = all
+                    .filter(|(field, value)| self.insert(field, value))
+                    .count();
+                let outcome = if is_counted {
+                    count(new)
+                } else {
+                    Outcome::Done
+                };
+                (outcome, Effect::changed_if(pairs.len() > 1))
+            }
+            HashChange::SetNew { field, value } => {
+                let is_new = self.get(field).is_none() && self.insert(field, value);
+                (count(is_new.into()), Effect::changed_if(is_new))
+            }
+            HashChange::Delete { fields } => {
+                let removed = fields.iter().filter(|field| self.remove(field)).count();
+                match removed > 0 && self.is_empty() {
+                    true => (count(removed), Effect::Emptied),
+                    false => (count(removed), Effect::changed_if(removed > 0)),
+                }
+            }
+            HashChange::Add { field, by } => {
+                let Some(held) = self.get(field).map_or(Some(0), integer) else {
+                    return Outcome::failure("ERR hash value is not an integer");
+                };
+                let Some(sum) = held.checked_add(by) else {
+                    return (Outcome::Overflow, Effect::None);
+                };
+                self.insert(field, sum.to_string().as_bytes());
+                (Outcome::Integer(sum), Effect::Changed)
+            }
+            HashChange::AddDecimal { field, by } => {
+                let held = self.get(field).map_or(Some(0.0), decimal);
+                let Some((held, by)) = held.zip(decimal(by)) else {
+                    return Outcome::failure("ERR hash value is not a float");
+                };
+                let Some(sum) = decimal_sum(held, by) else {
+                    return Outcome::failure("ERR increment would produce NaN or Infinity");
+                };
+                self.insert(field, sum.as_bytes());
+                (Outcome::Value(Some(sum.as_bytes().into())), Effect::Changed)
+            }
+        }
+    }
+
+    /// Appends the hash as a snapshot has it, and lets `flush` take away what has gathered.
+    pub(super) fn save(&self, out: &mut Vec<u8>, flush: &mut dyn FnMut(&mut Vec<u8>)) {
+        matches!(self.0, Form::Large(_)).put(out);
+        match &self.0 {
+            Form::Small(bytes) => (&**bytes).put(out),
+            Form::Large(large) => {
+                large.last.put(out);
+                (large.pairs.len() as u64).put(out);
+                for (number, field, value) in self.numbered(0) {
+                    number.put(out);
+                    field.put(out);
+                    value.put(out);
+                    flush(out);
+                }
+            }
+        }
+    }
+
+    pub(super) fn load(rest: &mut &[u8]) -> Result<Self, DecodeError> {
+        if !bool::take(rest)? {
+            let bytes = <&[u8]>::take(rest)?;
+            let mut pairs = bytes;
+            while !pairs.is_empty() {
+                take_pair(&mut pairs)?;
+            }
+            return Ok(Self(Form::Small(bytes.into())));
+        }
+        let mut large = Box::<Large>::default();
+        large.last = u64::take(rest)?;
+        for _ in 0..u64::take(rest)? {
+            let (number, (field, value)) = (u64::take(rest)?, take_pair(rest)?);
+            large.add(number, field, value);
+        }
+        Ok(Self(Form::Large(large)))
+    }
+}
+
+impl Large {
+    fn insert(&mut self, field: &[u8], value: &[u8]) -> bool {
+        let known = self.remove(field);
+        self.last = self.last.saturating_add(known.is_none().into());
+        self.add(known.unwrap_or(self.last), field, value);
+        known.is_none()
+    }
+
+    fn add(&mut self, number: u64, field: &[u8], value: &[u8]) {
+        self.digest = self.digest.wrapping_add(digest(number, field, value));
+        let field = Bytes::from(field);
+        self.numbers.insert(Arc::clone(&field), number);
+        self.pairs.insert(number, (field, value.into()));
+    }
+
+    /// Returns the number that the field had.
+    fn remove(&mut self, field: &[u8]) -> Option<u64> {
+        let number = self.numbers.remove(field)?;
+        let (_, value) = self.pairs.remove(&number)?;
+        self.digest = self.digest.wrapping_sub(digest(number, field, &value));
+        Some(number)
+    }
+}
+
+impl Store {
+    pub(super) fn change_hash(&mut self, key: &[u8], change: &HashChange<'_>) -> Outcome {
+        let absent = || Ok(Collection::Hash(Hash::default()));
+        self.edit(key, absent, |collection| match collection {
+            Collection::Hash(hash) => hash.change(change),
+            Collection::Stream(_) => (Outcome::WrongType, Effect::None),
+        })
+    }
+}
+
+fn digest(number: u64, field: &[u8], value: &[u8]) -> u64 {
+    xx64(xx64(number, field), value)
+}
+
+fn take_pair<'a>(rest: &mut &'a [u8]) -> Result<(&'a [u8], &'a [u8]), DecodeError> {
+    Layout::take(rest)
+}
+
+fn unpack(mut bytes: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    core::iter::from_fn(move || take_pair(&mut bytes).ok())
+}
+
+/// What stands before a field of a small hash, and what behind its value.
+fn around<'a>(bytes: &'a [u8], field: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
+    let mut rest = bytes;
+    loop {
+        let before = bytes.get(..bytes.len() - rest.len())?;
+        if take_pair(&mut rest).ok()?.0 == field {
+            return Some((before, rest));
+        }
+    }
+}
+
+/// The sum as text, with no more digits behind the point than one of the numbers has: 0.1 and 0.2 make 0.3.
+fn decimal_sum(one: f64, other: f64) -> Option<String> {
+    let decimals = |number: f64| {
+        let text = number.to_string();
+        text.split_once('.').map_or(0, |(_, digits)| digits.len())
+    };
+    let decimals = decimals(one).max(decimals(other)).min(DECIMALS_MAX);
+    let sum: f64 = format!("{:.decimals$}", one + other).parse().ok()?;
+    // Adding zero takes the sign off a negative zero.
+    sum.is_finite().then(|| (sum + 0.0).to_string())
+}

@@ -1,0 +1,218 @@
+//! A stream: entries in the order of their ids, and the [groups](Group) of consumers that read them.
+//!
+//! The time that a change goes by is part of the change. So the ids of new entries, and which deliveries count as idle, are the same
+//! on all replicas.
+
+mod changes;
+mod group;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::sorted::Sorted;
+use crate::operation::{DecodeError, Id, Layout, Strings};
+
+pub use group::{Claimed, Consumer, Delivery, Group};
+
+/// The most entries that one read hands out of one stream, whatever its `COUNT`. Consumers ask again anyway.
+/// This never changes, as all replicas have to agree on it.
+pub const BATCH_LEN_MAX: usize = 10_000;
+
+/// A read ends with the entry that takes it beyond so many bytes. This never changes either.
+const BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// Entries in order, and the groups that read them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Stream {
+    entries: Entries,
+    groups: BTreeMap<Box<[u8]>, Group>,
+    /// A digest of all changes that led here.
+    digest: u64,
+}
+
+/// The entries of a stream, and what it remembers of those that are gone.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Entries {
+    by_id: Sorted<Id, Fields>,
+    /// The id that the next one has to exceed.
+    pub last: Id,
+    /// The greatest id that was deleted; trimming does not count.
+    pub deleted: Id,
+    /// How many were ever added.
+    pub added: u64,
+}
+
+/// The fields and values of one entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fields(Arc<[u8]>);
+
+/// An entry as a reader is told of it. A pending entry that was deleted has no fields.
+pub type Item = (Id, Option<Fields>);
+
+impl Fields {
+    fn new(pairs: Strings<'_>) -> Self {
+        let len = pairs.iter().map(|string| string.len() + 2).sum::<usize>();
+        let mut bytes = Vec::with_capacity(len + 1);
+        pairs.put(&mut bytes);
+        Self(bytes.into())
+    }
+
+    /// Field, value, field, value.
+    pub fn strings(&self) -> Strings<'_> {
+        Strings::take(&mut &*self.0).unwrap_or_else(|_| (&[][..]).into())
+    }
+}
+
+impl Stream {
+    /// Its entries.
+    pub fn entries(&self) -> &Entries {
+        &self.entries
+    }
+
+    /// The group of a name.
+    pub fn group(&self, name: &[u8]) -> Option<&Group> {
+        self.groups.get(name)
+    }
+
+    /// All groups in the order of their names.
+    pub fn groups(&self) -> impl ExactSizeIterator<Item = (&[u8], &Group)> {
+        self.groups.iter().map(|(name, group)| (&**name, group))
+    }
+
+    pub(super) fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    /// Appends the stream as a snapshot has it, and lets `flush` take away what has gathered.
+    pub(super) fn save(&self, out: &mut Vec<u8>, flush: &mut dyn FnMut(&mut Vec<u8>)) {
+        self.digest.put(out);
+        self.entries.last.put(out);
+        self.entries.deleted.put(out);
+        self.entries.added.put(out);
+        (self.entries.len() as u64).put(out);
+        for (id, fields) in self.entries.by_id.iter() {
+            id.put(out);
+            out.extend_from_slice(&fields.0);
+            flush(out);
+        }
+        (self.groups.len() as u64).put(out);
+        for (name, group) in self.groups() {
+            name.put(out);
+            group.save(out, flush);
+        }
+    }
+
+    pub(super) fn load(rest: &mut &[u8]) -> Result<Self, DecodeError> {
+        let mut stream = Self {
+            digest: u64::take(rest)?,
+            entries: Entries {
+                by_id: Sorted::default(),
+                last: Id::take(rest)?,
+                deleted: Id::take(rest)?,
+                added: u64::take(rest)?,
+            },
+            groups: BTreeMap::new(),
+        };
+        for _ in 0..u64::take(rest)? {
+            let (id, pairs) = (Id::take(rest)?, Strings::take(rest)?);
+            stream.entries.by_id.insert(id, Fields::new(pairs));
+        }
+        for _ in 0..u64::take(rest)? {
+            let name = <&[u8]>::take(rest)?;
+            stream.groups.insert(name.into(), Group::load(rest)?);
+        }
+        Ok(stream)
+    }
+}
+
+impl Entries {
+    /// How many there are.
+    pub fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// The id of the oldest one; zero if there are none.
+    pub fn first(&self) -> Id {
+        self.by_id.first().map_or(Id::ZERO, |(id, _)| *id)
+    }
+
+    /// The entry of an id.
+    pub fn get(&self, id: Id) -> Option<&Fields> {
+        self.by_id.get(&id)
+    }
+
+    /// Those from an id on, oldest first.
+    pub fn up_from(&self, id: Id) -> impl Iterator<Item = &(Id, Fields)> {
+        self.by_id.up_from(id)
+    }
+
+    /// Those from an id on, newest first.
+    pub fn down_from(&self, id: Id) -> impl Iterator<Item = &(Id, Fields)> {
+        self.by_id.down_from(id)
+    }
+
+    /// Those behind an id, oldest first.
+    pub fn behind(&self, id: Id) -> impl Iterator<Item = &(Id, Fields)> {
+        self.up_from(id).skip_while(move |(other, _)| *other == id)
+    }
+
+    /// What one read hands out that wants so many entries behind an id.
+    pub fn batch(&self, behind: Id, count: u64) -> Vec<Item> {
+        let entries = self.behind(behind);
+        batch(
+            entries.map(|(id, fields)| (*id, Some(fields.clone()))),
+            count,
+        )
+    }
+
+    /// How many entries had been added up to an id, unless deletions leave that open.
+    fn added_until(&self, id: Id) -> Option<u64> {
+        let first = self.first();
+        if self.added == 0 || (self.is_empty() && id <= self.last) {
+            return Some(self.added);
+        }
+        if id != Id::ZERO && id < self.deleted {
+            return None;
+        }
+        if id == self.last {
+            return Some(self.added);
+        }
+        let is_known = id <= first && self.deleted < first;
+        let trimmed = self.added.saturating_sub(self.len() as u64);
+        is_known.then(|| trimmed + u64::from(id == first))
+    }
+
+    /// Whether an entry may have been deleted from an id on.
+    fn has_gap_from(&self, id: Id) -> bool {
+        !self.is_empty() && self.deleted != Id::ZERO && self.deleted >= id
+    }
+}
+
+/// The first of some entries, as many as are wanted and may be handed out at once.
+fn batch(items: impl Iterator<Item = Item>, count: u64) -> Vec<Item> {
+    let count = usize::try_from(count).map_or(BATCH_LEN_MAX, |count| count.min(BATCH_LEN_MAX));
+    let mut bytes = 0;
+    let has_room = |(_, fields): &Item| {
+        let has_room = bytes <= BATCH_BYTES_MAX;
+        bytes += fields.as_ref().map_or(0, |fields| fields.0.len());
+        has_room
+    };
+    items.take(count).take_while(has_room).collect()
+}
+
+/// What a client hears when a stream or its group is missing.
+pub fn no_stream_or_group(key: &[u8], group: &[u8]) -> String {
+    let [key, group] = [key, group].map(String::from_utf8_lossy);
+    format!("NOGROUP No such key '{key}' or consumer group '{group}'")
+}
+
+/// What a client hears when a stream is there and its group is missing.
+pub fn no_group(key: &[u8], group: &[u8]) -> String {
+    let [key, group] = [key, group].map(String::from_utf8_lossy);
+    format!("NOGROUP No such consumer group '{group}' for key name '{key}'")
+}

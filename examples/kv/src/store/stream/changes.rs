@@ -1,0 +1,293 @@
+//! What each change does to a stream.
+
+use hashring::hash::xx64;
+
+use super::{Entries, Fields, Group, Stream, no_group, no_stream_or_group};
+use crate::operation::{GroupChange, GroupRead, Id, Keep, Layout, StreamChange, Trim};
+use crate::store::changes::count;
+use crate::store::value::{Collection, Effect};
+use crate::store::{Outcome, Store};
+use crate::timestamp::Timestamp;
+
+/// With `~`, so many entries are trimmed together or not at all.
+const ROUGH_STEP: usize = 100;
+
+const KEY_REQUIRED: &str = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the \
+     MKSTREAM option to create an empty stream automatically.";
+
+impl Store {
+    pub(in crate::store) fn change_stream(
+        &mut self,
+        key: &[u8],
+        now: Timestamp,
+        change: &StreamChange<'_>,
+    ) -> Outcome {
+        let absent = || match *change {
+            StreamChange::Add { creates: true, .. }
+            | StreamChange::CreateGroup { creates: true, .. } => {
+                Ok(Collection::Stream(Box::default()))
+            }
+            StreamChange::Add { .. } => Err(Outcome::Refused),
+            StreamChange::Trim { .. } | StreamChange::Delete { .. } => Err(count(0)),
+            StreamChange::SetId { .. } => Err(Outcome::Failed("ERR no such key".into())),
+            StreamChange::CreateGroup { .. } => Err(Outcome::Failed(KEY_REQUIRED.into())),
+            StreamChange::Group { group, change } => Err(match change {
+                GroupChange::Acknowledge { .. } => count(0),
+                GroupChange::Claim { .. } | GroupChange::ClaimNext { .. } => {
+                    Outcome::Failed(no_stream_or_group(key, group).into())
+                }
+                _ => Outcome::Failed(KEY_REQUIRED.into()),
+            }),
+        };
+        let mut is_trimmed = false;
+        let outcome = self.edit(key, absent, |collection| {
+            let Collection::Stream(stream) = collection else {
+                return (Outcome::WrongType, Effect::None);
+            };
+            let len = stream.entries.len();
+            let (outcome, effect) = stream.change(key, now, change);
+            is_trimmed = matches!(outcome, Outcome::Added(_)) && stream.entries.len() <= len;
+            if effect != Effect::None {
+                stream.note(now, change);
+            }
+            (outcome, effect)
+        });
+        if is_trimmed {
+            self.tell(key, "xtrim");
+        }
+        outcome
+    }
+
+    /// Nothing is handed out unless every key has the group.
+    pub(in crate::store) fn read_group(&mut self, now: Timestamp, read: &GroupRead<'_>) -> Outcome {
+        for key in read.keys.iter() {
+            let Ok(stream) = self.stream(key, self.clock) else {
+                return Outcome::WrongType;
+            };
+            if stream.and_then(|stream| stream.group(read.group)).is_none() {
+                let missing = no_stream_or_group(key, read.group);
+                let text = format!("{missing} in XREADGROUP with GROUP option");
+                return Outcome::Failed(text.into());
+            }
+        }
+        let mut batches = Vec::new();
+        for (key, id) in read.keys.iter().zip(read.ids.iter()) {
+            let deliver = |collection: &mut Collection| {
+                if let Collection::Stream(stream) = collection
+                    && let Some(group) = stream.groups.get_mut(read.group)
+                {
+                    let behind = Id::parse(id);
+                    let items = group.read(&stream.entries, now, read, behind);
+                    if behind.is_some() || !items.is_empty() {
+                        batches.push((key.into(), items));
+                    }
+                    stream.note(now, read);
+                }
+                (Outcome::Done, Effect::Quiet)
+            };
+            self.edit(key, || Err(Outcome::Done), deliver);
+        }
+        Outcome::Batches(batches)
+    }
+}
+
+impl Stream {
+    fn note<'a>(&mut self, now: Timestamp, change: &impl Layout<'a>) {
+        let mut bytes = Vec::with_capacity(256);
+        now.put(&mut bytes);
+        change.put(&mut bytes);
+        self.digest = xx64(self.digest, &bytes);
+    }
+
+    fn change(
+        &mut self,
+        key: &[u8],
+        now: Timestamp,
+        change: &StreamChange<'_>,
+    ) -> (Outcome, Effect) {
+        let entries = &mut self.entries;
+        let counted = |changed| (count(changed), Effect::changed_if(changed > 0));
+        match *change {
+            StreamChange::Add {
+                millis,
+                sequence,
+                pairs,
+                trim,
+                creates: _,
+            } => match entries.next_id(millis, sequence, now) {
+                Ok(id) => {
+                    entries.by_id.insert(id, Fields::new(pairs));
+                    (entries.last, entries.added) = (id, entries.added.saturating_add(1));
+                    if let Some(trim) = trim {
+                        entries.trim(trim);
+                    }
+                    (Outcome::Added(id), Effect::Changed)
+                }
+                Err(text) => Outcome::failure(text),
+            },
+            StreamChange::Trim { trim } => counted(entries.trim(trim)),
+            StreamChange::Delete { ids } => {
+                let ids = ids.iter().filter_map(Id::parse);
+                counted(ids.filter(|id| entries.delete(*id)).count())
+            }
+            StreamChange::SetId {
+                last,
+                added,
+                deleted,
+            } => match entries.set_past(last, added, deleted) {
+                Ok(()) => (Outcome::Done, Effect::Changed),
+                Err(text) => Outcome::failure(text),
+            },
+            StreamChange::CreateGroup { group, .. } if self.groups.contains_key(group) => {
+                Outcome::failure("BUSYGROUP Consumer Group name already exists")
+            }
+            StreamChange::CreateGroup {
+                group, position, ..
+            } => {
+                let group = self
+                    .groups
+                    .entry(group.into())
+                    .or_insert_with(Group::default);
+                group.move_to(entries, position);
+                (Outcome::Done, Effect::Changed)
+            }
+            StreamChange::Group { group, change } => self.change_group(key, group, now, &change),
+        }
+    }
+
+    fn change_group(
+        &mut self,
+        key: &[u8],
+        name: &[u8],
+        now: Timestamp,
+        change: &GroupChange<'_>,
+    ) -> (Outcome, Effect) {
+        let Some(group) = self.groups.get_mut(name) else {
+            return match change {
+                GroupChange::Destroy | GroupChange::Acknowledge { .. } => (count(0), Effect::None),
+                GroupChange::Claim { .. } | GroupChange::ClaimNext { .. } => {
+                    Outcome::failure(&no_stream_or_group(key, name))
+                }
+                _ => Outcome::failure(&no_group(key, name)),
+            };
+        };
+        let outcome = match *change {
+            GroupChange::Move { position } => {
+                group.move_to(&self.entries, position);
+                return (Outcome::Done, Effect::Changed);
+            }
+            GroupChange::Destroy => {
+                self.groups.remove(name);
+                return (count(1), Effect::Changed);
+            }
+            GroupChange::CreateConsumer { consumer } => {
+                let is_new = group.join(consumer, now);
+                return (count(is_new.into()), Effect::changed_if(is_new));
+            }
+            GroupChange::DeleteConsumer { consumer } => {
+                let pending = group.leave(consumer);
+                return (
+                    count(pending.unwrap_or(0)),
+                    Effect::changed_if(pending.is_some()),
+                );
+            }
+            GroupChange::Acknowledge { ids } => {
+                let ids = ids.iter().filter_map(Id::parse);
+                count(ids.filter(|id| group.forget(*id)).count())
+            }
+            GroupChange::Claim {
+                claim,
+                ids,
+                delivered,
+                count,
+                is_forced,
+                last,
+            } => {
+                group.last = group.last.max(last);
+                let mut claiming = group.begin_claim(&self.entries, now, claim);
+                claiming.pretend(delivered, count);
+                for id in ids.iter().filter_map(Id::parse) {
+                    claiming.take(id, is_forced);
+                }
+                claiming.end(None)
+            }
+            GroupChange::ClaimNext {
+                claim,
+                start,
+                count,
+            } => group
+                .begin_claim(&self.entries, now, claim)
+                .take_next(start, count),
+        };
+        (outcome, Effect::Quiet)
+    }
+}
+
+impl Entries {
+    fn next_id(
+        &self,
+        millis: Option<u64>,
+        sequence: Option<u64>,
+        now: Timestamp,
+    ) -> Result<Id, &'static str> {
+        let least = self.last.next();
+        let least = least
+            .ok_or("ERR The stream has exhausted the last possible ID, unable to add more items")?;
+        let id = match (millis, sequence) {
+            (None, _) => least.max(Id::new(now.0, 0)),
+            (Some(millis), None) if millis == least.millis => least,
+            (Some(millis), sequence) => Id::new(millis, sequence.unwrap_or(0)),
+        };
+        (id >= least).then_some(id).ok_or(
+            "ERR The ID specified in XADD is equal or smaller than the target stream top item",
+        )
+    }
+
+    /// Returns how many were removed.
+    fn trim(&mut self, trim: Trim) -> usize {
+        let size = |number| usize::try_from(number).unwrap_or(usize::MAX);
+        let mut surplus = match trim.keep {
+            Keep::Newest { len } => self.len().saturating_sub(size(len)),
+            Keep::From { id } => self.by_id.rank(&id),
+        };
+        if let Some(limit) = trim.roughly {
+            surplus = surplus.min(size(limit));
+            if surplus < self.len() {
+                surplus -= surplus % ROUGH_STEP;
+            }
+        }
+        self.by_id.remove_first(surplus);
+        surplus
+    }
+
+    fn delete(&mut self, id: Id) -> bool {
+        let was_there = self.by_id.remove(&id).is_some();
+        if was_there {
+            self.deleted = self.deleted.max(id);
+        }
+        was_there
+    }
+
+    fn set_past(&mut self, last: Id, added: Option<u64>, deleted: Id) -> Result<(), &'static str> {
+        if last < self.deleted {
+            return Err(
+                "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id",
+            );
+        }
+        if self.by_id.last().is_some_and(|(newest, _)| last < *newest) {
+            return Err(
+                "ERR The ID specified in XSETID is smaller than the target stream top item",
+            );
+        }
+        if added.is_some_and(|added| added < self.len() as u64) {
+            return Err(
+                "ERR The entries_added specified in XSETID is smaller than the target stream length",
+            );
+        }
+        (self.last, self.added) = (last, added.unwrap_or(self.added));
+        if deleted != Id::ZERO {
+            self.deleted = deleted;
+        }
+        Ok(())
+    }
+}
