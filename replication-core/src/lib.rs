@@ -8,8 +8,14 @@
 //!
 //! Each module is a feature of the same name; none is on by default. The README of this crate says which one is for what.
 
+#[cfg(feature = "causal")]
+pub mod causal;
+#[cfg(feature = "chain")]
+pub mod chain;
 #[cfg(feature = "crdt")]
 pub mod crdt;
+#[cfg(feature = "quorum_register")]
+pub mod quorum_register;
 #[cfg(feature = "reconcile")]
 pub mod reconcile;
 

@@ -1,0 +1,160 @@
+//! Causal order: no member sees an answer before its question.
+//!
+//! [`Broadcast`] delivers every message to every member, once, and after all that its sender had delivered. [`Session`] gives one
+//! client that view while it moves between members. Neither needs a leader or a quorum, and neither orders concurrent messages.
+//!
+//! # The problem
+//!
+//! A message carries a vector of what its sender had delivered. A receiver holds it back until it has delivered the same
+//! `[Birman91 §5.1]`. In fixed memory the hold-back can fill up. Dropping a message then stops everything that depends on it.
+//!
+//! # The idea
+//!
+//! Room is checked where a message enters. A member may have `WINDOW` messages that some member has not stored; after that
+//! [`broadcast`](Broadcast::broadcast) refuses and gives the payload back. Every member has `WINDOW` places for each sender, so
+//! whatever arrives has its place. A delivered message stays there until its place is needed, and by then all members have it.
+//! Until then any member can pass it on, so a sender that dies halfway blocks nothing.
+//!
+//! # Limits
+//!
+//! A member takes `MEMBERS × WINDOW` messages of memory, each with `8 × MEMBERS` bytes of vector. A silent member stops each sender
+//! after `WINDOW` messages, until it answers or is [excluded](Broadcast::exclude). Members cannot be added.
+//!
+//! ```
+//! use replication_core::causal::*;
+//! use replication_core::{Duration, Instant, Member};
+//!
+//! type Chat = Broadcast<&'static str, 3, 4>;
+//! let [anna, ben, carl] = [0, 1, 2].map(|index| Member::new(index).unwrap());
+//! let new = |me| Chat::new(me, Duration::from_millis(100)).unwrap();
+//! let (mut at_anna, mut at_ben, mut at_carl) = (new(anna), new(ben), new(carl));
+//! let deliver = |chat: &mut Chat| {
+//!     let lines: Vec<_> = std::iter::from_fn(|| Some(chat.poll_deliver()?.payload)).collect();
+//!     // Store the messages here.
+//!     chat.handle_persisted(Instant::ZERO, &chat.delivered().clone());
+//!     lines
+//! };
+//! let say = |chat: &mut Chat, line| {
+//!     chat.broadcast(line).unwrap();
+//!     deliver(chat);
+//!     let sent = std::iter::from_fn(|| chat.poll_transmit());
+//!     sent.filter(|it| it.to == carl).last().unwrap().message
+//! };
+//!
+//! let question = say(&mut at_anna, "lunch?");
+//! at_ben.handle_message(anna, &question)?;
+//! deliver(&mut at_ben);
+//! let answer = say(&mut at_ben, "yes");
+//! // The answer overtakes the question.
+//! at_carl.handle_message(ben, &answer)?;
+//! assert!(deliver(&mut at_carl).is_empty());
+//! at_carl.handle_message(anna, &question)?;
+//! assert_eq!(deliver(&mut at_carl), ["lunch?", "yes"]);
+//! # Ok::<(), Refused>(())
+//! ```
+
+mod broadcast;
+mod session;
+
+use core::fmt;
+
+pub use clocks::vector::Dense;
+use quorum::Member;
+
+pub use broadcast::Broadcast;
+pub use session::{Guarantees, Session};
+
+/// A payload with its place in causal order. This is what is delivered and stored.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Stamped<T, const MEMBERS: usize> {
+    /// The member that broadcast it.
+    pub origin: Member,
+    /// For each member, how many of its messages come before this one. The origin's count includes this one.
+    pub stamp: Dense<MEMBERS>,
+    /// What was broadcast.
+    pub payload: T,
+}
+
+impl<T, const MEMBERS: usize> Stamped<T, MEMBERS> {
+    /// Its number among the messages of its origin, from 1.
+    #[must_use]
+    pub fn number(&self) -> u64 {
+        count(&self.stamp, self.origin)
+    }
+}
+
+/// What travels. Each vector says how many messages of each member the sender has stored.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum Message<T, const MEMBERS: usize> {
+    /// A message of the sender, or one that it passes on.
+    Data(Stamped<T, MEMBERS>),
+    /// Tells an origin that more of its messages are stored.
+    Ack(Dense<MEMBERS>),
+    /// Asks what the receiver has stored.
+    Ask(Dense<MEMBERS>),
+    /// Answers `Ask`. The receiver then sends what is missing.
+    Answer(Dense<MEMBERS>),
+}
+
+/// A message and its receiver.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Transmit<T, const MEMBERS: usize> {
+    /// The receiver.
+    pub to: Member,
+    /// What to send.
+    pub message: Message<T, MEMBERS>,
+}
+
+/// Too many messages of this member are not stored everywhere. Nothing changed, and the payload is given back.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Full<T>(pub T);
+
+impl<T> fmt::Display for Full<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a member lags by a whole window: try again later, or exclude it")
+    }
+}
+
+impl<T: fmt::Debug> core::error::Error for Full<T> {}
+
+/// Why a message, a record or a member was refused. Nothing changed. None of these happens in a sound group.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum Refused {
+    /// The member is not below `MEMBERS`, was excluded, or is this one itself. Check the numbering.
+    Stranger,
+    /// The message lies beyond the window. This member was excluded, or the group does not agree on `WINDOW`.
+    Beyond,
+    /// The sender knows messages of this member that this member does not know. It has lost its storage and must stop.
+    Forgotten,
+}
+
+impl fmt::Display for Refused {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Stranger => "this is no other member of the group: check the numbering",
+            Self::Beyond => "beyond the window: this member was excluded, or the windows differ",
+            Self::Forgotten => "this member has lost messages that it had sent: it must stop",
+        })
+    }
+}
+
+impl core::error::Error for Refused {}
+
+fn count<const MEMBERS: usize>(vector: &Dense<MEMBERS>, member: Member) -> u64 {
+    vector.get(member.index()).unwrap_or(0)
+}
+
+fn set<const MEMBERS: usize>(vector: &mut Dense<MEMBERS>, member: Member, count: u64) {
+    let mut counters = *vector.counters();
+    if let Some(counter) = counters.get_mut(member.index()) {
+        *counter = count;
+    }
+    *vector = Dense::from_counters(counters);
+}

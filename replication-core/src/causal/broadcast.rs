@@ -1,0 +1,327 @@
+//! Reliable broadcast in causal order.
+
+use clocks::vector::Dense;
+use clocks::{Duration, Instant};
+use quorum::{Member, MemberSet};
+
+use super::{Full, Message, Refused, Stamped, Transmit, count, set};
+
+/// What a member knows of another one, and owes to it.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+struct Peer<const MEMBERS: usize> {
+    /// What it has said that it has stored.
+    stored: Dense<MEMBERS>,
+    /// What need not be sent to it now.
+    sent: Dense<MEMBERS>,
+    is_ack_due: bool,
+    is_ask_due: bool,
+    is_answer_due: bool,
+    /// It has answered since the last timeout, so what it lacks is passed on.
+    has_answered: bool,
+}
+
+/// One member of a group of `MEMBERS`, at most 64. Each member may be `WINDOW` messages ahead of the slowest one.
+///
+/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
+///   [`handle_persisted`](Self::handle_persisted).
+/// - *The application wants*: [`broadcast`](Self::broadcast), [`exclude`](Self::exclude).
+/// - *The machine wants, once*: [`poll_deliver`](Self::poll_deliver), [`poll_transmit`](Self::poll_transmit).
+/// - *The machine needs, until met*: [`poll_timeout`](Self::poll_timeout).
+/// - *Questions*: [`delivered`](Self::delivered), [`stable`](Self::stable), [`lagging`](Self::lagging).
+///
+/// Store each delivered message, in order and together with its effect, and then call `handle_persisted`. Until then the message
+/// is neither sent nor acknowledged. After a restart hand the stored messages to [`recover`](Self::recover). A member that never
+/// restarts stores nothing and calls `handle_persisted` at once.
+///
+/// It owes another member at most `MEMBERS × WINDOW` messages and three vectors. When all have everything, it is silent.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Broadcast<T, const MEMBERS: usize, const WINDOW: usize> {
+    me: Member,
+    others: MemberSet,
+    patience: Duration,
+    /// For each origin, message `n` has the place `n % WINDOW`.
+    places: [[Option<Stamped<T, MEMBERS>>; WINDOW]; MEMBERS],
+    /// How many messages it has broadcast.
+    own: u64,
+    delivered: Dense<MEMBERS>,
+    stored: Dense<MEMBERS>,
+    /// What was stored when the timer was set.
+    recent: Dense<MEMBERS>,
+    /// What was stored a whole patience ago. Only this is sent again: the rest may still be on its way.
+    overdue: Dense<MEMBERS>,
+    peers: [Peer<MEMBERS>; MEMBERS],
+    /// It only moves forward.
+    timer: Instant,
+}
+
+impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, WINDOW> {
+    /// The member `me`, which asks a silent member again after `patience`: a few round trips with a write each.
+    ///
+    /// # Errors
+    ///
+    /// [`Refused::Stranger`]: `me` is not below `MEMBERS`.
+    pub fn new(me: Member, patience: Duration) -> Result<Self, Refused> {
+        const { assert!(WINDOW > 0 && MEMBERS <= Member::COUNT_MAX) };
+        let mut others = MemberSet::first(MEMBERS);
+        if !others.remove(me) {
+            return Err(Refused::Stranger);
+        }
+        Ok(Self {
+            me,
+            others,
+            patience: patience.max(Duration::from_micros(1)),
+            places: [const { [const { None }; WINDOW] }; MEMBERS],
+            own: 0,
+            delivered: Dense::new(),
+            stored: Dense::new(),
+            recent: Dense::new(),
+            overdue: Dense::new(),
+            peers: core::array::from_fn(|_| Peer::default()),
+            timer: Instant::ZERO,
+        })
+    }
+
+    /// After a restart, before anything else: this message was delivered and stored. The last `WINDOW` of each origin are enough.
+    ///
+    /// # Errors
+    ///
+    /// [`Refused::Stranger`]: the record is of another group.
+    pub fn recover(&mut self, message: Stamped<T, MEMBERS>) -> Result<(), Refused> {
+        if message.origin.index() >= MEMBERS {
+            return Err(Refused::Stranger);
+        }
+        self.delivered.merge(&message.stamp);
+        self.stored.clone_from(&self.delivered);
+        self.own = count(&self.stored, self.me);
+        for peer in &mut self.peers {
+            peer.sent.clone_from(&self.stored);
+        }
+        self.recent.clone_from(&self.stored);
+        self.hold(message);
+        Ok(())
+    }
+
+    /// Broadcasts a payload, after all that was delivered here, and returns its number. It is delivered here too.
+    ///
+    /// # Errors
+    ///
+    /// [`Full`]; [`lagging`](Self::lagging) names the slow members.
+    pub fn broadcast(&mut self, payload: T) -> Result<u64, Full<T>> {
+        if self.own >= count(&self.stable(), self.me).saturating_add(WINDOW as u64) {
+            return Err(Full(payload));
+        }
+        self.own = self.own.saturating_add(1);
+        let (origin, mut stamp) = (self.me, self.delivered.clone());
+        set(&mut stamp, origin, self.own);
+        self.hold(Stamped {
+            origin,
+            stamp,
+            payload,
+        });
+        Ok(self.own)
+    }
+
+    /// Stops waiting for a member, for good. Do so on all other members, and again after each restart. Its messages that any of
+    /// them has delivered still reach all of them.
+    pub fn exclude(&mut self, member: Member) {
+        self.others.remove(member);
+    }
+
+    /// A message has arrived. A late, early or repeated one does no harm.
+    ///
+    /// # Errors
+    ///
+    /// [`Refused`].
+    pub fn handle_message(
+        &mut self,
+        from: Member,
+        message: &Message<T, MEMBERS>,
+    ) -> Result<(), Refused> {
+        let peer = self.peers.get_mut(from.index());
+        let peer = peer
+            .filter(|_| self.others.contains(from))
+            .ok_or(Refused::Stranger)?;
+        let (Message::Data(Stamped { stamp: vector, .. })
+        | Message::Ack(vector)
+        | Message::Ask(vector)
+        | Message::Answer(vector)) = message;
+        if count(vector, self.me) > count(&self.stored, self.me) {
+            return Err(Refused::Forgotten);
+        }
+        match message {
+            Message::Data(message) => return self.on_data(message),
+            Message::Ack(_) => {}
+            Message::Ask(_) => peer.is_answer_due = true,
+            Message::Answer(_) if peer.has_answered => {}
+            Message::Answer(_) => {
+                peer.has_answered = true;
+                let mut sent = peer.stored.clone();
+                if count(vector, self.me) >= count(&self.overdue, self.me) {
+                    set(&mut sent, self.me, count(&peer.sent, self.me));
+                }
+                peer.sent = sent;
+            }
+        }
+        peer.stored.merge(vector);
+        peer.sent.merge(vector);
+        Ok(())
+    }
+
+    /// Time has passed. Too early is a no-op.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        if self.poll_timeout().is_none_or(|timeout| now < timeout) {
+            return;
+        }
+        self.overdue = core::mem::replace(&mut self.recent, self.stored.clone());
+        self.timer = now.saturating_add(self.patience);
+        for peer in &mut self.peers {
+            peer.is_ask_due = !self.overdue.le(&peer.stored);
+            peer.has_answered = false;
+        }
+    }
+
+    /// All messages up to `delivered` are durable. Take the vector from [`delivered`](Self::delivered) when the write begins.
+    pub fn handle_persisted(&mut self, now: Instant, delivered: &Dense<MEMBERS>) {
+        if !delivered.le(&self.delivered) {
+            return;
+        }
+        let was_idle = self.lagging().is_empty();
+        let counts = self.stored.counters().iter().zip(delivered.counters());
+        for (peer, (before, after)) in self.peers.iter_mut().zip(counts) {
+            peer.is_ack_due |= before < after;
+        }
+        self.stored.merge(delivered);
+        if was_idle {
+            self.recent.clone_from(&self.stored);
+            self.timer = self.timer.max(now.saturating_add(self.patience));
+        }
+    }
+
+    /// The next message whose causes were all delivered.
+    pub fn poll_deliver(&mut self) -> Option<&Stamped<T, MEMBERS>> {
+        let (origin, number, next) = MemberSet::first(MEMBERS).iter().find_map(|origin| {
+            let mut next = self.delivered.clone();
+            next.tick(origin.index()).ok()?;
+            let number = count(&next, origin);
+            let is_ready = self.held(origin, number)?.stamp <= next;
+            is_ready.then_some((origin, number, next))
+        })?;
+        self.delivered = next;
+        self.held(origin, number)
+    }
+
+    /// The next message to send.
+    pub fn poll_transmit(&mut self) -> Option<Transmit<T, MEMBERS>> {
+        self.others.iter().find_map(|to| {
+            let message = self.next_vector(to).or_else(|| self.next_data(to))?;
+            Some(Transmit { to, message })
+        })
+    }
+
+    /// When [`handle_timeout`](Self::handle_timeout) is wanted next; `None` when all members have all that this one has.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        (!self.lagging().is_empty()).then_some(self.timer)
+    }
+
+    /// How many messages of each member were delivered here. A [`Session`](super::Session) asks for this.
+    #[must_use]
+    pub fn delivered(&self) -> &Dense<MEMBERS> {
+        &self.delivered
+    }
+
+    /// How many messages of each member are known to be stored by all. It starts again from zero after a restart.
+    #[must_use]
+    pub fn stable(&self) -> Dense<MEMBERS> {
+        let mut stable = *self.stored.counters();
+        for peer in self
+            .others
+            .iter()
+            .filter_map(|it| self.peers.get(it.index()))
+        {
+            for (least, count) in stable.iter_mut().zip(peer.stored.counters()) {
+                *least = (*least).min(*count);
+            }
+        }
+        Dense::from_counters(stable)
+    }
+
+    /// The members that are not known to have all that is stored here.
+    #[must_use]
+    pub fn lagging(&self) -> MemberSet {
+        let lags = |peer: &Peer<MEMBERS>| !self.stored.le(&peer.stored);
+        let others = self.others.iter();
+        others
+            .filter(|it| self.peers.get(it.index()).is_some_and(lags))
+            .collect()
+    }
+
+    fn on_data(&mut self, message: &Stamped<T, MEMBERS>) -> Result<(), Refused> {
+        let stored = self.stored.get(message.origin.index());
+        if message.number()
+            > stored
+                .ok_or(Refused::Stranger)?
+                .saturating_add(WINDOW as u64)
+        {
+            return Err(Refused::Beyond);
+        }
+        if message.number() > count(&self.delivered, message.origin) {
+            self.hold(message.clone());
+        }
+        Ok(())
+    }
+
+    fn next_vector(&mut self, to: Member) -> Option<Message<T, MEMBERS>> {
+        let peer = self.peers.get_mut(to.index())?;
+        let kind = if core::mem::take(&mut peer.is_answer_due) {
+            Message::Answer
+        } else if core::mem::take(&mut peer.is_ask_due) {
+            Message::Ask
+        } else if peer.is_ack_due {
+            Message::Ack
+        } else {
+            return None;
+        };
+        peer.is_ack_due = false;
+        Some(kind(self.stored.clone()))
+    }
+
+    fn next_data(&mut self, to: Member) -> Option<Message<T, MEMBERS>> {
+        let peer = self.peers.get(to.index())?;
+        let message = MemberSet::first(MEMBERS).iter().find_map(|origin| {
+            let last = match origin == self.me {
+                true => count(&self.stored, origin),
+                false if peer.has_answered => count(&self.overdue, origin),
+                false => return None,
+            };
+            // A message whose place was taken is stored everywhere.
+            let sent = count(&peer.sent, origin).max(last.saturating_sub(WINDOW as u64));
+            (sent..last).find_map(|before| self.held(origin, before + 1).cloned())
+        })?;
+        let peer = self.peers.get_mut(to.index())?;
+        set(&mut peer.sent, message.origin, message.number());
+        Some(Message::Data(message))
+    }
+
+    fn held(&self, origin: Member, number: u64) -> Option<&Stamped<T, MEMBERS>> {
+        let place = self.places.get(origin.index())?.get(Self::place(number))?;
+        place.as_ref().filter(|it| it.number() == number)
+    }
+
+    fn hold(&mut self, message: Stamped<T, MEMBERS>) {
+        let places = self.places.get_mut(message.origin.index());
+        if let Some(place) = places.and_then(|it| it.get_mut(Self::place(message.number())))
+            && place
+                .as_ref()
+                .is_none_or(|it| it.number() < message.number())
+        {
+            *place = Some(message);
+        }
+    }
+
+    fn place(number: u64) -> usize {
+        usize::try_from(number % WINDOW as u64).unwrap_or(0)
+    }
+}

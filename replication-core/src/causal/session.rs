@@ -1,0 +1,113 @@
+//! The four session guarantees `[Terry94]`.
+
+use core::ops::BitOr;
+
+use clocks::vector::Dense;
+use quorum::Member;
+
+use super::{count, set};
+
+/// A set of session guarantees. Combine them with `|`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Guarantees(u8);
+
+impl Guarantees {
+    /// Any member may serve the client.
+    pub const NONE: Self = Self(0);
+    /// A read sees all earlier writes of the session.
+    pub const READ_YOUR_WRITES: Self = Self(1);
+    /// A read sees all that earlier reads of the session saw.
+    pub const MONOTONIC_READS: Self = Self(2);
+    /// A write comes after all that earlier reads of the session saw.
+    pub const WRITES_FOLLOW_READS: Self = Self(4);
+    /// A write comes after all earlier writes of the session.
+    pub const MONOTONIC_WRITES: Self = Self(8);
+    /// All four: the session is causally consistent.
+    pub const ALL: Self = Self(15);
+
+    /// Whether this set has all of `other`.
+    #[must_use]
+    pub const fn contains(self, other: Self) -> bool {
+        self.0 & other.0 == other.0
+    }
+}
+
+impl BitOr for Guarantees {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
+/// What one client has read and written, as two vectors. The client keeps it and sends it along, for example in a cookie.
+///
+/// A member serves a request if it [can](Self::can_read). Otherwise the client waits or asks another member. The two guarantees
+/// about writes also need members that pass writes on in causal order, as [`Broadcast`](super::Broadcast) does.
+///
+/// ```
+/// use replication_core::Member;
+/// use replication_core::causal::{Dense, Guarantees, Session};
+///
+/// let mut session = Session::<2>::new(Guarantees::READ_YOUR_WRITES);
+/// // The client's write is the seventh message of the first member.
+/// session.handle_written(Member::FIRST, 7);
+/// assert!(!session.can_read(&Dense::from_counters([6, 30])));
+/// assert!(session.can_read(&Dense::from_counters([7, 0])));
+/// ```
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Session<const MEMBERS: usize> {
+    guarantees: Guarantees,
+    read: Dense<MEMBERS>,
+    written: Dense<MEMBERS>,
+}
+
+impl<const MEMBERS: usize> Session<MEMBERS> {
+    /// A session that has read and written nothing.
+    #[must_use]
+    pub const fn new(guarantees: Guarantees) -> Self {
+        Self {
+            guarantees,
+            read: Dense::new(),
+            written: Dense::new(),
+        }
+    }
+
+    /// The client has read at a member that had `delivered` this. Answer a client only from what is durable.
+    pub fn handle_read(&mut self, delivered: &Dense<MEMBERS>) {
+        self.read.merge(delivered);
+    }
+
+    /// The client's write is message `number` of `origin`, and is durable there.
+    pub fn handle_written(&mut self, origin: Member, number: u64) {
+        let number = number.max(count(&self.written, origin));
+        set(&mut self.written, origin, number);
+    }
+
+    /// Whether a member that has `delivered` this may answer a read.
+    #[must_use]
+    pub fn can_read(&self, delivered: &Dense<MEMBERS>) -> bool {
+        self.keeps(Guarantees::READ_YOUR_WRITES, &self.written, delivered)
+            && self.keeps(Guarantees::MONOTONIC_READS, &self.read, delivered)
+    }
+
+    /// Whether a member that has `delivered` this may take a write.
+    #[must_use]
+    pub fn can_write(&self, delivered: &Dense<MEMBERS>) -> bool {
+        self.keeps(Guarantees::MONOTONIC_WRITES, &self.written, delivered)
+            && self.keeps(Guarantees::WRITES_FOLLOW_READS, &self.read, delivered)
+    }
+
+    fn keeps(
+        &self,
+        guarantee: Guarantees,
+        needed: &Dense<MEMBERS>,
+        delivered: &Dense<MEMBERS>,
+    ) -> bool {
+        !self.guarantees.contains(guarantee) || needed <= delivered
+    }
+}

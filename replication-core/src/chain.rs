@@ -1,0 +1,217 @@
+//! A primary and its backups as a chain: `f + 1` copies survive `f` failures, and every member answers reads.
+//!
+//! # The idea
+//!
+//! The *head* orders commands. Each member stores a command and then passes it on. A command is committed when the *tail* has
+//! stored it, and the acknowledgement travels back `[Renesse04]`. So each member has all that its successor has. Any member can
+//! answer a read from its own state if no command that it has passed on concerns the read: it is *clean* `[Terrace09]`. The tail
+//! is always clean. With two members this is plain primary and backup.
+//!
+//! A chain cannot decide who has failed. A [`View`] names its members, and is the state of a Raft group: members propose a
+//! [`Change`] there, and get every new view from there. `examples/chain.rs` has the whole arrangement.
+//!
+//! # Fencing
+//!
+//! A member that was removed may not know it. Two rules make it harmless.
+//!
+//! - *Writes.* Every message carries the epoch of its view, and counts only in that epoch. A member stores a view before it acts
+//!   in it. An old head finds no successor that takes its commands, so it commits nothing new.
+//! - *Reads.* A member reads only while it holds a lease from every other member. After a change of view, a member waits until
+//!   the holders of its leases have the new view too, or until the leases have run out. Only reads depend on clocks, and only on
+//!   their rates.
+//!
+//! # Joining
+//!
+//! A new member joins as the tail. It drops what it holds beyond its committed commands, and gets a [`Snapshot`] if its
+//! predecessor has compacted what it lacks. Until it is confirmed it answers no reads and is never left alone. Writes wait while it
+//! catches up, so give it a snapshot before it is appended if the state is large.
+//!
+//! # Deviations
+//!
+//! A read that is not clean waits for the acknowledgement; `[Terrace09]` asks the tail instead. Both are linearizable, and this
+//! way the application keeps one version of its state. The papers assume that failures are detected without error. The leases
+//! replace that assumption.
+//!
+//! # Limits
+//!
+//! One silent member stops writes and reads until it is removed. A write takes one hop and one store for each member, in
+//! sequence. Raft needs more copies for the same number of failures, but does not wait for its slowest member.
+
+mod lease;
+mod log;
+mod node;
+mod view;
+
+use core::fmt;
+
+use clocks::{Duration, Instant};
+use quorum::Member;
+
+pub use node::Node;
+pub use view::{Change, Step, View, ViewError};
+
+/// The settings of one member. `lease` and `drift` are the same for all members.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Config {
+    /// This member.
+    pub me: Member,
+    /// How long a lease lasts, and how long a member may be silent before its removal is proposed. Members ping each other four
+    /// times in this span. Choose at least four round trips.
+    pub lease: Duration,
+    /// By how many millionths a clock may run fast or slow.
+    pub drift: u32,
+    /// A number that differs at each start, so that a lease for an earlier life does not count.
+    pub life: u64,
+}
+
+/// What a message says beside its header.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum Body<C> {
+    /// The command with this index, for the successor.
+    Entry(u64, C),
+    /// Tells the predecessor that more is committed.
+    Ack,
+    /// Asks for a lease, in this life and at this time of the sender.
+    Ping(u64, Instant),
+    /// Grants the lease that this ping asked for.
+    Pong(u64, Instant),
+}
+
+/// What travels.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Message<C> {
+    /// The epoch of the sender's view.
+    pub epoch: u64,
+    /// The index up to which the sender has stored commands.
+    pub stored: u64,
+    /// The index up to which it knows them to be committed.
+    pub committed: u64,
+    /// The rest.
+    pub body: Body<C>,
+}
+
+/// A message and its receiver.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Transmit<C> {
+    /// The receiver.
+    pub to: Member,
+    /// What to send.
+    pub message: Message<C>,
+}
+
+/// What has to be stored, as a whole or not at all, behind the earlier records.
+///
+/// [`Node::poll_persist`] lends the commands as a slice. Read them back into any collection for [`Node::recover`].
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Record<Commands, const MEMBERS: usize> {
+    /// The member's view.
+    pub view: View<MEMBERS>,
+    /// The index before the first command. This record replaces all commands behind it.
+    pub after: u64,
+    /// The commands, in order.
+    pub commands: Commands,
+}
+
+impl<C, const MEMBERS: usize> Record<&[C], MEMBERS> {
+    /// What to give to [`Node::handle_persisted`] when this record is durable.
+    #[must_use]
+    pub fn ticket(&self) -> Ticket {
+        Ticket {
+            epoch: self.view.epoch(),
+            last: self.after.saturating_add(self.commands.len() as u64),
+        }
+    }
+}
+
+/// Names a record.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Ticket {
+    epoch: u64,
+    last: u64,
+}
+
+/// Names a state of the application. The application sends it along with that state.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Snapshot {
+    /// The epoch in which it was taken.
+    pub epoch: u64,
+    /// The index of the last command that was applied to it.
+    pub index: u64,
+}
+
+/// Why a command was refused. Nothing changed, and the command is given back.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum ProposeError<C> {
+    /// This member is not the head. Ask the head of the [view](Node::view).
+    NotHead(C),
+    /// The window is full. Try again after [`Node::compact`].
+    Full(C),
+}
+
+impl<C> fmt::Display for ProposeError<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NotHead(_) => "this member is not the head of the chain: ask the head",
+            Self::Full(_) => "the window of commands is full: compact it, or try again later",
+        })
+    }
+}
+
+impl<C: fmt::Debug> core::error::Error for ProposeError<C> {}
+
+/// Why this member cannot answer a read now.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum ReadError {
+    /// It is not in the chain, or still joins. Ask another member.
+    Outside,
+    /// It has not heard from every member lately, so it may have been removed. Try again, here or at another member.
+    NoLease,
+}
+
+impl fmt::Display for ReadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Outside => "this is no confirmed member of the chain: ask another one",
+            Self::NoLease => "this member may have been removed from the chain: try again",
+        })
+    }
+}
+
+impl core::error::Error for ReadError {}
+
+/// Why a stored record does not fit. Nothing changed, and the member must not go on.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum RecoverError {
+    /// Commands before it are missing: a record or the application's state was lost. Join as a new member.
+    Gap,
+    /// It needs a larger window than this one. Start with the window that wrote it.
+    Full,
+    /// Its view is damaged, or older than that of the record before it. Join as a new member.
+    View,
+}
+
+impl fmt::Display for RecoverError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Gap => "stored commands are missing: join as a new member",
+            Self::Full => "the stored commands need a larger window",
+            Self::View => "a stored view is damaged or out of order: join as a new member",
+        })
+    }
+}
+
+impl core::error::Error for RecoverError {}

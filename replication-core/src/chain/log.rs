@@ -1,0 +1,76 @@
+//! The commands that a member holds, and how far each has come.
+
+use heapless::Vec;
+
+/// A window of commands. Always `base <= delivered <= committed <= stored <= last()`.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub(super) struct Log<C, const WINDOW: usize> {
+    /// The index before the first command. The application's state is durable up to here.
+    pub(super) base: u64,
+    pub(super) delivered: u64,
+    pub(super) committed: u64,
+    pub(super) stored: u64,
+    commands: Vec<C, WINDOW>,
+}
+
+impl<C, const WINDOW: usize> Log<C, WINDOW> {
+    pub(super) const fn new(base: u64) -> Self {
+        Self {
+            base,
+            delivered: base,
+            committed: base,
+            stored: base,
+            commands: Vec::new(),
+        }
+    }
+
+    pub(super) fn last(&self) -> u64 {
+        self.base.saturating_add(self.commands.len() as u64)
+    }
+
+    /// The commands behind `index`; all of them if `index` lies before the window.
+    pub(super) fn after(&self, index: u64) -> &[C] {
+        self.commands.get(self.count_to(index)..).unwrap_or(&[])
+    }
+
+    /// Appends a command and returns its index, or gives it back.
+    pub(super) fn push(&mut self, command: C) -> Result<u64, C> {
+        match self.last().checked_add(1) {
+            Some(index) => self.commands.push(command).map(|()| index),
+            None => Err(command),
+        }
+    }
+
+    pub(super) fn commit(&mut self, index: u64) {
+        self.committed = self.committed.max(index.min(self.stored));
+    }
+
+    /// Drops the commands behind `index`, but none that is committed.
+    pub(super) fn truncate(&mut self, index: u64) {
+        self.commands
+            .truncate(self.count_to(index.max(self.committed)));
+        self.stored = self.stored.min(self.last());
+    }
+
+    /// Drops the commands up to `index`, which the application's durable state holds.
+    pub(super) fn advance(&mut self, index: u64) {
+        let (dropped, mut place) = (self.count_to(index), 0);
+        self.commands.retain(|_| {
+            place += 1;
+            place > dropped
+        });
+        for mark in [
+            &mut self.base,
+            &mut self.delivered,
+            &mut self.committed,
+            &mut self.stored,
+        ] {
+            *mark = index.max(*mark);
+        }
+    }
+
+    fn count_to(&self, index: u64) -> usize {
+        usize::try_from(index.saturating_sub(self.base)).unwrap_or(usize::MAX)
+    }
+}

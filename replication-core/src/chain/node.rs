@@ -1,0 +1,431 @@
+//! One member of a chain.
+
+use core::mem;
+
+use clocks::{Duration, Instant};
+use quorum::{Member, MemberSet};
+
+use super::lease::Leases;
+use super::log::Log;
+use super::{
+    Body, Change, Config, Message, ProposeError, ReadError, Record, RecoverError, Snapshot, Step,
+    Ticket, Transmit, View, ViewError,
+};
+
+/// How far the successor is, in this view.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+struct Progress {
+    stored: u64,
+    sent: u64,
+    /// What was sent at the last heartbeat. What is not stored by the next one is sent again.
+    expected: u64,
+}
+
+/// One member of a chain of up to `MEMBERS`. It holds up to `WINDOW` commands of type `C` that are not yet compacted.
+///
+/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_view`](Self::handle_view),
+///   [`handle_timeout`](Self::handle_timeout), [`handle_persisted`](Self::handle_persisted),
+///   [`handle_installed`](Self::handle_installed).
+/// - *The application wants*: [`propose`](Self::propose), [`read`](Self::read), [`compact`](Self::compact).
+/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit), [`poll_committed`](Self::poll_committed),
+///   [`poll_change`](Self::poll_change), [`poll_snapshot`](Self::poll_snapshot).
+/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
+/// - *Questions*: [`view`](Self::view), [`snapshot`](Self::snapshot), [`can_install`](Self::can_install).
+///
+/// After any call it owes at most `WINDOW` commands, one acknowledgement, and a ping and a pong to each member.
+///
+/// ```
+/// use replication_core::chain::*;
+/// use replication_core::{Duration, Instant, Member};
+///
+/// let (now, members) = (Instant::ZERO, [0, 1].map(|index| Member::new(index).unwrap()));
+/// let view = View::new(&members)?;
+/// let config = |me| Config { me, lease: Duration::from_secs(1), drift: 200, life: 1 };
+/// let mut nodes = members.map(|me| Node::<char, 2, 16>::found(config(me), view.clone(), now));
+/// let mut texts = [String::new(), String::new()];
+///
+/// nodes[0].propose('a')?;
+/// for me in [0, 1, 0, 1, 0, 1, 0] {
+///     nodes[me].handle_timeout(now);
+///     if let Some(ticket) = nodes[me].poll_persist().map(|record| record.ticket()) {
+///         // Store the record here.
+///         nodes[me].handle_persisted(ticket);
+///     }
+///     while let Some(Transmit { to, message }) = nodes[me].poll_transmit() {
+///         nodes[to.index()].handle_message(now, members[me], &message);
+///     }
+///     while let Some((_, letter)) = nodes[me].poll_committed() {
+///         texts[me].push(*letter);
+///     }
+/// }
+/// assert_eq!(texts, ["a", "a"]);
+/// // Both are clean: they can answer from the state that they have.
+/// assert!(nodes.iter().all(|node| node.read(now, |_| true) == Ok(1)));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Node<C, const MEMBERS: usize, const WINDOW: usize> {
+    me: Member,
+    view: View<MEMBERS>,
+    is_view_stored: bool,
+    log: Log<C, WINDOW>,
+    leases: Leases<MEMBERS>,
+    /// `None` until the successor has spoken in this view.
+    successor: Option<Progress>,
+    /// What a joining member must store: all that its predecessor had when it first granted a lease in this view.
+    goal: Option<u64>,
+    /// The commit that the predecessor was told.
+    acked: u64,
+    is_change_due: bool,
+    is_snapshot_due: bool,
+    heartbeat: Duration,
+    now: Instant,
+    timer: Instant,
+}
+
+impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDOW> {
+    /// A member of the first view that has not stored anything yet.
+    #[must_use]
+    pub fn found(config: Config, view: View<MEMBERS>, now: Instant) -> Self {
+        let mut node = Self::join(config, now);
+        node.enter(view);
+        node
+    }
+
+    /// A member that has stored nothing. It waits for a view in which it [was appended](Step::Append).
+    #[must_use]
+    pub fn join(config: Config, now: Instant) -> Self {
+        Self {
+            me: config.me,
+            view: View::UNKNOWN,
+            is_view_stored: true,
+            log: Log::new(0),
+            leases: Leases::new(&config),
+            successor: None,
+            goal: None,
+            acked: 0,
+            is_change_due: false,
+            is_snapshot_due: false,
+            heartbeat: Duration::from_micros((config.lease.as_micros() / 4).max(1)),
+            now,
+            timer: now,
+        }
+    }
+
+    /// A member after a restart. The application's state holds the commands up to `applied`, which is at least what was
+    /// [compacted](Self::compact). Hand the stored records to [`recover`](Self::recover) next.
+    ///
+    /// It passes no command on for one lease, because it has forgotten which leases it granted.
+    #[must_use]
+    pub fn restore(config: Config, applied: u64, now: Instant) -> Self {
+        let mut node = Self::join(config, now);
+        node.log = Log::new(applied);
+        node.leases.assume_promises(now);
+        node
+    }
+
+    /// After [`restore`](Self::restore), before anything else: this record was stored. Give the records in their order.
+    ///
+    /// # Errors
+    ///
+    /// [`RecoverError`].
+    pub fn recover(
+        &mut self,
+        record: &Record<impl AsRef<[C]>, MEMBERS>,
+    ) -> Result<(), RecoverError> {
+        let commands = record.commands.as_ref();
+        let last = record.after.saturating_add(commands.len() as u64);
+        if record.view.check().is_err() || record.view.epoch() < self.view.epoch() {
+            return Err(RecoverError::View);
+        } else if record.after > self.log.last() {
+            return Err(RecoverError::Gap);
+        } else if last.saturating_sub(self.log.base) > WINDOW as u64 {
+            return Err(RecoverError::Full);
+        }
+        self.log.truncate(record.after);
+        for (before, command) in (record.after..last).zip(commands) {
+            if before == self.log.last() {
+                // There is room: that was checked above.
+                let _ = self.log.push(command.clone());
+            }
+        }
+        self.log.stored = self.log.last();
+        self.enter(record.view.clone());
+        self.is_view_stored = true;
+        Ok(())
+    }
+
+    /// Puts a command at the end of the log and returns its index.
+    ///
+    /// It has taken effect when [`poll_committed`](Self::poll_committed) gives it. If this member leaves the chain before that, another
+    /// command may get its index. So recognise a command by what it holds, and treat its outcome as unknown in that case.
+    ///
+    /// # Errors
+    ///
+    /// [`ProposeError`].
+    pub fn propose(&mut self, command: C) -> Result<u64, ProposeError<C>> {
+        if self.view.head() != Some(self.me) {
+            return Err(ProposeError::NotHead(command));
+        }
+        self.log.push(command).map_err(ProposeError::Full)
+    }
+
+    /// Begins a linearizable read, and returns the index that the application must have applied before it answers.
+    ///
+    /// `concerns` says whether a command can change the answer, for example because it writes the same key. If none does, or if this
+    /// is the tail, the index is committed already. Read `now` from the clock after the request has arrived.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError`].
+    pub fn read(&self, now: Instant, concerns: impl Fn(&C) -> bool) -> Result<u64, ReadError> {
+        if !self.view.is_confirmed(self.me) {
+            return Err(ReadError::Outside);
+        }
+        // A clock that has run back says nothing about the end of a lease.
+        if now < self.now || !self.is_view_stored || !self.leases.holds_all(now, self.others()) {
+            return Err(ReadError::NoLease);
+        }
+        let Log {
+            committed, stored, ..
+        } = self.log;
+        let dirty = (committed..stored).zip(self.log.after(committed));
+        let last = dirty.filter(|(_, command)| concerns(command)).last();
+        Ok(last.map_or(committed, |(before, _)| before + 1))
+    }
+
+    /// The application's state is durable up to `index`, so the window drops those commands. The oldest records can be deleted,
+    /// up to the first one that holds a later command. Always keep the last record.
+    pub fn compact(&mut self, index: u64) {
+        self.log.advance(index.min(self.log.delivered));
+    }
+
+    /// The Raft group has committed this view. Views may be skipped; an old one does no harm.
+    ///
+    /// # Errors
+    ///
+    /// [`ViewError::Forgotten`], or any other if the view is damaged.
+    pub fn handle_view(&mut self, now: Instant, view: &View<MEMBERS>) -> Result<(), ViewError> {
+        view.check()?;
+        if view.epoch() <= self.view.epoch() {
+            return Ok(());
+        }
+        if view.is_confirmed(self.me) && !self.view.members().contains(&self.me) {
+            return Err(ViewError::Forgotten);
+        }
+        if view.joining() == Some(self.me) {
+            // It may have been a head, with commands that the chain has replaced since.
+            self.log.truncate(self.log.committed);
+        }
+        self.now = self.now.max(now);
+        self.enter(view.clone());
+        Ok(())
+    }
+
+    /// A message has arrived. A late or repeated one does no harm; one of another epoch is ignored.
+    pub fn handle_message(&mut self, now: Instant, from: Member, message: &Message<C>) {
+        if message.epoch != self.view.epoch() || !self.others().contains(from) {
+            return;
+        }
+        self.now = self.now.max(now);
+        self.leases.hear(self.now, from, &message.body);
+        self.log.commit(message.committed);
+        if self.view.successor(self.me) == Some(from) {
+            let progress = self.successor.get_or_insert_default();
+            progress.stored = progress.stored.max(message.stored);
+            progress.sent = progress.sent.max(message.stored);
+        } else if self.view.predecessor(self.me) == Some(from) {
+            self.on_predecessor(message);
+        }
+        self.maybe_commit();
+    }
+
+    /// Time has passed. Too early is a no-op.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        let now = self.now.max(now);
+        if self.poll_timeout().is_none_or(|timeout| now < timeout) {
+            return;
+        }
+        self.now = now;
+        self.leases.expire(now);
+        self.maybe_commit();
+        if now >= self.timer {
+            self.on_heartbeat();
+        }
+    }
+
+    /// The record with this ticket is durable.
+    pub fn handle_persisted(&mut self, ticket: Ticket) {
+        // A change of view may have replaced commands, so a record of an earlier epoch proves nothing.
+        if ticket.epoch == self.view.epoch() {
+            self.is_view_stored = true;
+            self.log.stored = self.log.stored.max(ticket.last.min(self.log.last()));
+            self.maybe_commit();
+        }
+    }
+
+    /// The application has durably replaced its state by this snapshot, after [`can_install`](Self::can_install) allowed it. Call
+    /// nothing else between the two.
+    pub fn handle_installed(&mut self, snapshot: Snapshot) {
+        if self.can_install(snapshot) {
+            self.log.advance(snapshot.index);
+        }
+    }
+
+    /// What has to be stored. Begin a write only when the one before it has ended; what arrives meanwhile shares the next one.
+    #[must_use]
+    pub fn poll_persist(&self) -> Option<Record<&[C], MEMBERS>> {
+        let (after, commands) = (self.log.stored, self.log.after(self.log.stored));
+        (!self.is_view_stored || !commands.is_empty()).then(|| Record {
+            view: self.view.clone(),
+            after,
+            commands,
+        })
+    }
+
+    /// The next message.
+    pub fn poll_transmit(&mut self) -> Option<Transmit<C>> {
+        if !self.is_view_stored {
+            return None;
+        }
+        let lease = self.leases.poll(self.now);
+        let (to, body) = lease
+            .or_else(|| self.next_entry())
+            .or_else(|| self.next_ack())?;
+        let message = Message {
+            epoch: self.view.epoch(),
+            stored: self.log.stored,
+            committed: self.log.committed,
+            body,
+        };
+        Some(Transmit { to, message })
+    }
+
+    /// The next command to apply, with its index. After a restart it goes on behind `applied`.
+    pub fn poll_committed(&mut self) -> Option<(u64, &C)> {
+        let before = self.log.delivered;
+        if before >= self.log.committed {
+            return None;
+        }
+        self.log.delivered = before + 1;
+        Some((before + 1, self.log.after(before).first()?))
+    }
+
+    /// A change to propose to the Raft group: the removal of a silent member, or this member's confirmation. It comes again with
+    /// every heartbeat while the reason lasts.
+    pub fn poll_change(&mut self) -> Option<Change> {
+        if !self.is_view_stored || !mem::take(&mut self.is_change_due) {
+            return None;
+        }
+        let has_caught_up = self.goal.is_some_and(|goal| goal <= self.log.stored);
+        let confirm = has_caught_up.then_some(Step::Confirm);
+        let silent = self.leases.silent(self.now, self.others());
+        let steps = confirm.into_iter().chain(silent.iter().map(Step::Remove));
+        let mut changes = steps.map(|step| self.view.change(step));
+        changes.find(|change| self.view.clone().apply(*change).is_ok())
+    }
+
+    /// A member that lacks compacted commands. Send it the application's state and [`snapshot`](Self::snapshot), by any means. It
+    /// comes again with every heartbeat until the member has it, so ignore it while a transfer runs.
+    pub fn poll_snapshot(&mut self) -> Option<Member> {
+        let lags = mem::take(&mut self.is_snapshot_due) && self.successor?.stored < self.log.base;
+        self.view.successor(self.me).filter(|_| lags)
+    }
+
+    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        let heartbeat = (!self.others().is_empty()).then_some(self.timer);
+        heartbeat.into_iter().chain(self.leases.timeout()).min()
+    }
+
+    /// The latest view that it was given.
+    #[must_use]
+    pub fn view(&self) -> &View<MEMBERS> {
+        &self.view
+    }
+
+    /// The name of the application's state, when it has applied all that [`poll_committed`](Self::poll_committed) gave.
+    #[must_use]
+    pub fn snapshot(&self) -> Snapshot {
+        Snapshot {
+            epoch: self.view.epoch(),
+            index: self.log.delivered,
+        }
+    }
+
+    /// Whether the application may replace its state by this snapshot. It must be ahead of that state, and not of a later epoch
+    /// than the stored view.
+    #[must_use]
+    pub fn can_install(&self, snapshot: Snapshot) -> bool {
+        // With a later snapshot it could vouch for commands of an old view that the chain has replaced.
+        self.is_view_stored
+            && snapshot.epoch <= self.view.epoch()
+            && snapshot.index > self.log.delivered
+    }
+
+    /// The other members; none if this one is not in the chain.
+    fn others(&self) -> MemberSet {
+        let mut members = self.view.set();
+        match members.remove(self.me) {
+            true => members,
+            false => MemberSet::EMPTY,
+        }
+    }
+
+    fn enter(&mut self, view: View<MEMBERS>) {
+        (self.view, self.is_view_stored) = (view, false);
+        (self.successor, self.goal, self.acked) = (None, None, 0);
+        self.leases.enter_view(self.now, self.me);
+        self.timer = self.now;
+    }
+
+    fn on_predecessor(&mut self, message: &Message<C>) {
+        match &message.body {
+            Body::Entry(index, command) if Some(*index) == self.log.last().checked_add(1) => {
+                // Without room it is sent again after a heartbeat.
+                let _ = self.log.push(command.clone());
+            }
+            Body::Pong(..) if self.view.joining() == Some(self.me) => {
+                self.goal = self.goal.or(Some(message.stored));
+            }
+            Body::Entry(..) | Body::Ack | Body::Ping(..) | Body::Pong(..) => {}
+        }
+    }
+
+    fn on_heartbeat(&mut self) {
+        self.timer = self.now.saturating_add(self.heartbeat);
+        self.leases.mark_pings(self.others());
+        (self.is_change_due, self.is_snapshot_due) = (true, true);
+        if let Some(progress) = &mut self.successor {
+            let expected = mem::replace(&mut progress.expected, progress.sent);
+            if progress.stored < expected {
+                (progress.sent, progress.expected) = (progress.stored, progress.stored);
+            }
+        }
+    }
+
+    fn maybe_commit(&mut self) {
+        if self.view.tail() == Some(self.me) && self.is_view_stored && !self.leases.is_waiting() {
+            self.log.commit(self.log.stored);
+        }
+    }
+
+    fn next_entry(&mut self) -> Option<(Member, Body<C>)> {
+        let (to, progress) = (self.view.successor(self.me)?, self.successor.as_mut()?);
+        if self.leases.is_waiting() || !(self.log.base..self.log.stored).contains(&progress.sent) {
+            return None;
+        }
+        let command = self.log.after(progress.sent).first()?.clone();
+        progress.sent += 1;
+        Some((to, Body::Entry(progress.sent, command)))
+    }
+
+    fn next_ack(&mut self) -> Option<(Member, Body<C>)> {
+        let to = self.view.predecessor(self.me)?;
+        let acked = mem::replace(&mut self.acked, self.log.committed);
+        (acked < self.log.committed).then_some((to, Body::Ack))
+    }
+}

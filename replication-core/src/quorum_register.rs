@@ -1,0 +1,182 @@
+//! One value on several members, read and written through quorums, without a leader and without a log.
+//!
+//! # The problem
+//!
+//! If every read quorum meets every write quorum (`R + W > N`), a read sees every write that has ended. That is not yet
+//! linearizable. While a write is under way, one reader can see the new value and a later reader the old one.
+//!
+//! # The idea
+//!
+//! Every value has a [`Tag`], and a [`Replica`] keeps the value with the highest one. A [`Client`] works in two rounds
+//! `[Attiya95]`, `[Lynch97]`:
+//!
+//! | | first round, to a read quorum | second round, to a write quorum |
+//! |---|---|---|
+//! | write | find the highest tag | store the value under a higher tag |
+//! | read | find the value with the highest tag | store that value again: the *write-back* |
+//!
+//! After the write-back no later read can see an older value. A read skips it if the first round shows that a write quorum has
+//! stored the value already. Operations end as long as both quorums answer; a crash needs no election.
+//!
+//! [`sloppy`] has the other choice: it answers while any few members do, and is not linearizable.
+//!
+//! # Limits
+//!
+//! A register cannot compare and swap, or count: that takes consensus. The members are fixed. For many keys, keep a replica for
+//! each key and send the key beside each message. A replica that loses its storage must not come back under its old number.
+//!
+//! ```
+//! use quorum::systems::Sizes;
+//! use replication_core::quorum_register::*;
+//! use replication_core::{Duration, Instant, Member, MemberSet};
+//!
+//! let (now, until, me) = (Instant::ZERO, Instant::MAX, Member::FIRST);
+//! let quorums = Sizes { read: 2, write: 2 }.among(MemberSet::first(3))?;
+//! let mut client = Client::new(Writer(4711), quorums, Duration::from_millis(100));
+//! // The third replica is down.
+//! let mut replicas = [Replica::<u32, 3>::new(), Replica::new()];
+//! let mut run = |client: &mut Client<u32, _, _>| {
+//!     while let Some(Transmit { to, message }) = client.poll_transmit() {
+//!         let Some(replica) = replicas.get_mut(to.index()) else { continue };
+//!         replica.handle_message(me, &message);
+//!         if let Some(tag) = replica.poll_persist().map(|version| version.tag) {
+//!             // Store the version here.
+//!             replica.handle_persisted(tag);
+//!         }
+//!         while let Some(answer) = replica.poll_transmit() {
+//!             client.handle_message(now, to, &answer.message);
+//!         }
+//!     }
+//!     client.poll_outcome()
+//! };
+//! client.write(now, 21, until)?;
+//! assert_eq!(run(&mut client), Some(Outcome::Written));
+//! client.read(now, until)?;
+//! assert_eq!(run(&mut client), Some(Outcome::Read(Some(21))));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+mod client;
+mod replica;
+pub mod sloppy;
+
+use core::fmt;
+
+use quorum::{Member, MemberSet};
+
+pub use client::Client;
+pub use replica::Replica;
+
+/// Names one life of one client. No two may be equal: take 64 random bits, or a node number and a count of starts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Writer(pub u64);
+
+/// Orders the values of a register: by counter, then by writer. No two values have the same tag.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Tag {
+    /// Higher than that of every value that the writer has found.
+    pub counter: u64,
+    /// The client that wrote the value.
+    pub writer: Writer,
+}
+
+/// A value with its tag. This is what a replica stores.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Version<V> {
+    /// Its place among the values of the register.
+    pub tag: Tag,
+    /// What was written.
+    pub value: V,
+}
+
+/// Names one operation, so that a late answer to an earlier one does not count.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Round {
+    /// The client that asks.
+    pub writer: Writer,
+    /// How many operations it has begun.
+    pub number: u64,
+}
+
+/// What travels. Hand each message to every machine of the receiving member: a machine ignores what is meant for another.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum Message<V> {
+    /// Asks for the value.
+    Query(Round),
+    /// Answers a query.
+    Held {
+        /// Which query.
+        round: Round,
+        /// The latest value here, if there is any.
+        version: Option<Version<V>>,
+        /// Whether it is durable here.
+        is_stored: bool,
+    },
+    /// Asks a replica to store a value.
+    Store(Version<V>),
+    /// The value with this tag is durable here. That answers every `Store` up to this tag.
+    Stored(Tag),
+    /// Asks a [stand-in](sloppy::StandIn) to store a value for this owner.
+    Hint(Version<V>, Member),
+    /// The value with this tag is durable at a stand-in, which will hand it to these owners.
+    Hinted(Tag, MemberSet),
+}
+
+/// A message and its receiver.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Transmit<V> {
+    /// The receiver, which may be the sender itself.
+    pub to: Member,
+    /// What to send.
+    pub message: Message<V>,
+}
+
+/// How an operation has ended.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub enum Outcome<V> {
+    /// The value of the register; `None` if it was never written.
+    Read(Option<V>),
+    /// Enough members have stored the value.
+    Written,
+    /// Too few members answered in time. A write may still take effect, at any later time.
+    TimedOut,
+    /// A replica holds the highest counter there is, so nothing was written. Only a faulty member can cause this.
+    Exhausted,
+}
+
+/// The client has not handed out the outcome of its last operation. Nothing changed, and the value is given back.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Busy<V = ()>(pub V);
+
+impl<V> fmt::Display for Busy<V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an operation is under way: wait for its outcome, or use another client")
+    }
+}
+
+impl<V: fmt::Debug> core::error::Error for Busy<V> {}
+
+/// No value is older than every value.
+fn tag_of<V>(version: &Option<Version<V>>) -> Option<Tag> {
+    version.as_ref().map(|version| version.tag)
+}
+
+/// Takes the first member out of a set.
+fn pop(set: &mut MemberSet) -> Option<Member> {
+    let member = set.iter().next()?;
+    set.remove(member);
+    Some(member)
+}

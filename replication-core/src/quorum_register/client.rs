@@ -1,0 +1,233 @@
+//! Reads and writes that are linearizable.
+
+use core::mem;
+
+use clocks::{Duration, Instant};
+use quorum::systems::ReadWrite;
+use quorum::{Member, MemberSet, System};
+
+use super::{Busy, Message, Outcome, Round, Tag, Transmit, Version, Writer, pop, tag_of};
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+enum Phase<V> {
+    Idle,
+    /// The first round; with a value if this is a write.
+    Querying(Option<V>),
+    /// The second round of a write.
+    Storing,
+    /// The second round of a read.
+    WritingBack,
+    Over(Outcome<V>),
+}
+
+/// Reads and writes one register, one operation at a time. It stores nothing.
+///
+/// `R` and `W` are any two rules of the crate `quorum` that [always meet](ReadWrite): majorities, sizes, grids, weights.
+///
+/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout).
+/// - *The application wants*: [`read`](Self::read), [`write`](Self::write).
+/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit), [`poll_outcome`](Self::poll_outcome).
+/// - *The machine needs, until met*: [`poll_timeout`](Self::poll_timeout).
+///
+/// After any call it owes each member one message at most. The [module](super) shows the loop.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Client<V, R, W> {
+    quorums: ReadWrite<R, W>,
+    patience: Duration,
+    round: Round,
+    /// The counter of its last write. That write may have timed out, and its tag must not be used for another value.
+    counter: u64,
+    phase: Phase<V>,
+    /// The latest version that this operation has found, or that it writes.
+    latest: Option<Version<V>>,
+    /// Members that have answered the query.
+    answered: MemberSet,
+    /// Members that have stored `latest`, or something later.
+    current: MemberSet,
+    unsent: MemberSet,
+    now: Instant,
+    /// When the silent members are asked again.
+    timer: Instant,
+    until: Instant,
+}
+
+impl<V: Clone, R: System, W: System> Client<V, R, W> {
+    /// A client that asks silent members again after `patience`: a few round trips with a write each.
+    #[must_use]
+    pub fn new(writer: Writer, quorums: ReadWrite<R, W>, patience: Duration) -> Self {
+        Self {
+            quorums,
+            patience: patience.max(Duration::from_micros(1)),
+            round: Round { writer, number: 0 },
+            counter: 0,
+            phase: Phase::Idle,
+            latest: None,
+            answered: MemberSet::EMPTY,
+            current: MemberSet::EMPTY,
+            unsent: MemberSet::EMPTY,
+            now: Instant::ZERO,
+            timer: Instant::ZERO,
+            until: Instant::ZERO,
+        }
+    }
+
+    /// Begins a read, which times out at `until`.
+    ///
+    /// # Errors
+    ///
+    /// [`Busy`].
+    pub fn read(&mut self, now: Instant, until: Instant) -> Result<(), Busy> {
+        if !matches!(self.phase, Phase::Idle) {
+            return Err(Busy(()));
+        }
+        self.become_querying(now, None, until);
+        Ok(())
+    }
+
+    /// Begins a write, which times out at `until`.
+    ///
+    /// # Errors
+    ///
+    /// [`Busy`].
+    pub fn write(&mut self, now: Instant, value: V, until: Instant) -> Result<(), Busy<V>> {
+        if !matches!(self.phase, Phase::Idle) {
+            return Err(Busy(value));
+        }
+        self.become_querying(now, Some(value), until);
+        Ok(())
+    }
+
+    /// A message about this register has arrived. A late or repeated one does no harm.
+    pub fn handle_message(&mut self, now: Instant, from: Member, message: &Message<V>) {
+        self.now = self.now.max(now);
+        match (message, &self.phase) {
+            (
+                Message::Held {
+                    round,
+                    version,
+                    is_stored,
+                },
+                Phase::Querying(_),
+            ) if *round == self.round && self.quorums.read().members().contains(from) => {
+                if tag_of(version) > tag_of(&self.latest) {
+                    self.latest.clone_from(version);
+                    self.current = MemberSet::EMPTY;
+                }
+                if *is_stored && tag_of(version) == tag_of(&self.latest) {
+                    self.current.insert(from);
+                }
+                self.answered.insert(from);
+                self.unsent.remove(from);
+                self.maybe_store();
+            }
+            (Message::Stored(tag), Phase::Storing | Phase::WritingBack)
+                if Some(*tag) >= tag_of(&self.latest) =>
+            {
+                self.current.insert(from);
+                self.unsent.remove(from);
+                self.maybe_over();
+            }
+            _ => {}
+        }
+    }
+
+    /// Time has passed. Too early is a no-op.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        let now = self.now.max(now);
+        if self.poll_timeout().is_none_or(|timeout| now < timeout) {
+            return;
+        }
+        self.now = now;
+        match now >= self.until {
+            true => self.phase = Phase::Over(Outcome::TimedOut),
+            false => self.mark_silent(),
+        }
+    }
+
+    /// The next message.
+    pub fn poll_transmit(&mut self) -> Option<Transmit<V>> {
+        let to = pop(&mut self.unsent)?;
+        let message = match self.phase {
+            Phase::Querying(_) => Message::Query(self.round),
+            Phase::Storing | Phase::WritingBack => Message::Store(self.latest.clone()?),
+            Phase::Idle | Phase::Over(_) => return None,
+        };
+        Some(Transmit { to, message })
+    }
+
+    /// How the operation has ended. After that the next one can begin.
+    pub fn poll_outcome(&mut self) -> Option<Outcome<V>> {
+        match mem::replace(&mut self.phase, Phase::Idle) {
+            Phase::Over(outcome) => {
+                (self.answered, self.current) = (MemberSet::EMPTY, MemberSet::EMPTY);
+                (self.unsent, self.latest) = (MemberSet::EMPTY, None);
+                Some(outcome)
+            }
+            phase => {
+                self.phase = phase;
+                None
+            }
+        }
+    }
+
+    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        let is_over = matches!(self.phase, Phase::Idle | Phase::Over(_));
+        (!is_over).then(|| self.timer.min(self.until))
+    }
+
+    fn become_querying(&mut self, now: Instant, value: Option<V>, until: Instant) {
+        self.round.number = self.round.number.wrapping_add(1);
+        (self.now, self.until) = (self.now.max(now), until);
+        self.phase = Phase::Querying(value);
+        self.mark_silent();
+    }
+
+    /// Begins the second round when a read quorum has answered.
+    fn maybe_store(&mut self) {
+        let Phase::Querying(value) = &mut self.phase else {
+            return;
+        };
+        if !self.quorums.read().is_quorum(self.answered) {
+            return;
+        }
+        let found = tag_of(&self.latest).map_or(0, |tag| tag.counter);
+        self.phase = match (value.take(), found.max(self.counter).checked_add(1)) {
+            (None, _) if self.latest.is_none() => Phase::Over(Outcome::Read(None)),
+            (None, _) => Phase::WritingBack,
+            (Some(_), None) => Phase::Over(Outcome::Exhausted),
+            (Some(value), Some(counter)) => {
+                let writer = self.round.writer;
+                let tag = Tag { counter, writer };
+                self.latest = Some(Version { tag, value });
+                (self.counter, self.current) = (counter, MemberSet::EMPTY);
+                Phase::Storing
+            }
+        };
+        self.mark_silent();
+        self.maybe_over();
+    }
+
+    fn maybe_over(&mut self) {
+        if !self.quorums.write().is_quorum(self.current) {
+            return;
+        }
+        self.phase = Phase::Over(match self.phase {
+            Phase::Storing => Outcome::Written,
+            Phase::WritingBack => Outcome::Read(self.latest.take().map(|it| it.value)),
+            Phase::Idle | Phase::Querying(_) | Phase::Over(_) => return,
+        });
+    }
+
+    fn mark_silent(&mut self) {
+        self.unsent = match self.phase {
+            Phase::Querying(_) => self.quorums.read().members() - self.answered,
+            Phase::Storing | Phase::WritingBack => self.quorums.write().members() - self.current,
+            Phase::Idle | Phase::Over(_) => MemberSet::EMPTY,
+        };
+        self.timer = self.now.saturating_add(self.patience);
+    }
+}

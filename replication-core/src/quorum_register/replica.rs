@@ -1,0 +1,118 @@
+//! The member that keeps a copy.
+
+use quorum::{Member, MemberSet};
+
+use super::{Message, Round, Tag, Transmit, Version, pop, tag_of};
+
+/// One copy of a register. It answers the members with an index below `MEMBERS`, and ignores all others.
+///
+/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_persisted`](Self::handle_persisted).
+/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
+/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist).
+/// - *Questions*: [`version`](Self::version).
+///
+/// It has no timer: clients ask again. It owes each member two messages at most.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Replica<V, const MEMBERS: usize> {
+    held: Option<Version<V>>,
+    pub(super) stored: Option<Tag>,
+    /// The latest query of each member that has no answer yet.
+    queries: [Option<Round>; MEMBERS],
+    /// Members that wait for a write.
+    pub(super) waiting: MemberSet,
+    /// Members that are to be told what is stored.
+    pub(super) due: MemberSet,
+}
+
+impl<V: Clone, const MEMBERS: usize> Replica<V, MEMBERS> {
+    /// A copy of a register that was never written.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::restore(None)
+    }
+
+    /// The copy after a restart, with the version that was stored last.
+    #[must_use]
+    pub fn restore(stored: Option<Version<V>>) -> Self {
+        Self {
+            stored: tag_of(&stored),
+            held: stored,
+            queries: [None; MEMBERS],
+            waiting: MemberSet::EMPTY,
+            due: MemberSet::EMPTY,
+        }
+    }
+
+    /// A message has arrived. A late or repeated one does no harm.
+    pub fn handle_message(&mut self, from: Member, message: &Message<V>) {
+        let Some(query) = self.queries.get_mut(from.index()) else {
+            return;
+        };
+        match message {
+            Message::Query(round) => *query = Some(*round),
+            Message::Store(version) => {
+                self.adopt(version);
+                match self.stored >= Some(version.tag) {
+                    true => self.due.insert(from),
+                    false => self.waiting.insert(from),
+                };
+            }
+            Message::Held { .. } | Message::Stored(_) | Message::Hint(..) | Message::Hinted(..) => {
+            }
+        }
+    }
+
+    /// The version with this tag, which [`poll_persist`](Self::poll_persist) gave, is durable.
+    pub fn handle_persisted(&mut self, tag: Tag) {
+        if self.stored < Some(tag) && Some(tag) <= tag_of(&self.held) {
+            self.stored = Some(tag);
+            self.due = self.due | self.waiting;
+            if self.poll_persist().is_none() {
+                self.waiting = MemberSet::EMPTY;
+            }
+        }
+    }
+
+    /// What has to be stored in place of the last version. Begin a write only when the one before it has ended.
+    #[must_use]
+    pub fn poll_persist(&self) -> Option<&Version<V>> {
+        self.held.as_ref().filter(|it| Some(it.tag) != self.stored)
+    }
+
+    /// The next message.
+    pub fn poll_transmit(&mut self) -> Option<Transmit<V>> {
+        if let Some(tag) = self.stored
+            && let Some(to) = pop(&mut self.due)
+        {
+            let message = Message::Stored(tag);
+            return Some(Transmit { to, message });
+        }
+        let mut queries = self.queries.iter_mut().enumerate();
+        let (to, round) = queries.find_map(|(index, it)| Member::new(index).zip(it.take()))?;
+        let message = Message::Held {
+            round,
+            version: self.held.clone(),
+            is_stored: self.poll_persist().is_none(),
+        };
+        Some(Transmit { to, message })
+    }
+
+    /// The latest version here. It may be older than that of the register, or not yet durable.
+    #[must_use]
+    pub fn version(&self) -> Option<&Version<V>> {
+        self.held.as_ref()
+    }
+
+    pub(super) fn adopt(&mut self, version: &Version<V>) {
+        if tag_of(&self.held) < Some(version.tag) {
+            self.held = Some(version.clone());
+        }
+    }
+}
+
+impl<V: Clone, const MEMBERS: usize> Default for Replica<V, MEMBERS> {
+    fn default() -> Self {
+        Self::new()
+    }
+}

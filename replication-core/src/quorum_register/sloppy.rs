@@ -1,0 +1,57 @@
+//! A register that answers while any few members do. It is **not linearizable**.
+//!
+//! The *owners* of the register are [`Replica`](super::Replica)s. Three things keep it available `[DeCandia07 §4.6]`:
+//!
+//! - *Sloppy quorums.* The [`Client`] asks a [`StandIn`] in the place of each silent owner.
+//! - *Hinted hand-off.* A stand-in stores for which owners it holds the value, and offers it to them until they have it.
+//! - *Read repair.* A read answers first, and then sends the latest value to the owners that showed an older one.
+//!
+//! # What holds
+//!
+//! A write that has ended is durable on `write` members. When the faults end, `write` owners get that value or a later one. A
+//! read returns only what was written.
+//!
+//! # What does not hold
+//!
+//! A read can miss a write that has ended, whatever `R + W > N` says: the two need not have asked the same members. A write
+//! takes one round and is ordered by the stamp that its caller gives, so the last writer wins and the other value is lost. Take
+//! the stamps from a hybrid clock. Never let a linearizable [`Client`](super::Client) and a sloppy one share a register.
+
+mod client;
+mod stand_in;
+
+use quorum::MemberSet;
+use quorum::systems::{Sizes, Sloppy, ThresholdError};
+
+pub use client::Client;
+pub use stand_in::{Hint, StandIn};
+
+/// The members of a sloppy register, and how many of them have to answer.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Quorums {
+    read: Sloppy,
+    write: Sloppy,
+    owners: MemberSet,
+    stand_ins: MemberSet,
+}
+
+impl Quorums {
+    /// Any `sizes` of the owners and the stand-ins are enough. An owner is never a stand-in.
+    ///
+    /// # Errors
+    ///
+    /// [`ThresholdError`]: a size is 0, or more than there are owners.
+    pub fn new(
+        owners: MemberSet,
+        stand_ins: MemberSet,
+        sizes: Sizes,
+    ) -> Result<Self, ThresholdError> {
+        Ok(Self {
+            read: Sloppy::new(owners, stand_ins, sizes.read)?,
+            write: Sloppy::new(owners, stand_ins, sizes.write)?,
+            owners,
+            stand_ins: stand_ins - owners,
+        })
+    }
+}

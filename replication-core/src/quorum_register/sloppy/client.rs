@@ -1,0 +1,283 @@
+//! Sloppy quorums and read repair.
+
+use clocks::{Duration, Instant};
+use quorum::{Member, MemberSet};
+
+use super::Quorums;
+use crate::quorum_register::{
+    Busy, Message, Outcome, Round, Tag, Transmit, Version, Writer, pop, tag_of,
+};
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+enum Task {
+    Idle,
+    Reading,
+    Writing,
+}
+
+/// Reads and writes one sloppy register, one operation at a time. It stores nothing.
+///
+/// It is driven like the linearizable [`Client`](crate::quorum_register::Client). An operation goes on after its outcome, to
+/// bring the value to every owner. It stops when that is done, when its time is up, or when the next operation begins.
+///
+/// After any call it owes two messages at most for each owner.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Client<V> {
+    quorums: Quorums,
+    patience: Duration,
+    suspected: MemberSet,
+    round: Round,
+    /// The highest counter that it has written or read.
+    counter: u64,
+    task: Task,
+    /// Whether the outcome is still to come.
+    is_open: bool,
+    outcome: Option<Outcome<V>>,
+    /// The latest version that this operation has found, or that it writes.
+    latest: Option<Version<V>>,
+    /// Owners and stand-ins that have answered.
+    answered: MemberSet,
+    /// Owners that have `latest`, or that a stand-in will hand it to.
+    covered: MemberSet,
+    /// Owners that are to be asked now.
+    unsent: MemberSet,
+    /// Owners in whose place a stand-in is to be asked now.
+    replaced: MemberSet,
+    /// Stand-ins that this operation has not tried yet.
+    untried: MemberSet,
+    now: Instant,
+    timer: Instant,
+    until: Instant,
+}
+
+impl<V: Clone> Client<V> {
+    /// A client that turns to a stand-in when an owner has been silent for `patience`.
+    #[must_use]
+    pub fn new(writer: Writer, quorums: Quorums, patience: Duration) -> Self {
+        Self {
+            quorums,
+            patience: patience.max(Duration::from_micros(1)),
+            suspected: MemberSet::EMPTY,
+            round: Round { writer, number: 0 },
+            counter: 0,
+            task: Task::Idle,
+            is_open: false,
+            outcome: None,
+            latest: None,
+            answered: MemberSet::EMPTY,
+            covered: MemberSet::EMPTY,
+            unsent: MemberSet::EMPTY,
+            replaced: MemberSet::EMPTY,
+            untried: MemberSet::EMPTY,
+            now: Instant::ZERO,
+            timer: Instant::ZERO,
+            until: Instant::ZERO,
+        }
+    }
+
+    /// A failure detector takes these members for dead. Later operations ask stand-ins for them at once.
+    pub fn handle_suspected(&mut self, suspected: MemberSet) {
+        self.suspected = suspected;
+    }
+
+    /// Begins a read, which times out at `until`.
+    ///
+    /// # Errors
+    ///
+    /// [`Busy`].
+    pub fn read(&mut self, now: Instant, until: Instant) -> Result<(), Busy> {
+        if self.is_open || self.outcome.is_some() {
+            return Err(Busy(()));
+        }
+        self.begin(now, Task::Reading, None, until);
+        Ok(())
+    }
+
+    /// Begins a write, which times out at `until`. The value with the highest `stamp` wins. A stamp is raised above all that this
+    /// client has written or read.
+    ///
+    /// # Errors
+    ///
+    /// [`Busy`].
+    pub fn write(
+        &mut self,
+        now: Instant,
+        value: V,
+        stamp: u64,
+        until: Instant,
+    ) -> Result<(), Busy<V>> {
+        if self.is_open || self.outcome.is_some() {
+            return Err(Busy(value));
+        }
+        let Some(next) = self.counter.checked_add(1) else {
+            self.outcome = Some(Outcome::Exhausted);
+            return Ok(());
+        };
+        self.counter = next.max(stamp);
+        let (counter, writer) = (self.counter, self.round.writer);
+        let tag = Tag { counter, writer };
+        self.begin(now, Task::Writing, Some(Version { tag, value }), until);
+        Ok(())
+    }
+
+    /// A message about this register has arrived. A late or repeated one does no harm.
+    pub fn handle_message(&mut self, from: Member, message: &Message<V>) {
+        let Quorums {
+            owners, stand_ins, ..
+        } = self.quorums;
+        let is_latest = |tag: &Tag| Some(*tag) >= tag_of(&self.latest);
+        match (message, self.task) {
+            _ if !(owners | stand_ins).contains(from) => return,
+            (Message::Held { round, version, .. }, Task::Reading) if *round == self.round => {
+                self.on_held(from, version);
+            }
+            (Message::Stored(tag), Task::Reading)
+                if is_latest(tag) && self.answered.contains(from) =>
+            {
+                self.covered.insert(from);
+            }
+            (Message::Stored(tag), Task::Writing) if is_latest(tag) => {
+                self.answered.insert(from);
+                self.covered.insert(from);
+            }
+            (Message::Hinted(tag, hinted), Task::Writing) if is_latest(tag) => {
+                // A stand-in counts only while it holds the value for an owner; otherwise it may drop it.
+                if !(*hinted & owners).is_empty() {
+                    self.answered.insert(from);
+                    self.covered = self.covered | *hinted;
+                }
+            }
+            _ => return,
+        }
+        self.maybe_over();
+    }
+
+    /// Time has passed. Too early is a no-op.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        let now = self.now.max(now);
+        if self.poll_timeout().is_none_or(|timeout| now < timeout) {
+            return;
+        }
+        (self.now, self.timer) = (now, now.saturating_add(self.patience));
+        if now >= self.until {
+            if self.is_open {
+                self.outcome = Some(Outcome::TimedOut);
+            }
+            (self.task, self.is_open) = (Task::Idle, false);
+            return;
+        }
+        self.unsent = self.quorums.owners - self.covered;
+        self.replaced = self.quorums.owners - self.answered;
+        if (self.untried - self.answered).is_empty() {
+            self.untried = self.quorums.stand_ins;
+        }
+    }
+
+    /// The next message.
+    pub fn poll_transmit(&mut self) -> Option<Transmit<V>> {
+        let is_writing = match self.task {
+            Task::Idle => return None,
+            Task::Reading => false,
+            Task::Writing => true,
+        };
+        self.unsent = self.unsent - self.covered;
+        if let Some(to) = pop(&mut self.unsent) {
+            let message = match is_writing || self.answered.contains(to) {
+                true => Message::Store(self.latest.clone()?),
+                false => Message::Query(self.round),
+            };
+            return Some(Transmit { to, message });
+        }
+        let Some((to, owner)) = self.next_stand_in() else {
+            self.replaced = MemberSet::EMPTY;
+            return None;
+        };
+        let message = match is_writing {
+            true => Message::Hint(self.latest.clone()?, owner),
+            false => Message::Query(self.round),
+        };
+        Some(Transmit { to, message })
+    }
+
+    /// How the operation has ended. After that the next one can begin.
+    pub fn poll_outcome(&mut self) -> Option<Outcome<V>> {
+        self.outcome.take()
+    }
+
+    /// When [`handle_timeout`](Self::handle_timeout) is wanted next; `None` when the operation has nothing more to do.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        (self.task != Task::Idle).then(|| self.timer.min(self.until))
+    }
+
+    fn begin(&mut self, now: Instant, task: Task, latest: Option<Version<V>>, until: Instant) {
+        self.round.number = self.round.number.wrapping_add(1);
+        (self.now, self.until) = (self.now.max(now), until);
+        self.timer = self.now.saturating_add(self.patience);
+        (self.task, self.latest, self.is_open) = (task, latest, true);
+        (self.answered, self.covered) = (MemberSet::EMPTY, MemberSet::EMPTY);
+        self.unsent = self.quorums.owners;
+        self.replaced = self.quorums.owners & self.suspected;
+        self.untried = self.quorums.stand_ins - self.suspected;
+    }
+
+    /// A stand-in to ask, and the owner that it stands for.
+    fn next_stand_in(&mut self) -> Option<(Member, Member)> {
+        self.untried = self.untried - self.answered;
+        let uncovered = (self.replaced - self.covered).iter().next();
+        let (to, owner) = match uncovered {
+            // If no other is left, a stand-in that has the value takes one more hint.
+            Some(owner) if self.task == Task::Writing => {
+                let mut holders = self.quorums.stand_ins & self.answered;
+                (pop(&mut self.untried).or_else(|| pop(&mut holders))?, owner)
+            }
+            // Too few members have answered, so one more is asked even for an owner that is covered.
+            _ if self.is_open => (pop(&mut self.untried)?, self.replaced.iter().next()?),
+            _ => return None,
+        };
+        self.replaced.remove(owner);
+        Some((to, owner))
+    }
+
+    /// Every owner that has shown an older value than the latest is repaired.
+    fn on_held(&mut self, from: Member, version: &Option<Version<V>>) {
+        self.answered.insert(from);
+        let mut stale = MemberSet::single(from);
+        if let Some(newer) = version
+            .as_ref()
+            .filter(|it| Some(it.tag) > tag_of(&self.latest))
+        {
+            self.counter = self.counter.max(newer.tag.counter);
+            (self.latest, self.covered) = (Some(newer.clone()), MemberSet::EMPTY);
+            stale = self.answered;
+        }
+        if tag_of(version) == tag_of(&self.latest) {
+            self.covered.insert(from);
+        }
+        self.unsent = self.unsent | (stale & self.quorums.owners);
+    }
+
+    fn maybe_over(&mut self) {
+        let Quorums { read, write, .. } = self.quorums;
+        if self.is_open {
+            self.outcome = match self.task {
+                Task::Reading if read.is_enough(self.answered) => {
+                    Some(Outcome::Read(self.latest.clone().map(|it| it.value)))
+                }
+                // An owner and its stand-in are two copies now, but one after the hand-off: so owners are counted too.
+                Task::Writing
+                    if write.is_enough(self.answered) && write.strict().is_quorum(self.covered) =>
+                {
+                    Some(Outcome::Written)
+                }
+                Task::Idle | Task::Reading | Task::Writing => return,
+            };
+            self.is_open = false;
+        }
+        if self.quorums.owners.is_subset(self.covered) {
+            self.task = Task::Idle;
+        }
+    }
+}

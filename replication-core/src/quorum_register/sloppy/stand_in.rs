@@ -1,0 +1,138 @@
+//! Hinted hand-off.
+
+use clocks::{Duration, Instant};
+use quorum::{Member, MemberSet};
+
+use crate::quorum_register::{Message, Replica, Tag, Transmit, Version, pop};
+
+/// What a stand-in stores.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Hint<V> {
+    /// The latest value that it was given.
+    pub version: Version<V>,
+    /// The owners that have not confirmed it.
+    pub owners: MemberSet,
+}
+
+/// Keeps a value for owners that could not be reached, and hands it to them. It serves the members below `MEMBERS`.
+///
+/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
+///   [`handle_persisted`](Self::handle_persisted).
+/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
+/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
+/// - *Questions*: [`owners`](Self::owners).
+///
+/// It owes each member three messages at most.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct StandIn<V, const MEMBERS: usize> {
+    replica: Replica<V, MEMBERS>,
+    owners: MemberSet,
+    stored_owners: MemberSet,
+    unsent: MemberSet,
+    patience: Duration,
+    /// When it offers the value again. It only moves forward.
+    timer: Instant,
+}
+
+impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
+    /// A stand-in with what it stored last, if anything. It offers its value to the owners every `patience`.
+    #[must_use]
+    pub fn restore(stored: Option<Hint<V>>, patience: Duration) -> Self {
+        let owners = stored.as_ref().map_or(MemberSet::EMPTY, |it| it.owners);
+        Self {
+            replica: Replica::restore(stored.map(|it| it.version)),
+            owners,
+            stored_owners: owners,
+            unsent: MemberSet::EMPTY,
+            patience: patience.max(Duration::from_micros(1)),
+            timer: Instant::ZERO,
+        }
+    }
+
+    /// A message has arrived. A late or repeated one does no harm.
+    pub fn handle_message(&mut self, from: Member, message: &Message<V>) {
+        match message {
+            Message::Query(_) => self.replica.handle_message(from, message),
+            Message::Hint(version, owner) if from.index().max(owner.index()) < MEMBERS => {
+                self.replica.adopt(version);
+                self.owners.insert(*owner);
+                match self.is_stored() {
+                    true => self.replica.due.insert(from),
+                    false => self.replica.waiting.insert(from),
+                };
+            }
+            Message::Stored(tag) if self.replica.version().is_some_and(|it| it.tag <= *tag) => {
+                self.owners.remove(from);
+                self.unsent.remove(from);
+            }
+            Message::Held { .. }
+            | Message::Store(_)
+            | Message::Stored(_)
+            | Message::Hint(..)
+            | Message::Hinted(..) => {}
+        }
+    }
+
+    /// Time has passed. Too early is a no-op.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        if self.poll_timeout().is_some_and(|timeout| timeout <= now) {
+            self.unsent = self.owners & self.stored_owners;
+            self.timer = now.saturating_add(self.patience);
+        }
+    }
+
+    /// The hint with this tag and these owners, which [`poll_persist`](Self::poll_persist) gave, is durable.
+    pub fn handle_persisted(&mut self, tag: Tag, owners: MemberSet) {
+        let replica = &mut self.replica;
+        if Some(tag) < replica.stored || replica.version().is_none_or(|it| it.tag < tag) {
+            return;
+        }
+        (replica.stored, self.stored_owners) = (Some(tag), owners);
+        replica.due = replica.due | replica.waiting;
+        if self.is_stored() {
+            self.replica.waiting = MemberSet::EMPTY;
+        }
+    }
+
+    /// What has to be stored in place of the last hint. Begin a write only when the one before it has ended.
+    #[must_use]
+    pub fn poll_persist(&self) -> Option<Hint<V>> {
+        let version = self.replica.version().filter(|_| !self.is_stored())?;
+        Some(Hint {
+            version: version.clone(),
+            owners: self.owners,
+        })
+    }
+
+    /// The next message.
+    pub fn poll_transmit(&mut self) -> Option<Transmit<V>> {
+        if let Some(mut transmit) = self.replica.poll_transmit() {
+            if let Message::Stored(tag) = transmit.message {
+                transmit.message = Message::Hinted(tag, self.stored_owners);
+            }
+            return Some(transmit);
+        }
+        let to = pop(&mut self.unsent)?;
+        let message = Message::Store(self.replica.version()?.clone());
+        Some(Transmit { to, message })
+    }
+
+    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        (!(self.owners & self.stored_owners).is_empty()).then_some(self.timer)
+    }
+
+    /// The owners that still lack the value. When there are none, the stand-in and what it has stored can be dropped.
+    #[must_use]
+    pub fn owners(&self) -> MemberSet {
+        self.owners
+    }
+
+    fn is_stored(&self) -> bool {
+        self.replica.poll_persist().is_none() && self.owners == self.stored_owners
+    }
+}

@@ -1,0 +1,249 @@
+//! Causal broadcast in storms and small worlds of the proof kit.
+
+use proof_kit::search::small::{Bounds, Timers};
+use proof_kit::*;
+use replication_core::causal::{Broadcast, Dense, Message, Refused, Stamped};
+
+use crate::proof::{self, PATIENCE, member};
+
+const MEMBERS: usize = 4;
+/// Messages lose their vector on the way: only the order of each sender is left.
+const FIFO: &str = "only-fifo";
+/// The machine is not given the messages of others after a restart.
+const NO_RECOVERY: &str = "recovers-too-little";
+/// Members pass nothing on for others.
+const NO_RELAY: &str = "no-relay";
+const MESSAGES_MAX: u32 = 40;
+
+/// A bit that names the message, and the bits of all that its sender had delivered: causality without any vector.
+type Payload = (u64, u64);
+type Log = Vec<Stamped<Payload, MEMBERS>>;
+
+fn bits(log: &Log) -> u64 {
+    log.iter().fold(0, |bits, it| bits | it.payload.0)
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) enum Fact {
+    /// A message, and what the member had delivered before.
+    Delivered(Payload, u64),
+    Full,
+    Refused(Refused),
+}
+
+#[derive(Clone, Hash)]
+pub(crate) struct Peer {
+    me: usize,
+    fault: &'static str,
+    /// Members 0 and 1 never hear each other, so others have to pass their messages on.
+    is_split: bool,
+    machine: Broadcast<Payload, MEMBERS, 2>,
+    log: Log,
+    stored: usize,
+    writing: Option<(usize, Dense<MEMBERS>)>,
+}
+
+impl Process for Peer {
+    /// Whether the group is split.
+    type Plan = bool;
+    type Wish = u32;
+    type Fact = Fact;
+
+    fn plan(chance: &mut Random) -> (usize, bool) {
+        (3 + chance.index(2), chance.chance(250))
+    }
+
+    fn start(seat: Seat<'_, bool>) -> Self {
+        let mut machine = Broadcast::new(member(seat.me), PATIENCE).unwrap();
+        (seat.members..MEMBERS).for_each(|absent| machine.exclude(member(absent)));
+        let log: Log = seat.disk.last(0).unwrap_or_default();
+        for message in &log {
+            if seat.fault != NO_RECOVERY || message.origin == member(seat.me) {
+                machine.recover(message.clone()).unwrap();
+            }
+        }
+        Peer {
+            me: seat.me,
+            fault: seat.fault,
+            is_split: *seat.plan,
+            machine,
+            stored: log.len(),
+            log,
+            writing: None,
+        }
+    }
+
+    fn handle(&mut self, now: Instant, input: Input<'_, u32>, out: &mut Out<Fact>) {
+        match input {
+            Input::Packet(from, packet) => {
+                if let Some(Err(why)) =
+                    read(packet).map(|it| self.machine.handle_message(member(from), &it))
+                {
+                    out.tell(Fact::Refused(why));
+                }
+            }
+            Input::Wish(name) => {
+                if self
+                    .machine
+                    .broadcast((1 << name, bits(&self.log)))
+                    .is_err()
+                {
+                    out.tell(Fact::Full);
+                }
+            }
+            Input::Time => self.machine.handle_timeout(now),
+            Input::Written(_, is_stored) => {
+                if let Some((len, delivered)) = self.writing.take().filter(|_| is_stored) {
+                    self.stored = len;
+                    self.machine.handle_persisted(now, &delivered);
+                }
+            }
+        }
+        while let Some(message) = self.machine.poll_deliver() {
+            out.tell(Fact::Delivered(message.payload, bits(&self.log)));
+            self.log.push(message.clone());
+        }
+        if self.writing.is_none() && self.stored < self.log.len() {
+            out.store(0, &self.log);
+            self.writing = Some((self.log.len(), self.machine.delivered().clone()));
+        }
+        while let Some(mut it) = self.machine.poll_transmit() {
+            match &mut it.message {
+                _ if self.is_split && self.me + it.to.index() == 1 => continue,
+                Message::Data(data) if self.fault == NO_RELAY && data.origin != member(self.me) => {
+                    continue;
+                }
+                Message::Data(data) if self.fault == FIFO => {
+                    let mut counters = [0; MEMBERS];
+                    counters[data.origin.index()] = data.number();
+                    data.stamp = Dense::from_counters(counters);
+                }
+                _ => {}
+            }
+            out.say(it.to.index(), &it.message);
+        }
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.machine.poll_timeout()
+    }
+
+    fn print(&self, print: &mut Print<'_>) {
+        print.value(self);
+    }
+
+    fn words(packet: &[u8]) -> String {
+        words::<Message<Payload, MEMBERS>>(packet)
+    }
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Laws {
+    wishes: u32,
+}
+
+impl Judge<Peer> for Laws {
+    fn laws() -> Vec<Law> {
+        vec![
+            law(
+                "causes-first",
+                "A message is delivered after all that its sender had delivered",
+                Fault::Own(FIFO),
+            ),
+            law(
+                "once",
+                "No member delivers a message twice",
+                Fault::Own(NO_RECOVERY),
+            ),
+            law(
+                "always-room",
+                "No message of a sound member is refused",
+                Fault::Forgets,
+            ),
+        ]
+    }
+
+    fn cases() -> &'static [&'static str] {
+        &[
+            "senders that are pushed back",
+            "messages that are passed on",
+        ]
+    }
+
+    fn look(&mut self, _: &Group<'_, Peer>, event: &Event<'_, Peer>, court: &mut Court) {
+        match *event {
+            Event::Asked(..) => self.wishes += 1,
+            Event::Told(me, &Fact::Delivered((name, causes), before)) => {
+                let what = || {
+                    format!("{me} delivers {name:b}, which follows {causes:b}, after {before:b}")
+                };
+                court.must("causes-first", causes & !before == 0, what);
+                court.must("once", name & before == 0, what);
+            }
+            Event::Told(_, Fact::Full) => court.meet("senders that are pushed back", 1),
+            Event::Told(me, Fact::Refused(why)) => {
+                court.must("always-room", false, || format!("{me}: {why}"))
+            }
+            Event::Sent(from, _, packet) => {
+                if let Some(Message::<Payload, MEMBERS>::Data(data)) = read(packet) {
+                    court.meet(
+                        "messages that are passed on",
+                        u64::from(data.origin != member(from)),
+                    );
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn wish(&self, group: &Group<'_, Peer>, chance: &mut Random) -> Option<(usize, u32)> {
+        let wish = (chance.index(group.len()), self.wishes);
+        (self.wishes < MESSAGES_MAX && !group.is_calm() && chance.chance(400)).then_some(wish)
+    }
+
+    /// All have stored the same messages. They are silent too, unless two of them cannot hear that.
+    fn is_well(&self, group: &Group<'_, Peer>) -> bool {
+        let all = group
+            .members()
+            .fold(0, |all, (_, it, _)| all | bits(&it.log));
+        group.members().all(|(_, it, _)| {
+            bits(&it.log) == all
+                && it.stored == it.log.len()
+                && (it.is_split || it.poll_timeout().is_none())
+        })
+    }
+
+    fn print(&self, _: &mut Print<'_>) {}
+}
+
+#[test]
+fn laws_of_causal_broadcast_hold_in_storms() {
+    proof::storms::<Peer, Laws>(300);
+}
+
+#[test]
+fn each_law_of_causal_broadcast_notices_its_fault_alone() {
+    proof::faults::<Peer, Laws>(&[
+        ("always-room", Fault::ReportsEarly),
+        ("ends", Fault::Own(NO_RELAY)),
+    ]);
+}
+
+#[test]
+fn causal_order_holds_in_every_state_of_small_worlds() {
+    let small_world = |members, wishes: &[&[u32]], crashes, fault| {
+        let bounds = Bounds {
+            wishes: wishes.iter().map(|it| it.to_vec()).collect(),
+            timers: Timers::Never,
+            crashes,
+            fault,
+            ..Bounds::default()
+        };
+        proof::search::<Peer, Laws>((members, false), bounds)
+    };
+    small_world(3, &[&[0], &[1]], 1, Fault::None).unwrap();
+    // The third message needs the place of the first.
+    small_world(2, &[&[0, 1, 2], &[3]], 1, Fault::None).unwrap();
+    let story = small_world(3, &[&[0], &[1]], 0, Fault::Own(FIFO)).unwrap_err();
+    assert!(story.contains("causes-first"), "{story}");
+}

@@ -1,0 +1,61 @@
+//! How the machines are put before the proof kit. `STORMS=100` makes a hundred times as many storms.
+
+use proof_kit::search::small::Bounds;
+use proof_kit::{Fault, Judge, Process, Seeds, Word, laws, noticed, run};
+use replication_core::{Duration, Instant, Member};
+
+pub(crate) const PATIENCE: Duration = Duration::from_millis(100);
+
+/// So many milliseconds after the beginning.
+pub(crate) const fn at(millis: u64) -> Instant {
+    Instant::from_micros(millis * 1_000)
+}
+
+pub(crate) const fn member(index: usize) -> Member {
+    Member::new(index).unwrap()
+}
+
+/// Runs one word of the kit on so many seeds. Every law must hold.
+pub(crate) fn holds<P: Process, J: Judge<P>>(word: fn(Seeds) -> Word, count: u64) -> String {
+    let times = std::env::var("STORMS").map_or(1, |times| times.parse().expect("a number"));
+    let word = word(Seeds {
+        seeds: Some(count * times),
+        first: 1,
+        seconds: None,
+    });
+    let report = run::<P, J>(&word, &[]).unwrap_or_else(|found| panic!("{found}"));
+    println!("{report}");
+    report
+}
+
+/// So many storms, in which every law holds and every case happens.
+pub(crate) fn storms<P: Process, J: Judge<P>>(count: u64) {
+    let report = holds::<P, J>(Word::Storms, count);
+    let met = report.lines().filter(|it| !it.trim().starts_with("0 "));
+    let met: Vec<_> = met.collect();
+    for case in J::cases() {
+        assert!(met.iter().any(|it| it.ends_with(case)), "{case}");
+    }
+}
+
+/// Each law notices its own fault when it judges alone, and these other ones too.
+pub(crate) fn faults<P: Process, J: Judge<P>>(others: &[(&'static str, Fault)]) {
+    let others = others.iter().map(|it| proof_kit::law(it.0, "", it.1));
+    for law in laws::<P, J>().into_iter().chain(others) {
+        let is_noticed = || noticed::<P, J>(&law, 2_000).is_some();
+        println!("{}: {}", law.name, law.seeded.name());
+        assert!(law.seeded == Fault::None || is_noticed(), "{law:?}");
+    }
+}
+
+/// Every state of a small world; or the story that breaks a law.
+pub(crate) fn search<P: Process, J: Judge<P>>(
+    group: (usize, P::Plan),
+    bounds: Bounds<P::Wish>,
+) -> Result<(), String> {
+    let report = run::<P, J>(&Word::Search { world: None }, &[("small", group, bounds)]);
+    let report = report.map_err(|found| found.to_string())?;
+    println!("{report}");
+    assert!(report.contains(": all "), "{report}");
+    Ok(())
+}

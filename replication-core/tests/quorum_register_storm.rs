@@ -1,0 +1,437 @@
+//! Both registers in storms and small worlds of the proof kit.
+
+use proof_kit::linear::{self, Action, Operation, Verdict};
+use proof_kit::search::small::{Bounds, Timers};
+use proof_kit::*;
+use quorum::systems::{Sizes, Threshold};
+use replication_core::MemberSet;
+use replication_core::quorum_register::sloppy::{self, Hint, Quorums, StandIn};
+use replication_core::quorum_register::{Client, Message, Outcome, Replica, Version, Writer};
+
+use crate::proof::{self, PATIENCE, member};
+
+/// The driver pretends that every write-back is stored, and sends none.
+const NO_WRITE_BACK: &str = "no-write-back";
+/// Clients are sloppy where they should be linearizable, with the same `R + W > N` and a perfect clock.
+const SLOPPY: &str = "sloppy";
+/// A read returns one more than it found.
+const MISREADS: &str = "misreads";
+/// Stand-ins never send what they hold.
+const NO_HAND_OFF: &str = "no-hand-off";
+/// The value that a sloppy read finds is not sent to anybody.
+const NO_REPAIR: &str = "no-repair";
+const OPERATIONS_MAX: usize = 30;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Plan {
+    sizes: Sizes,
+    /// The first so many members are replicas; the others are stand-ins of a sloppy register.
+    owners: usize,
+}
+
+#[derive(Clone, Hash)]
+enum Asker {
+    Strict(Client<u64, Threshold, Threshold>),
+    Sloppy(sloppy::Client<u64>),
+}
+
+#[derive(Clone, Hash)]
+enum Keeper {
+    Owner(Replica<u64, 5>),
+    StandIn(StandIn<u64, 5>),
+}
+
+/// Does the same with either kind of client.
+macro_rules! either {
+    ($asker:expr, $client:ident => $call:expr) => {
+        match $asker {
+            Asker::Strict($client) => $call,
+            Asker::Sloppy($client) => $call,
+        }
+    };
+}
+
+#[derive(Clone, Hash)]
+pub(crate) struct Peer {
+    me: usize,
+    fault: &'static str,
+    asker: Asker,
+    keeper: Keeper,
+    is_reading: bool,
+    writing: Option<Hint<u64>>,
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) enum Fact {
+    Began(Option<u64>),
+    Ended(Outcome<u64>),
+}
+
+impl Peer {
+    fn on_message(&mut self, now: Instant, from: usize, message: &Message<u64>) {
+        match &mut self.keeper {
+            Keeper::Owner(replica) => replica.handle_message(member(from), message),
+            Keeper::StandIn(stand_in) => stand_in.handle_message(member(from), message),
+        }
+        match &mut self.asker {
+            Asker::Strict(client) => client.handle_message(now, member(from), message),
+            Asker::Sloppy(client) => client.handle_message(member(from), message),
+        }
+    }
+
+    fn on_wish(&mut self, now: Instant, wish: Option<u64>, out: &mut Out<Fact>) {
+        let until = now.saturating_add(PATIENCE.saturating_mul(8));
+        let has_begun = match (&mut self.asker, wish) {
+            (Asker::Strict(client), Some(value)) => client.write(now, value, until).is_ok(),
+            (Asker::Sloppy(client), Some(value)) => client.write(now, value, value, until).is_ok(),
+            (asker, None) => either!(asker, it => it.read(now, until).is_ok()),
+        };
+        if has_begun {
+            self.is_reading = wish.is_none();
+            out.tell(Fact::Began(wish));
+        }
+    }
+
+    fn work(&mut self, now: Instant, out: &mut Out<Fact>) {
+        loop {
+            let asked = either!(&mut self.asker, it => it.poll_transmit());
+            let is_for_read = asked.is_some() && self.is_reading;
+            let Some(it) = asked.or_else(|| match &mut self.keeper {
+                Keeper::Owner(replica) => replica.poll_transmit(),
+                Keeper::StandIn(stand_in) => stand_in.poll_transmit(),
+            }) else {
+                break;
+            };
+            match (it.message, self.fault) {
+                (Message::Store(version), NO_WRITE_BACK | NO_REPAIR) if is_for_read => {
+                    self.on_message(now, it.to.index(), &Message::Stored(version.tag));
+                }
+                (Message::Store(_), NO_HAND_OFF) if matches!(self.keeper, Keeper::StandIn(_)) => {}
+                (message, _) if it.to.index() == self.me => self.on_message(now, self.me, &message),
+                (message, _) => out.say(it.to.index(), &message),
+            }
+        }
+        if let Some(outcome) = either!(&mut self.asker, it => it.poll_outcome()) {
+            out.tell(Fact::Ended(match outcome {
+                Outcome::Read(Some(value)) if self.fault == MISREADS => {
+                    Outcome::Read(Some(value + 1))
+                }
+                outcome => outcome,
+            }));
+        }
+        if self.writing.is_none() {
+            self.writing = match &self.keeper {
+                Keeper::StandIn(stand_in) => stand_in.poll_persist(),
+                Keeper::Owner(replica) => replica.poll_persist().map(|version| Hint {
+                    version: *version,
+                    owners: MemberSet::EMPTY,
+                }),
+            };
+            self.writing.iter().for_each(|hint| out.store(0, hint));
+        }
+    }
+}
+
+impl Process for Peer {
+    type Plan = Plan;
+    /// A write, or a read.
+    type Wish = Option<u64>;
+    type Fact = Fact;
+
+    fn plan(chance: &mut Random) -> (usize, Plan) {
+        let strict = [
+            (3, 3, 2, 2),
+            (3, 3, 1, 3),
+            (3, 3, 3, 1),
+            (5, 5, 3, 3),
+            (5, 5, 4, 2),
+        ];
+        let sloppy = [(5, 3, 2, 2), (5, 3, 1, 1), (4, 3, 2, 2), (5, 3, 1, 3)];
+        let (members, owners, read, write) = chance.pick(&[&strict[..], &sloppy].concat());
+        let sizes = Sizes { read, write };
+        (members, Plan { sizes, owners })
+    }
+
+    fn start(seat: Seat<'_, Plan>) -> Self {
+        let Plan { sizes, owners } = *seat.plan;
+        // In a search the members share their seeds.
+        let writer = Writer(seat.seed << 3 | seat.me as u64);
+        let (all, owners) = (MemberSet::first(seat.members), MemberSet::first(owners));
+        let stored: Option<Hint<u64>> = seat.disk.last(0);
+        let quorums = Quorums::new(owners, all, sizes).unwrap();
+        Peer {
+            me: seat.me,
+            fault: seat.fault,
+            asker: match all == owners && seat.fault != SLOPPY {
+                true => Asker::Strict(Client::new(writer, sizes.among(all).unwrap(), PATIENCE)),
+                false => Asker::Sloppy(sloppy::Client::new(writer, quorums, PATIENCE)),
+            },
+            keeper: match owners.contains(member(seat.me)) {
+                true => Keeper::Owner(Replica::restore(stored.map(|it| it.version))),
+                false => Keeper::StandIn(StandIn::restore(stored, PATIENCE)),
+            },
+            is_reading: false,
+            writing: None,
+        }
+    }
+
+    fn handle(&mut self, now: Instant, input: Input<'_, Option<u64>>, out: &mut Out<Fact>) {
+        match input {
+            Input::Packet(from, packet) => {
+                if let Some(message) = read(packet) {
+                    self.on_message(now, from, &message);
+                }
+            }
+            Input::Wish(wish) => self.on_wish(now, *wish, out),
+            Input::Time => {
+                either!(&mut self.asker, it => it.handle_timeout(now));
+                if let Keeper::StandIn(stand_in) = &mut self.keeper {
+                    stand_in.handle_timeout(now);
+                }
+            }
+            Input::Written(_, is_stored) => match (self.writing.take(), &mut self.keeper) {
+                (Some(hint), Keeper::Owner(it)) if is_stored => {
+                    it.handle_persisted(hint.version.tag)
+                }
+                (Some(hint), Keeper::StandIn(it)) if is_stored => {
+                    it.handle_persisted(hint.version.tag, hint.owners)
+                }
+                _ => {}
+            },
+        }
+        self.work(now, out);
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        let kept = match &self.keeper {
+            Keeper::Owner(_) => None,
+            Keeper::StandIn(stand_in) => stand_in.poll_timeout(),
+        };
+        kept.into_iter()
+            .chain(either!(&self.asker, it => it.poll_timeout()))
+            .min()
+    }
+
+    fn print(&self, print: &mut Print<'_>) {
+        print.value(self);
+    }
+
+    fn words(packet: &[u8]) -> String {
+        words::<Message<u64>>(packet)
+    }
+}
+
+/// What the clients were told. Time is counted in ends of operations, which is all that the order needs.
+#[derive(Clone, Default)]
+pub(crate) struct Laws {
+    history: Vec<Operation>,
+    open: [Option<usize>; 5],
+    ends: u64,
+    /// The highest value whose write has ended.
+    written: u64,
+    has_read_in_calm: bool,
+}
+
+fn stored(group: &Group<'_, Peer>, me: usize) -> Option<Hint<u64>> {
+    group.disk(me)?.last(0)
+}
+
+impl Laws {
+    fn on_ended(
+        &mut self,
+        group: &Group<'_, Peer>,
+        place: usize,
+        outcome: Outcome<u64>,
+        court: &mut Court,
+    ) {
+        let is_strict = group.plan.owners == group.len();
+        match (outcome, self.history[place].action) {
+            (Outcome::Read(value), _) => {
+                let is_written = |value| {
+                    self.history
+                        .iter()
+                        .any(|it| it.action == Action::Write(value))
+                };
+                court.must("only-written", value.is_none_or(is_written), || {
+                    format!("{value:?} was read")
+                });
+                let is_stale = !is_strict && value.unwrap_or(0) < self.written;
+                court.meet("sloppy reads that miss a write", u64::from(is_stale));
+                self.history[place].action = Action::Read(value.unwrap_or(0));
+                self.has_read_in_calm = group.is_calm();
+            }
+            (Outcome::Written, Action::Write(value)) if !is_strict => {
+                let has_it =
+                    |me: &usize| stored(group, *me).is_some_and(|it| it.version.value >= value);
+                let copies = (0..group.len()).filter(has_it).count();
+                court.must("copies", copies >= group.plan.sizes.write, || {
+                    format!("{copies} have {value}")
+                });
+                let is_hinted =
+                    (0..group.plan.owners).filter(has_it).count() < group.plan.sizes.write;
+                court.meet("writes that needed a stand-in", u64::from(is_hinted));
+                self.written = self.written.max(value);
+            }
+            (Outcome::Written, _) => {}
+            (Outcome::TimedOut | Outcome::Exhausted, _) => {
+                return court.meet("operations that timed out", 1);
+            }
+        }
+        self.ends += 1;
+        self.history[place].end = Some(2 * self.ends);
+        // A search never closes its history.
+        if self.history.len() <= 4 {
+            self.close(group, court);
+        }
+    }
+}
+
+impl Judge<Peer> for Laws {
+    fn laws() -> Vec<Law> {
+        vec![
+            law(
+                "linearizable",
+                "One order of all operations explains what strict clients saw",
+                Fault::Own(NO_WRITE_BACK),
+            ),
+            law(
+                "only-written",
+                "A read returns a value that was written",
+                Fault::Own(MISREADS),
+            ),
+            law(
+                "copies",
+                "A sloppy write that has ended is stored on enough members",
+                Fault::ReportsEarly,
+            ),
+        ]
+    }
+
+    fn cases() -> &'static [&'static str] {
+        &[
+            "operations that timed out",
+            "writes that needed a stand-in",
+            "sloppy reads that miss a write",
+        ]
+    }
+
+    fn look(&mut self, group: &Group<'_, Peer>, event: &Event<'_, Peer>, court: &mut Court) {
+        match *event {
+            Event::Told(me, Fact::Began(wish)) => {
+                self.open[me] = Some(self.history.len());
+                self.history.push(Operation {
+                    key: 0,
+                    action: wish.map_or(Action::Read(0), Action::Write),
+                    call: 2 * self.ends + 1,
+                    end: None,
+                });
+            }
+            Event::Told(me, Fact::Ended(outcome)) => {
+                let place = self.open[me]
+                    .take()
+                    .expect("one outcome for each operation");
+                self.on_ended(group, place, *outcome, court);
+            }
+            _ => {}
+        }
+    }
+
+    fn wish(&self, group: &Group<'_, Peer>, chance: &mut Random) -> Option<(usize, Option<u64>)> {
+        let (me, count) = (chance.index(group.len()), self.history.len());
+        let write = chance.chance(350).then_some(count as u64 + 1);
+        match group.is_calm() {
+            true => Some((me, None)),
+            false => (count < OPERATIONS_MAX).then_some((me, write)),
+        }
+    }
+
+    /// Reads end again. Of a sloppy register, all hints are handed off, and reads have brought the latest write to every owner.
+    fn is_well(&self, group: &Group<'_, Peer>) -> bool {
+        let is_settled = |me| {
+            let hint = stored(group, me);
+            let value = hint.map_or(
+                0,
+                |Hint {
+                     version: Version { value, .. },
+                     ..
+                 }| value,
+            );
+            hint.is_none_or(|it| it.owners.is_empty())
+                && (me >= group.plan.owners || value >= self.written)
+        };
+        self.has_read_in_calm && (0..group.len()).all(is_settled)
+    }
+
+    fn close(&mut self, group: &Group<'_, Peer>, court: &mut Court) {
+        if group.plan.owners == group.len() {
+            let mut history = self.history.clone();
+            history.retain(|it| it.end.is_some() || matches!(it.action, Action::Write(_)));
+            let verdict = linear::search::check(&history, linear::search::STEPS_MAX);
+            court.must("linearizable", verdict == Verdict::Linearizable, || {
+                format!("{verdict:?}: {history:?}")
+            });
+        }
+    }
+
+    fn print(&self, print: &mut Print<'_>) {
+        let mut history: Vec<_> = self
+            .history
+            .iter()
+            .map(|it| (it.action, it.call, it.end))
+            .collect();
+        let open = self.open.map(|it| it.map(|place| history[place]));
+        history.sort();
+        print.value(&(history, open));
+    }
+}
+
+#[test]
+fn laws_of_both_registers_hold_in_storms() {
+    proof::storms::<Peer, Laws>(1_000);
+}
+
+#[test]
+fn each_law_of_the_registers_notices_its_fault_alone() {
+    proof::faults::<Peer, Laws>(&[
+        ("linearizable", Fault::Own(SLOPPY)),
+        ("linearizable", Fault::ReportsEarly),
+        ("ends", Fault::Own(NO_HAND_OFF)),
+        ("ends", Fault::Own(NO_REPAIR)),
+    ]);
+}
+
+fn small_world(wishes: [&[Option<u64>]; 3], crashes: u8, fault: Fault) -> Result<(), String> {
+    let bounds = Bounds {
+        wishes: wishes.map(Vec::from).into(),
+        timers: Timers::Never,
+        crashes,
+        is_reduced: true,
+        fault,
+        ..Bounds::default()
+    };
+    let sizes = Sizes { read: 2, write: 2 };
+    proof::search::<Peer, Laws>((3, Plan { sizes, owners: 3 }), bounds)
+}
+
+const A_WRITE_AND_TWO_READERS: [&[Option<u64>]; 3] = [&[Some(1)], &[None], &[None]];
+
+#[test]
+fn the_register_is_linearizable_in_every_state_of_small_worlds() {
+    small_world(A_WRITE_AND_TWO_READERS, 0, Fault::None).unwrap();
+    small_world([&[Some(1)], &[None], &[]], 1, Fault::None).unwrap();
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn the_register_is_linearizable_in_every_state_of_larger_worlds() {
+    small_world(A_WRITE_AND_TWO_READERS, 1, Fault::None).unwrap();
+    small_world([&[Some(1)], &[Some(2)], &[None]], 0, Fault::None).unwrap();
+}
+
+/// With `--nocapture` it prints the shortest story: one reader sees the new value, and a later one the old.
+#[test]
+fn without_write_back_the_register_is_not_linearizable() {
+    let story = small_world(A_WRITE_AND_TWO_READERS, 0, Fault::Own(NO_WRITE_BACK)).unwrap_err();
+    println!("{story}");
+    assert!(story.contains("linearizable"), "{story}");
+}
