@@ -39,8 +39,8 @@
 //! # Bounds
 //!
 //! A frame fits the buffer that the caller offers, from [`Session::FRAME_MIN`] bytes up. Use one size on both sides. One question is
-//! under way at a time. A call reads each key of the store at most three times. To keep calls short on a large store, give each session
-//! a part of the keys, or keep a [`Tree`].
+//! under way at a time. A call reads each key of the store at most three times, and searches it for each range. To keep calls
+//! short on a large store, give each session a part of the keys, or keep a [`Tree`].
 //!
 //! Both stores may change meanwhile. The result is exact for every key that neither side changes during the session; the next
 //! session finds the others.
@@ -59,6 +59,7 @@
 mod answer;
 mod frame;
 mod key;
+mod scan;
 mod session;
 mod store;
 mod summary;
@@ -104,6 +105,8 @@ impl core::error::Error for Malformed {}
 /// Why there is no next step, or no answer. Nothing is lost: a session goes on once the cause is gone.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
+// With a whole word as its tag, results are copied without a call of `memcpy`.
+#[repr(u32)]
 pub enum Error<E> {
     /// The store could not be read. Try again.
     Store(E),

@@ -89,22 +89,25 @@ impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
         me: Member,
         is_meant: impl Fn(&T) -> bool,
     ) -> Result<bool, ChangeError> {
-        self.lanes.get(me.index()).ok_or(ChangeError::NoPlace)?;
-        let is_there = self.values().any(&is_meant);
-        if is_there {
-            self.change(me, |_, value| is_meant(value), None)?;
+        let own = self.lanes.get(me.index()).ok_or(ChangeError::NoPlace)?;
+        let number = own.seen.checked_add(1).ok_or(ChangeError::Overflow)?;
+        let was_there = self.discard(|_, value| is_meant(value));
+        if let (true, Some(own)) = (was_there, self.lanes.get_mut(me.index())) {
+            own.seen = number;
         }
-        Ok(is_there)
+        Ok(was_there)
     }
 
-    /// Drops entries as part of the change that this replica has just counted.
-    pub(super) fn discard(&mut self, is_meant: impl Fn(Dot, &T) -> bool) {
+    /// Drops entries, and says whether there were any. The caller counts this as a change.
+    pub(super) fn discard(&mut self, is_meant: impl Fn(Dot, &T) -> bool) -> bool {
+        let mut has_changed = false;
         for (place, lane) in self.lanes.iter_mut().enumerate() {
-            lane.entries.retain(|(number, value)| {
+            has_changed |= lane.retain(|(number, value)| {
                 let number = *number;
                 !is_meant(Dot { place, number }, value)
             });
         }
+        has_changed
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (Dot, &T)> + Clone {
@@ -143,7 +146,8 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> Dots<T, N, Q> {
 
     pub(super) fn since(&self, before: &Self) -> Delta<T, N, Q> {
         let mut steps = [Step::BLANK; N];
-        for (step, (lane, before)) in steps.iter_mut().zip(self.lanes.iter().zip(&before.lanes)) {
+        let lanes = self.lanes.iter().zip(&before.lanes);
+        for (step, (lane, before)) in steps.iter_mut().zip(lanes) {
             step.base = before.seen;
             step.news.seen = lane.seen;
             // Each list is a part of one that has the same capacity.
@@ -181,6 +185,24 @@ impl<T, const Q: usize> Lane<T, Q> {
         entries: Vec::new(),
     };
 
+    /// Says whether an entry was dropped.
+    ///
+    /// `Vec::retain` would bring `memmove` into the program, which is larger than a whole set on a Cortex-M0.
+    fn retain(&mut self, mut stays: impl FnMut(&(u64, T)) -> bool) -> bool {
+        let (mut kept, mut index) = (0, 0);
+        while let Some((before, [entry, ..])) = self.entries.split_at_mut_checked(index) {
+            if stays(entry) {
+                if let Some(hole) = before.get_mut(kept) {
+                    core::mem::swap(hole, entry);
+                }
+                kept += 1;
+            }
+            index += 1;
+        }
+        self.entries.truncate(kept);
+        kept < index
+    }
+
     fn after(&self, seen: u64) -> impl Iterator<Item = &(u64, T)> {
         self.entries.iter().filter(move |entry| entry.0 > seen)
     }
@@ -189,7 +211,7 @@ impl<T, const Q: usize> Lane<T, Q> {
 impl<T: Clone + Eq, const Q: usize> Lane<T, Q> {
     /// Says for the entries of another lane, asked in their order, whether they survive a join with this one. Up to `base` this
     /// lane lists nothing, and `removed` says what is gone.
-    fn keeps<'a>(&'a self, base: u64, mut removed: &'a [u64]) -> impl FnMut(&(u64, T)) -> bool {
+    fn keeps<'a>(&'a self, base: u64, removed: &'a [u64]) -> impl FnMut(&(u64, T)) -> bool {
         let mut entries = self.entries.as_slice();
         move |entry| {
             while let [(number, _), rest @ ..] = entries
@@ -197,22 +219,15 @@ impl<T: Clone + Eq, const Q: usize> Lane<T, Q> {
             {
                 entries = rest;
             }
-            while let [number, rest @ ..] = removed
-                && *number < entry.0
-            {
-                removed = rest;
-            }
             if entry.0 <= base {
-                return removed.first() != Some(&entry.0);
+                return removed.iter().all(|number| *number != entry.0);
             }
             entry.0 > self.seen || entries.first() == Some(entry)
         }
     }
 
     fn merge(&mut self, other: &Self, base: u64, removed: &[u64]) -> bool {
-        let len = self.entries.len();
-        self.entries.retain(other.keeps(base, removed));
-        let has_changed = self.entries.len() < len || other.seen > self.seen;
+        let has_changed = self.retain(other.keeps(base, removed)) || other.seen > self.seen;
         for entry in other.after(self.seen) {
             // If the other lane has seen more, all that stays here is in it too, so there is room. `apply` has counted.
             let _: Result<(), _> = self.entries.push(entry.clone());
@@ -246,7 +261,7 @@ struct Step<T, const Q: usize> {
     base: u64,
     /// The entries after `base`.
     news: Lane<T, Q>,
-    /// The numbers up to `base` that are gone, in rising order.
+    /// The numbers up to `base` that are gone.
     removed: Vec<u64, Q>,
 }
 

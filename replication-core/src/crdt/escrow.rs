@@ -72,11 +72,15 @@ impl<const N: usize> super::places::Place for Account<N> {
 }
 
 impl<const N: usize> Escrow<N> {
+    /// What one replica may add in its whole life, 2^57 - 1. So the stock of 64 replicas fits into an `i64`.
+    pub const ADDED_MAX: u64 = u64::MAX >> 7;
+
     /// Zero.
     #[must_use]
     pub const fn new() -> Self {
-        Self {
-            accounts: [Account::BLANK; N],
+        const {
+            let accounts = [Account::BLANK; N];
+            Self { accounts }
         }
     }
 
@@ -84,11 +88,15 @@ impl<const N: usize> Escrow<N> {
     ///
     /// # Errors
     ///
-    /// [`ChangeError::NoPlace`], or [`ChangeError::Overflow`] if all that `me` has added would exceed `u64::MAX`. Nothing changed.
+    /// [`ChangeError::NoPlace`], or [`ChangeError::Overflow`] if all that `me` has added would exceed
+    /// [`ADDED_MAX`](Self::ADDED_MAX). Nothing changed.
     pub fn increment(&mut self, me: Member, amount: u64) -> Result<(), ChangeError> {
         let account = self.accounts.get_mut(me.index());
         let added = &mut account.ok_or(ChangeError::NoPlace)?.added;
-        *added = added.checked_add(amount).ok_or(ChangeError::Overflow)?;
+        let sum = added
+            .checked_add(amount)
+            .filter(|sum| *sum <= Self::ADDED_MAX);
+        *added = sum.ok_or(ChangeError::Overflow)?;
         Ok(())
     }
 
@@ -114,31 +122,31 @@ impl<const N: usize> Escrow<N> {
 
     /// All increments minus all decrements that are known here.
     #[must_use]
-    pub fn value(&self) -> u128 {
-        let (mut added, mut spent) = (0, 0);
-        for account in &self.accounts {
-            added += u128::from(account.added);
-            spent += u128::from(account.spent);
-        }
-        added.saturating_sub(spent)
+    pub fn value(&self) -> u64 {
+        let sum = |sum: u64, it: &Account<N>| sum.wrapping_add(it.added).wrapping_sub(it.spent);
+        self.accounts.iter().fold(0, sum)
     }
 
     /// What a replica may spend, as far as is known here. Of other replicas this is a hint about which one to ask for a transfer.
     #[must_use]
-    pub fn rights(&self, member: Member) -> u128 {
+    pub fn rights(&self, member: Member) -> u64 {
         self.balance(member.index()).unwrap_or(0)
     }
 
     /// `None` if there is no such place, or if it has used rights whose transfer is not known here.
-    fn balance(&self, place: usize) -> Option<u128> {
+    fn balance(&self, place: usize) -> Option<u64> {
         let own = self.accounts.get(place)?;
-        let accounts = self.accounts.iter();
-        let received: u128 = accounts.map(|it| u128::from(it.given.total(place))).sum();
-        (received + u128::from(own.added)).checked_sub(own.given.value() + u128::from(own.spent))
+        // Rights can go round and round, so the sums may wrap. The result fits.
+        let mut balance = own.added.wrapping_sub(own.spent);
+        for (other, account) in self.accounts.iter().enumerate() {
+            balance = balance.wrapping_add(account.given.total(place));
+            balance = balance.wrapping_sub(own.given.total(other));
+        }
+        (balance.cast_signed() >= 0).then_some(balance)
     }
 
     fn covering(&mut self, me: Member, amount: u64) -> Result<&mut Account<N>, SpendError> {
-        let rights = u64::try_from(self.rights(me)).unwrap_or(u64::MAX);
+        let rights = self.rights(me);
         let account = self.accounts.get_mut(me.index());
         let account = account.ok_or(ChangeError::NoPlace)?;
         if rights < amount {

@@ -149,8 +149,8 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
         self.put(me, element, (element.clone(), REMOVED))
     }
 
-    /// Frees the marks that no addition can be concurrent with any more, and the additions that they have beaten. Returns the number
-    /// of marks. The elements of the set stay the same.
+    /// Frees the entries of removed elements whose changes every replica has seen, and returns the number of these elements. The
+    /// elements of the set stay the same.
     ///
     /// `contexts` has the [`context`](Self::context) of a state that was joined from each replica of the group, by place, with that
     /// of `me`. Old contexts are safe and free less. Nothing is freed if the list lacks a replica that has made a change, or if a
@@ -173,18 +173,21 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
             let has_seen = |context: &Dense<N>| context.get(dot.place) >= Some(dot.number);
             contexts.iter().all(has_seen)
         };
+        // The additions that a mark has beaten must be stable too: another replica could still replace the mark without them.
         let mut freed = 0;
         loop {
-            let is_due = |(dot, entry): &(Dot, &(T, bool))| entry.1 == REMOVED && is_stable(*dot);
-            let Some((mark, (element, _))) = self.0.iter().find(is_due) else {
+            let is_due = |(element, kind): &&(T, bool)| {
+                let is_open = |(dot, old): (Dot, &(T, bool))| old.0 == *element && !is_stable(dot);
+                *kind == REMOVED && !self.0.iter().any(is_open)
+            };
+            let Some((element, _)) = self.0.values().find(is_due).cloned() else {
                 return Ok(freed);
             };
-            let element = element.clone();
             if freed == 0 {
-                self.0.change(me, |_, _| false, None)?;
+                self.0.remove(me, |old| old.0 == element)?;
+            } else {
+                self.0.discard(|_, old| old.0 == element);
             }
-            self.0
-                .discard(|dot, old| dot == mark || (old.0 == element && old.1 == ADDED));
             freed += 1;
         }
     }

@@ -4,16 +4,18 @@
 //! begins. So a frame can stop after any range, and a full buffer needs no special case.
 
 use super::key::{Key, Range, is_before, shared_len};
-use super::{Error, Malformed, Summary};
+use super::{Malformed, Summary};
 
-pub(super) const QUESTION: u8 = 0x51;
-pub(super) const ANSWER: u8 = 0x41;
+/// The first byte has the version in its high four bits, and the kind in its low four.
+pub(super) const QUESTION: u8 = 0x10;
+pub(super) const ANSWER: u8 = 0x11;
 /// In the tag of a range that has no end.
 const ENDLESS: u8 = 0x80;
+const HEADER_LEN: usize = 6;
 
 /// The header, two keys, and a summary with its tag.
 pub(super) const fn len_min(key_len: usize) -> usize {
-    6 + 2 * (2 + key_len) + 17
+    HEADER_LEN + 2 * (2 + key_len) + 17
 }
 
 /// Whether a frame is for [`answer`](super::answer). Any other is for [`Session::handle_frame`](super::Session::handle_frame).
@@ -66,7 +68,7 @@ pub(super) struct Writer<'a, const KEY: usize> {
     /// May run past the buffer while a range is written.
     len: usize,
     /// Where the next range begins.
-    pub(super) at: Key<KEY>,
+    at: Key<KEY>,
     /// A range did not fit, so no later one may follow.
     pub(super) is_full: bool,
 }
@@ -87,16 +89,9 @@ impl<'a, const KEY: usize> Writer<'a, KEY> {
     }
 
     /// Adds the range up to `until` if it fits. An empty range is left out.
-    pub(super) fn push<E>(
-        &mut self,
-        claim: &Claim,
-        until: Option<&Key<KEY>>,
-    ) -> Result<(), Error<E>> {
-        if self.is_full || until == Some(&self.at) {
-            return Ok(());
-        }
-        if !is_before(&self.at, until.map(|until| &**until)) {
-            return Err(Error::Unsorted);
+    pub(super) fn push(&mut self, claim: &Claim, until: Option<&Key<KEY>>) {
+        if self.is_full || !is_before(&self.at, until.map(|until| &**until)) {
+            return;
         }
         let (tag, numbers): (u8, &[u64]) = match claim {
             Claim::Open => (0, &[]),
@@ -118,7 +113,6 @@ impl<'a, const KEY: usize> Writer<'a, KEY> {
         if self.len > self.buffer.len() {
             (self.len, self.is_full) = (len, true);
         }
-        Ok(())
     }
 
     /// How many bytes are free.
@@ -139,6 +133,8 @@ impl<'a, const KEY: usize> Writer<'a, KEY> {
         self.at = *key;
     }
 
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
     fn put(&mut self, bytes: &[u8]) {
         for byte in bytes {
             if let Some(place) = self.buffer.get_mut(self.len) {
@@ -149,37 +145,39 @@ impl<'a, const KEY: usize> Writer<'a, KEY> {
     }
 }
 
-#[derive(Clone)]
+/// Checks a whole frame, so that nothing is done about one that is damaged further on.
+pub(super) fn check<const KEY: usize>(frame: &[u8], expected: u8) -> Result<Header, Malformed> {
+    let &[kind, a, b, c, d, room] = frame.first_chunk().ok_or(Malformed)?;
+    let mut reader = Reader::<KEY>::new(frame);
+    loop {
+        let claim = reader.next().ok_or(Malformed)?;
+        let may_ask = matches!(claim, Claim::Open | Claim::Empty | Claim::Summary(_));
+        if kind != expected || (kind == QUESTION && !may_ask) {
+            return Err(Malformed);
+        }
+        if reader.rest.is_empty() {
+            let ticket = u32::from_be_bytes([a, b, c, d]);
+            return Ok(Header { kind, ticket, room });
+        }
+    }
+}
+
 pub(super) struct Reader<'a, const KEY: usize> {
     rest: &'a [u8],
-    pub(super) header: Header,
     /// The range that was read last; before the first one an empty range at its beginning.
     pub(super) range: Range<KEY>,
 }
 
 impl<'a, const KEY: usize> Reader<'a, KEY> {
-    /// Checks the whole frame, so that nothing is done about one that is damaged further on.
-    pub(super) fn new(frame: &'a [u8], expected: u8) -> Result<Self, Malformed> {
-        let (&[kind, a, b, c, d, room], rest) = frame.split_first_chunk().ok_or(Malformed)?;
-        let ticket = u32::from_be_bytes([a, b, c, d]);
+    /// If the first key is damaged, there are no ranges.
+    pub(super) fn new(frame: &'a [u8]) -> Self {
         let mut reader = Self {
-            rest,
-            header: Header { kind, ticket, room },
+            rest: frame.get(HEADER_LEN..).unwrap_or(&[]),
             range: Range::ALL,
         };
-        reader.range.from = reader.take_key().ok_or(Malformed)?;
-        reader.range.until = Some(reader.range.from);
-        let mut trial = reader.clone();
-        loop {
-            let claim = trial.next().ok_or(Malformed)?;
-            let may_ask = matches!(claim, Claim::Open | Claim::Empty | Claim::Summary(_));
-            if kind != expected || (kind == QUESTION && !may_ask) {
-                return Err(Malformed);
-            }
-            if trial.rest.is_empty() {
-                return Ok(reader);
-            }
-        }
+        reader.range.until = reader.take_key();
+        reader.range.from = reader.range.until.unwrap_or(Key::FIRST);
+        reader
     }
 
     /// Moves on to the next range.
@@ -207,6 +205,8 @@ impl<'a, const KEY: usize> Reader<'a, KEY> {
         is_before(&self.range.from, self.range.end()).then_some(claim)
     }
 
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
     fn take_number(&mut self) -> Option<u64> {
         let (bytes, rest) = self.rest.split_first_chunk()?;
         self.rest = rest;

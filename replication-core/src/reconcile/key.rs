@@ -1,14 +1,16 @@
 //! Keys and ranges of keys, held without an allocator.
 
 use core::fmt;
+use core::num::NonZeroU32;
 use core::ops::Deref;
 
 /// Up to `KEY` bytes, at most 255. Keys sort as their bytes do, so write numbers with the highest byte first.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Key<const KEY: usize> {
-    len: u8,
-    /// Zero after `len`.
+    /// One more than the length. With this word a key and an `Option` of it are copied as words, and not by a call of `memcpy`.
+    end: NonZeroU32,
+    /// Zero after the key.
     bytes: [u8; KEY],
 }
 
@@ -17,7 +19,7 @@ impl<const KEY: usize> Key<KEY> {
     pub const FIRST: Self = {
         assert!(KEY <= 255, "a frame gives the length of a key in one byte");
         Self {
-            len: 0,
+            end: NonZeroU32::MIN,
             bytes: [0; KEY],
         }
     };
@@ -28,13 +30,20 @@ impl<const KEY: usize> Key<KEY> {
         Self::joined(bytes, &[])
     }
 
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(super) fn joined(front: &[u8], back: &[u8]) -> Option<Self> {
         let mut key = Self::FIRST;
         for byte in front.iter().chain(back) {
-            *key.bytes.get_mut(usize::from(key.len))? = *byte;
-            key.len = key.len.wrapping_add(1);
+            let used = key.used();
+            *key.bytes.get_mut(used)? = *byte;
+            key.end = key.end.saturating_add(1);
         }
         Some(key)
+    }
+
+    fn used(&self) -> usize {
+        (self.end.get() - 1) as usize
     }
 }
 
@@ -42,7 +51,7 @@ impl<const KEY: usize> Deref for Key<KEY> {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
-        self.bytes.get(..usize::from(self.len)).unwrap_or(&[])
+        self.bytes.get(..self.used()).unwrap_or(&[])
     }
 }
 
@@ -75,15 +84,25 @@ impl<const KEY: usize> Range<KEY> {
 }
 
 /// Whether `key` comes before `end`, where `None` is after all keys.
+#[cfg_attr(target_pointer_width = "32", inline(never))]
+#[cfg_attr(not(target_pointer_width = "32"), inline)]
 pub(super) fn is_before(key: &[u8], end: Option<&[u8]>) -> bool {
     // Keys are short and mostly differ early: a call of `memcmp` costs more than this.
     end.is_none_or(|end| {
+        #[cfg(target_pointer_width = "64")]
+        if let (Some(one), Some(other)) = (key.first_chunk(), end.first_chunk())
+            && one != other
+        {
+            return u64::from_be_bytes(*one) < u64::from_be_bytes(*other);
+        }
         let shared = shared_len(key, end);
         key.get(shared) < end.get(shared)
     })
 }
 
 /// How many bytes at their beginning two keys have in common.
+#[cfg_attr(target_pointer_width = "32", inline(never))]
+#[cfg_attr(not(target_pointer_width = "32"), inline)]
 pub(super) fn shared_len(one: &[u8], other: &[u8]) -> usize {
     one.iter().zip(other).take_while(|(a, b)| a == b).count()
 }

@@ -9,10 +9,10 @@ use clocks::Jitter;
 use heapless::Vec;
 
 use super::answer::LISTED_MAX;
-use super::frame::{ANSWER, Claim, Header, QUESTION, Reader, Writer, len_min};
+use super::frame::{ANSWER, Claim, Header, QUESTION, Reader, Writer, check, len_min};
 use super::key::{Key, Range, is_before};
-use super::store::{Store, Verdict, compare, copy, summarise, within};
-use super::{Error, Malformed, Side, Summary};
+use super::scan::{Stop, Verdict, compare, scan, summarise};
+use super::{Error, Malformed, Side, Store, Summary};
 use crate::{Duration, Instant};
 
 /// What the answer about one range takes, roughly. A question has no more ranges than a frame has room to answer.
@@ -106,11 +106,11 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
     ///
     /// [`Malformed`]; nothing changed.
     pub fn handle_frame(&mut self, frame: &[u8]) -> Result<(), Malformed> {
-        let mut answer = Reader::<KEY>::new(frame, ANSWER)?;
-        if answer.header.ticket != self.ticket {
+        if check::<KEY>(frame, ANSWER)?.ticket != self.ticket {
             return Ok(());
         }
         (self.ticket, self.deadline) = (self.ticket.wrapping_add(1), None);
+        let mut answer = Reader::<KEY>::new(frame);
         while let Some(claim) = answer.next() {
             let state = match claim {
                 Claim::Open => continue,
@@ -269,11 +269,11 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
                 Some(own) => own,
                 None => *known.insert(summarise(store, range)?),
             };
-            out.push(&Claim::Open, Some(&range.from))?;
-            out.push(&Claim::of(own), range.until.as_ref())?;
-            places = places.saturating_sub(LISTED_MAX / 2);
+            out.push(&Claim::Open, Some(&range.from));
+            out.push(&Claim::of(own), range.until.as_ref());
+            places = places.saturating_sub(usize::from(LISTED_MAX / 2));
             bytes = bytes.saturating_sub(ANSWER_LEN);
-            if out.is_full || places < LISTED_MAX || bytes < ANSWER_LEN {
+            if out.is_full || places < usize::from(LISTED_MAX) || bytes < ANSWER_LEN {
                 break;
             }
         }
@@ -285,7 +285,7 @@ impl<const KEY: usize> Span<KEY> {
     /// Compares a summary of the peer with the store.
     fn compare<S: Store>(&mut self, store: &mut S) -> Result<(), Error<S::Error>> {
         if let State::Summed(theirs) = self.state {
-            self.state = match compare(store, &self.range, theirs)? {
+            self.state = match compare(store, &self.range, &theirs)? {
                 Verdict::Same => State::Settled,
                 Verdict::One(key, side) => {
                     self.range.from = key;
@@ -303,7 +303,8 @@ impl<const KEY: usize> Span<KEY> {
         store: &mut S,
     ) -> Result<Option<(Key<KEY>, Side)>, Error<S::Error>> {
         while let State::Listed(theirs) = self.state {
-            let (own, next) = self.read_front(store)?;
+            let part = scan(store, &self.range, Stop::Next)?;
+            let (own, next) = (part.digest, part.stop);
             let key = self.range.from;
             self.state = next.map_or(State::Settled, |_| State::Listed(None));
             self.range.from = next.unwrap_or(key);
@@ -320,22 +321,4 @@ impl<const KEY: usize> Span<KEY> {
         self.state = State::Settled;
         Ok(Some((self.range.from, side)))
     }
-
-    /// The own digest of the first key of the range, and the next own key in the range.
-    fn read_front<S: Store>(&self, store: &mut S) -> Result<Front<KEY>, Error<S::Error>> {
-        let mut own = None;
-        for item in within(store, &self.range) {
-            let (key, digest) = item?;
-            let key = copy(key.as_ref())?;
-            if is_before(&self.range.from, Some(&key)) {
-                return Ok((own, Some(key)));
-            }
-            if key != self.range.from || own.replace(digest).is_some() {
-                return Err(Error::Unsorted);
-            }
-        }
-        Ok((own, None))
-    }
 }
-
-type Front<const KEY: usize> = (Option<u64>, Option<Key<KEY>>);

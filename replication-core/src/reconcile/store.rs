@@ -2,8 +2,8 @@
 
 use core::convert::Infallible;
 
-use super::key::{Key, Range, is_before};
-use super::{Error, Side, Summary};
+use super::Summary;
+use super::key::is_before;
 
 /// Keys in rising order of their bytes, each once and with a digest of its value.
 ///
@@ -115,71 +115,4 @@ impl<K: AsRef<[u8]>, E, F: FnMut(usize) -> Result<(K, u64), E>> Store for Indexe
         let items = (low..self.len).map(&mut self.read);
         failure.into_iter().chain(items)
     }
-}
-
-/// The items of a store within a range.
-pub(super) fn within<'a, S: Store, const KEY: usize>(
-    store: &'a mut S,
-    range: &'a Range<KEY>,
-) -> impl Iterator<Item = Result<(impl AsRef<[u8]>, u64), Error<S::Error>>> {
-    let end = range.end();
-    store.items(&range.from).map_while(move |item| match item {
-        Ok(item) => is_before(item.0.as_ref(), end).then_some(Ok(item)),
-        Err(error) => Some(Err(Error::Store(error))),
-    })
-}
-
-pub(super) fn copy<E, const KEY: usize>(key: &[u8]) -> Result<Key<KEY>, Error<E>> {
-    Key::new(key).ok_or(Error::KeyTooLong)
-}
-
-pub(super) fn summarise<S: Store, const KEY: usize>(
-    store: &mut S,
-    range: &Range<KEY>,
-) -> Result<Summary, Error<S::Error>> {
-    if let Some(known) = store.summary(&range.from, range.end()) {
-        return Ok(known);
-    }
-    let mut summary = Summary::EMPTY;
-    for item in within(store, range) {
-        let (key, digest) = item?;
-        summary = summary.plus(Summary::of(key.as_ref(), digest));
-    }
-    Ok(summary)
-}
-
-/// How a range of this store relates to the summary that the peer has of it.
-pub(super) enum Verdict<const KEY: usize> {
-    Same,
-    /// Only this key differs, and this store has it.
-    One(Key<KEY>, Side),
-    /// More keys differ, or one that only the peer has. With the summary and the number of the keys here.
-    Unknown(Summary, usize),
-}
-
-pub(super) fn compare<S: Store, const KEY: usize>(
-    store: &mut S,
-    range: &Range<KEY>,
-    theirs: Summary,
-) -> Result<Verdict<KEY>, Error<S::Error>> {
-    let own = summarise(store, range)?;
-    if own == theirs {
-        return Ok(Verdict::Same);
-    }
-    let (difference, mut count) = (own.minus(theirs), 0_usize);
-    for item in within(store, range) {
-        let (key, digest) = item?;
-        let key = key.as_ref();
-        if difference.names(key) {
-            let is_missing = Summary::of(key, digest) == difference;
-            let side = if is_missing {
-                Side::OnlyHere
-            } else {
-                Side::Both
-            };
-            return Ok(Verdict::One(copy(key)?, side));
-        }
-        count = count.saturating_add(1);
-    }
-    Ok(Verdict::Unknown(own, count))
 }

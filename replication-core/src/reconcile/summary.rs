@@ -28,7 +28,13 @@ impl Summary {
     #[inline]
     #[must_use]
     pub fn of(key: &[u8], value: u64) -> Self {
-        let weight = digest(key);
+        Self::weighing(digest(key), value)
+    }
+
+    /// Of the key whose hash is `weight`.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
+    pub(super) fn weighing(weight: u64, value: u64) -> Self {
         let sum = mix(weight.wrapping_add(mix(value)));
         let weighted = sum.wrapping_mul(weight);
         Self { sum, weighted }
@@ -54,15 +60,16 @@ impl Summary {
         }
     }
 
-    /// Whether this difference of two summaries comes from `key` alone.
+    /// Whether this difference of two summaries comes from the key with this hash alone.
     #[inline]
-    pub(super) fn names(self, key: &[u8]) -> bool {
-        self.sum.wrapping_mul(digest(key)) == self.weighted
+    pub(super) fn names(self, weight: u64) -> bool {
+        self.sum.wrapping_mul(weight) == self.weighted
     }
 }
 
 /// A hash of bytes, for the digest of a value. It is the same on every processor and in every release. It is not cryptographic.
-#[inline]
+#[cfg_attr(target_pointer_width = "32", inline(never))]
+#[cfg_attr(not(target_pointer_width = "32"), inline)]
 #[must_use]
 pub fn digest(bytes: &[u8]) -> u64 {
     let (words, rest) = bytes.as_chunks();
@@ -76,7 +83,8 @@ pub fn digest(bytes: &[u8]) -> u64 {
 }
 
 /// SplitMix64: a permutation in which every bit depends on all others.
-#[inline]
+#[cfg_attr(target_pointer_width = "32", inline(never))]
+#[cfg_attr(not(target_pointer_width = "32"), inline)]
 fn mix(number: u64) -> u64 {
     Jitter::new(number).next_u64()
 }

@@ -1,0 +1,120 @@
+//! One pass over a range of the store. Everything that reads the store goes through here, so a program has this loop once.
+
+use super::key::{Key, Range, is_before, shared_len};
+use super::summary::{Summary, digest};
+use super::{Error, Side, Store};
+
+/// Where a pass ends, if the range does not end first.
+#[derive(Clone, Copy)]
+pub(super) enum Stop<'a> {
+    /// At the first key after the beginning of the range.
+    Next,
+    /// After so many keys, at the shortest bound before the next one.
+    After(usize),
+    /// At the key that explains this difference of two summaries alone.
+    Named(&'a Summary),
+}
+
+/// What a pass has found.
+pub(super) struct Part<const KEY: usize> {
+    /// Of the keys before the stop.
+    pub(super) summary: Summary,
+    /// How many these are.
+    pub(super) len: usize,
+    /// The digest of the last of them, or of the key that was named.
+    pub(super) digest: Option<u64>,
+    /// Where the pass has stopped; `None` at the end of the range.
+    pub(super) stop: Option<Key<KEY>>,
+}
+
+pub(super) fn scan<S: Store, const KEY: usize>(
+    store: &mut S,
+    range: &Range<KEY>,
+    stop: Stop<'_>,
+) -> Result<Part<KEY>, Error<S::Error>> {
+    let mut part = Part {
+        summary: Summary::EMPTY,
+        len: 0,
+        digest: None,
+        stop: None,
+    };
+    let (end, mut last) = (range.end(), None);
+    for item in store.items(&range.from) {
+        let (whole, value) = item.map_err(Error::Store)?;
+        let key = whole.as_ref();
+        if !is_before(key, end) {
+            break;
+        }
+        let previous = last.as_ref().map(AsRef::as_ref);
+        let is_in_order = match previous {
+            Some(previous) => is_before(previous, Some(key)),
+            None => !is_before(key, Some(&range.from)),
+        };
+        if !is_in_order {
+            return Err(Error::Unsorted);
+        }
+        let weight = digest(key);
+        let stop_len = match stop {
+            Stop::Next if is_before(&range.from, Some(key)) => Some(key.len()),
+            Stop::After(len) if part.len == len => {
+                Some(shared_len(previous.unwrap_or(&[]), key) + 1)
+            }
+            Stop::Named(difference) if difference.names(weight) => {
+                part.digest = Some(value);
+                Some(key.len())
+            }
+            Stop::Next | Stop::After(_) | Stop::Named(_) => None,
+        };
+        if let Some(len) = stop_len {
+            let bound = key.get(..len).unwrap_or(key);
+            part.stop = Some(Key::new(bound).ok_or(Error::KeyTooLong)?);
+            break;
+        }
+        part.summary = part.summary.plus(Summary::weighing(weight, value));
+        (part.len, part.digest, last) = (part.len.wrapping_add(1), Some(value), Some(whole));
+    }
+    Ok(part)
+}
+
+pub(super) fn summarise<S: Store, const KEY: usize>(
+    store: &mut S,
+    range: &Range<KEY>,
+) -> Result<Summary, Error<S::Error>> {
+    match store.summary(&range.from, range.end()) {
+        Some(known) => Ok(known),
+        None => Ok(scan(store, range, Stop::After(usize::MAX))?.summary),
+    }
+}
+
+/// How a range of this store relates to the summary that the peer has of it.
+pub(super) enum Verdict<const KEY: usize> {
+    Same,
+    /// Only this key differs, and this store has it.
+    One(Key<KEY>, Side),
+    /// More keys differ, or one that only the peer has. With the summary and the number of the keys here.
+    Unknown(Summary, usize),
+}
+
+pub(super) fn compare<S: Store, const KEY: usize>(
+    store: &mut S,
+    range: &Range<KEY>,
+    theirs: &Summary,
+) -> Result<Verdict<KEY>, Error<S::Error>> {
+    let difference = summarise(store, range)?.minus(*theirs);
+    if difference == Summary::EMPTY {
+        return Ok(Verdict::Same);
+    }
+    let part = scan(store, range, Stop::Named(&difference))?;
+    let (Some(key), Some(value)) = (part.stop, part.digest) else {
+        return Ok(Verdict::Unknown(part.summary, part.len));
+    };
+    let is_missing = Summary::of(&key, value).sum == difference.sum;
+    Ok(Verdict::One(
+        key,
+        if is_missing {
+            Side::OnlyHere
+        } else {
+            Side::Both
+        },
+    ))
+}

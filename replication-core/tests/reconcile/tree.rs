@@ -1,0 +1,55 @@
+//! The Merkle tree against sums that are computed anew.
+
+use super::*;
+
+const LEAVES: usize = 64;
+
+fn tree(items: &Items) -> Tree<LEAVES> {
+    let mut tree = Tree::new();
+    for (key, value) in items {
+        tree.insert(digest(key), key, *value);
+    }
+    tree
+}
+
+proptest! {
+    #[test]
+    fn session_over_trees_finds_exactly_the_leaves_that_differ([here, there] in any_stores()) {
+        let (own, theirs) = (tree(&here), tree(&there));
+        let (mut session, mut found) = (session::<2>(), Vec::new());
+        let (mut question, mut reply) = ([0; 80], [0; 80]);
+        while let Some(step) = session.poll_step(Instant::ZERO, &own, &mut question).unwrap() {
+            match step {
+                Step::Ask(frame) => session.handle_frame(answer::<KEY, _>(&theirs, frame, &mut reply).unwrap()).unwrap(),
+                Step::Differs(leaf, _) => found.push(Tree::<LEAVES>::positions(&leaf)),
+            }
+        }
+        let leaves: BTreeSet<_> = difference(&here, &there).iter().map(|(key, _)| digest(key) >> 58).collect();
+        let expected: Vec<_> = leaves.iter().map(|leaf| leaf << 58..=leaf << 58 | u64::MAX >> 6).collect();
+        prop_assert_eq!(own.root() == theirs.root(), expected.is_empty());
+        prop_assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn tree_depends_on_its_keys_and_not_on_their_history([here, there] in any_stores()) {
+        let mut changed = tree(&here);
+        there.iter().rev().for_each(|(key, value)| changed.insert(digest(key), key, *value));
+        here.iter().for_each(|(key, value)| changed.remove(digest(key), key, *value));
+        prop_assert_eq!(changed, tree(&there));
+    }
+
+    #[test]
+    fn inner_nodes_give_the_summary_of_any_range(
+        [items, _] in any_stores(),
+        [from, until] in [(); 2].map(|()| vec(prop::sample::select(&[0, 0, 0, 0, 4, 129, 252][..]), 0..10)),
+    ) {
+        let tree = tree(&items);
+        let (mut store, mut expected) = (&tree, Summary::EMPTY);
+        for (key, value) in store.items(&[]).map(Result::unwrap) {
+            if from[..] <= *key.as_ref() && *key.as_ref() < until[..] {
+                expected = expected.plus(Summary::of(key.as_ref(), value));
+            }
+        }
+        prop_assert_eq!(store.summary(&from, Some(&until)), Some(expected));
+    }
+}
