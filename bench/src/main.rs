@@ -19,6 +19,7 @@ mod ours;
 mod paxos;
 mod quorums;
 mod raft_rs;
+mod replicas;
 mod rings;
 mod stamps;
 mod stuck;
@@ -62,6 +63,8 @@ enum Suite {
     Members(Options),
     /// Breakers and rate limits: what a decision costs
     Calls(Options),
+    /// CRDTs and reconciliation: what a merge costs, and finding the keys that differ
+    Replicas,
     /// What the next entry costs after histories of all lengths, and with windows of all fills
     Flatness,
     /// Lost messages: after which of them is something never decided?
@@ -112,6 +115,10 @@ fn main() -> ExitCode {
             run(members::plan, options).inspect(|()| members::alarms::print())
         }
         Some(Suite::Calls(options)) => run(calls::plan, options),
+        Some(Suite::Replicas) => {
+            replicas::print();
+            Ok(())
+        }
         Some(Suite::Flatness) => flatness::run(),
         Some(Suite::Stuck(effort)) => {
             stuck::run(effort);

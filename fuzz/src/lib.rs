@@ -13,6 +13,7 @@
 //! | [`raft_values`] | a value, or settings | it comes back; what is accepted works |
 //! | [`service_calls`] | rules, then what becomes of calls to a service | nothing is sent too late, no timer runs for ever, what is shared says the same |
 //! | [`coordination_calls`] | what happens to locks, transactions, elections and deadlocks | what is refused changes nothing; no decision is taken back, no timer runs for ever |
+//! | [`replica_exchanges`] | changes, states and deltas of CRDTs; frames of a reconciliation | joins keep their laws; what is refused changes nothing; honest frames give exactly the difference |
 //! | [`session_table`] | a table, and commands of sessions | nothing is executed twice, or for another's nonce; a snapshot changes nothing, an enlarged table no answer |
 //! | [`paxos_frames`] | operations on a group that agrees on a log | nobody panics or talks without end; an honest group decides the same |
 //! | [`paxos_messages`] | messages to a synod and a register | the same, and each message has one form |
@@ -56,6 +57,7 @@ mod quorum_sets;
 mod raft_restore;
 mod raft_values;
 mod raft_window;
+mod replica_exchanges;
 mod service_calls;
 mod session_table;
 mod swim_frames;
@@ -74,6 +76,7 @@ pub use quorum_sets::quorum_sets;
 pub use raft_restore::raft_restore;
 pub use raft_values::raft_values;
 pub use raft_window::raft_window;
+pub use replica_exchanges::replica_exchanges;
 pub use service_calls::service_calls;
 pub use session_table::session_table;
 pub use swim_frames::swim_frames;

@@ -21,3 +21,8 @@ pub mod reconcile;
 
 pub use clocks::{Duration, Instant};
 pub use quorum::{Member, MemberSet};
+
+/// The README's program is a test.
+#[cfg(all(doctest, feature = "crdt"))]
+#[doc = include_str!("../README.md")]
+pub struct Readme;

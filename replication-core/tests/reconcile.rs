@@ -351,7 +351,9 @@ fn long_keys_and_unsorted_stores_are_named_by_both_sides() {
             let mut run = || {
                 while let Some(step) = session.poll_step(Instant::ZERO, &here[..], &mut question)? {
                     if let Step::Ask(frame) = step {
-                        session.handle_frame(answer::<KEY, _>(&there[..], frame, &mut reply)?).unwrap();
+                        session
+                            .handle_frame(answer::<KEY, _>(&there[..], frame, &mut reply)?)
+                            .unwrap();
                     }
                 }
                 Ok(())

@@ -19,12 +19,14 @@ const SOURCE: &str = "/usr/lib/rustlib/src/rust/library/core";
 const PACKAGES: [&str; 4] = ["rustc-web", "rust-web-src", "rust-web-llvm", "lld-22"];
 
 /// What has to be the same everywhere, as functions without a standard library: the bytes of values, the owners of keys, the
-/// times of calls, who gets a lock.
-const VECTORS: [&str; 4] = [
+/// times of calls, who gets a lock, what replicas end with.
+const VECTORS: [&str; 6] = [
     "clocks/tests/golden/vectors.rs",
     "hashring/tests/golden/vectors.rs",
     "resilience-core/tests/golden/vectors.rs",
     "coordination-core/tests/golden/vectors.rs",
+    "replication-core/tests/golden/vectors.rs",
+    "replication-core/tests/golden/copies.rs",
 ];
 
 const MANIFEST: &str = r#"[package]
@@ -76,11 +78,13 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     scratch.lock(context)?;
     let crates = ["clocks", "hashring", "resilience-core", "coordination-core"];
     let [clocks, hashring, resilience, coordination] = crates.map(|name| context.root.join(name));
+    let replication = context.root.join("replication-core");
     scratch.write(
         "Cargo.toml",
         &format!(
             "{MANIFEST}[dependencies]\nhashring.path = {hashring:?}\nresilience-core.path = {resilience:?}\n\
              coordination-core = {{ path = {coordination:?}, features = [\"lock\", \"paxos\"] }}\n\
+             replication-core = {{ path = {replication:?}, features = [\"crdt\", \"reconcile\", \"quorum_register\", \"chain\", \"causal\"] }}\n\
              clocks = {{ path = {clocks:?}, features = [{}] }}\n",
             r#""lamport", "vector", "version", "itc", "sync""#
         ),

@@ -9,7 +9,13 @@ use replication_core::reconcile::{Indexed, Range, Session, Step, Store, Tree, an
 use replication_core::{Duration, Instant, Member};
 
 /// A sum over what three replicas showed; the keys that differ and a sum over all frames, for flash and then for trees.
-const EXPECTED: [u64; 5] = [17_365_631_641_540_192_226, 17, 15_764_973_558_609_467_335, 12, 292_383_761_966_465_329];
+const EXPECTED: [u64; 5] = [
+    17_365_631_641_540_192_226,
+    17,
+    15_764_973_558_609_467_335,
+    12,
+    292_383_761_966_465_329,
+];
 
 /// Whether all is as it always is, or which figure is another one. With `spoiled` the last one cannot hold.
 pub(crate) fn check(spoiled: bool) -> Result<(), i32> {

@@ -44,6 +44,7 @@ hashring.path = "../hashring"
 membership-core.path = "../membership-core"
 resilience-core = { path = "../resilience-core", features = ["atomic"] }
 coordination-core = { path = "../coordination-core", features = ["lock", "paxos", "saga", "election", "deadlock"] }
+replication-core = { path = "../replication-core", features = ["crdt", "reconcile", "quorum_register", "chain", "causal"] }
 raft-core = { path = "../raft-core", features = ["status"], default-features = false }
 paxos-core.path = "../paxos-core"
 raft-driver = { path = "../raft-driver", features = ["flash"], default-features = false }

@@ -14,6 +14,7 @@ mod paxos_core;
 mod quorum;
 mod raft_core;
 mod raft_driver;
+mod replication_crdt;
 mod resilience_core;
 
 /// Functions that are used together.
@@ -82,6 +83,7 @@ pub(super) fn pieces() -> impl Iterator<Item = &'static Piece> + Clone {
         raft_driver::PIECES,
         resilience_core::PIECES,
         coordination_core::PIECES,
+        replication_crdt::PIECES,
     ];
     crates.into_iter().flatten()
 }

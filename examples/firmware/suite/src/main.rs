@@ -11,18 +11,22 @@ mod call_vectors;
 mod clock_vectors;
 #[path = "../../../../coordination-core/tests/golden/vectors.rs"]
 mod coordination_vectors;
+#[path = "../../../../replication-core/tests/golden/copies.rs"]
+mod copy_vectors;
 mod group;
 #[path = "../../../../hashring/tests/golden/vectors.rs"]
 mod key_vectors;
 mod members;
 mod presence;
 mod register;
+#[path = "../../../../replication-core/tests/golden/vectors.rs"]
+mod replica_vectors;
 mod rules;
 
 /// What a chapter shows, and how it goes.
 type Chapter = (&'static str, fn() -> Result<(), &'static str>);
 
-const CHAPTERS: [Chapter; 8] = [
+const CHAPTERS: [Chapter; 10] = [
     ("raft-core: three nodes lose a leader and agree", group::run),
     ("paxos-core: three members count together", register::run),
     (
@@ -43,6 +47,14 @@ const CHAPTERS: [Chapter; 8] = [
     (
         "coordination-core: locks and payments as on every processor",
         || hold(coordination_vectors::check),
+    ),
+    (
+        "replication-core: joins and frames as on every processor",
+        || hold(replica_vectors::check),
+    ),
+    (
+        "replication-core: registers, chains, broadcasts as everywhere",
+        || hold(copy_vectors::check),
     ),
 ];
 
