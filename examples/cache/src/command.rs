@@ -79,6 +79,8 @@ pub enum Command<'a> {
     Describe(Describe<'a>),
     /// Concerns the server, or all of them.
     Server(Server),
+    /// `CACHE.JOIN` with a name that has to be looked up first.
+    JoinNamed(&'a str),
     /// Comes from another node.
     Peer(Peer<'a>),
 }

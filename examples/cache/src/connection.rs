@@ -168,6 +168,7 @@ impl Connection {
             }
             Ok(Command::Peer(request)) => Answers::One(self.node.serve(request)),
             Ok(Command::Server(command)) => self.operate(command),
+            Ok(Command::JoinNamed(name)) => self.join(name.to_owned()),
             Ok(Command::Session(command)) => self.answer(command),
             Ok(Command::Describe(question)) => {
                 self.written(|encoder| table::answer(question, encoder))
@@ -190,6 +191,16 @@ impl Connection {
         Answers::Written(out)
     }
 
+    fn join(&self, host: String) -> Answers {
+        let node = Rc::clone(&self.node);
+        Answers::One(Answer::Later(Box::pin(async move {
+            match node.join_named(&host).await {
+                Ok(()) => Outcome::Ok,
+                Err(error) => Outcome::Error(format!("ERR {error}").into()),
+            }
+        })))
+    }
+
     fn operate(&self, command: Server) -> Answers {
         let node = &self.node;
         match command {
@@ -197,15 +208,7 @@ impl Connection {
             Server::Nodes => self.written(|encoder| encoder.text(&info::nodes(node))),
             Server::DbSize => self.written(|encoder| encoder.count(node.len())),
             Server::FlushAll => Answers::One(node.flush()),
-            Server::Join(address) => {
-                let node = Rc::clone(node);
-                Answers::One(Answer::Later(Box::pin(async move {
-                    match node.join(address).await {
-                        Ok(()) => Outcome::Ok,
-                        Err(error) => Outcome::Error(format!("ERR {error}").into()),
-                    }
-                })))
-            }
+            Server::Join(address) => self.join(address.to_string()),
             Server::Leave(id) => match node.release(id.unwrap_or(node.settings().id)) {
                 true => Answers::One(Answer::Now(Outcome::Ok)),
                 false => refusal("no such node takes part, or it is the last one"),

@@ -2,11 +2,14 @@
 
 #![forbid(unsafe_code)]
 
-use core::net::SocketAddr;
+use core::net::{Ipv4Addr, SocketAddr};
 use std::io;
+use std::net::ToSocketAddrs;
 use std::process::ExitCode;
 
+use anyhow::Context;
 use cache::demo::{self, Scale};
+use cache::members::choose;
 use cache::node::Settings;
 use cache::server::{self, Options};
 use clap::{Args, Parser, Subcommand};
@@ -38,8 +41,8 @@ struct Serve {
     #[arg(long)]
     id: u16,
     /// Where clients and other nodes reach it; port 0 is any that is free.
-    #[arg(long, value_name = "HOST:PORT")]
-    listen: SocketAddr,
+    #[arg(long, value_name = "HOST:PORT", value_parser = host)]
+    listen: String,
     /// How much it may keep: 64MiB, 1GiB. Nodes get keys in proportion.
     #[arg(long, value_name = "SIZE", value_parser = size)]
     memory: usize,
@@ -47,11 +50,11 @@ struct Serve {
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=4))]
     replicas: u8,
     /// A node that knows the others.
-    #[arg(long, value_name = "HOST:PORT", conflicts_with = "node")]
-    join: Option<SocketAddr>,
+    #[arg(long, value_name = "HOST:PORT", value_parser = host, conflicts_with = "node")]
+    join: Option<String>,
     /// Another node; once for each.
     #[arg(long, value_name = "ID=HOST:PORT", value_parser = node)]
-    node: Vec<(u16, SocketAddr)>,
+    node: Vec<(u16, String)>,
     /// How much it fetches from others per second when it has to hold more.
     #[arg(long, value_name = "SIZE", value_parser = size, default_value = "16MiB")]
     transfer_rate: usize,
@@ -78,16 +81,38 @@ fn size(text: &str) -> Result<usize, String> {
 }
 
 /// Another node, such as 2=127.0.0.1:7002.
-fn node(text: &str) -> Result<(u16, SocketAddr), String> {
+fn node(text: &str) -> Result<(u16, String), String> {
     let (id, address) = text.split_once('=').ok_or("expected ID=HOST:PORT")?;
     let id = id.parse().map_err(|_| "the number is from 0 to 65535")?;
-    let address = address.parse().map_err(|error| format!("{error}"))?;
-    Ok((id, address))
+    Ok((id, host(address)?))
+}
+
+/// A name or an address, and a port.
+fn host(text: &str) -> Result<String, String> {
+    let port = text
+        .rsplit_once(':')
+        .and_then(|(_, port)| port.parse::<u16>().ok());
+    port.map(|_| text.to_owned())
+        .ok_or_else(|| "expected HOST:PORT".into())
+}
+
+/// The address of `HOST:PORT`; if there are several, one like `own`.
+fn resolve(host: &str, own: SocketAddr) -> anyhow::Result<SocketAddr> {
+    let found = host
+        .to_socket_addrs()
+        .ok()
+        .and_then(|found| choose(found, own));
+    found.with_context(|| format!("{host} has no address"))
 }
 
 fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     match arguments.command {
         Command::Serve(serve) => {
+            let listen = resolve(&serve.listen, (Ipv4Addr::LOCALHOST, 0).into())?;
+            let nodes = serve
+                .node
+                .iter()
+                .map(|(id, host)| Ok((*id, resolve(host, listen)?)));
             let options = Options {
                 settings: Settings {
                     id: serve.id,
@@ -95,9 +120,9 @@ fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
                     replicas: serve.replicas.into(),
                     transfer_rate: serve.transfer_rate as u64,
                 },
-                listen: serve.listen,
-                join: serve.join,
-                nodes: serve.node,
+                listen,
+                join: serve.join.map(|host| resolve(&host, listen)).transpose()?,
+                nodes: nodes.collect::<anyhow::Result<_>>()?,
                 is_open: serve.insecure,
                 exits_with_stdin: serve.exit_with_stdin,
             };

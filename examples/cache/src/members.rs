@@ -176,6 +176,16 @@ impl Members {
     }
 }
 
+/// One of the addresses of a name: if possible, one of the same version of IP as `own`.
+pub fn choose(
+    addresses: impl IntoIterator<Item = SocketAddr>,
+    own: SocketAddr,
+) -> Option<SocketAddr> {
+    addresses
+        .into_iter()
+        .min_by_key(|address| address.is_ipv4() != own.is_ipv4())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,6 +10,7 @@ mod lend;
 mod peers;
 mod perform;
 mod transfer;
+mod twin;
 mod watch;
 
 use core::cell::{Cell, RefCell};
@@ -34,6 +35,8 @@ use crate::store::{Gone, Store};
 
 use lend::Loans;
 use transfer::Part;
+use twin::Displacements;
+pub use twin::Twin;
 use watch::Peer;
 pub use watch::{DOWN_AFTER, Standing};
 
@@ -90,6 +93,7 @@ pub struct Node {
     /// Whether another node has told whom it knows.
     is_acquainted: Cell<bool>,
     changed_at: Cell<Instant>,
+    displacements: Displacements,
     /// What it counted.
     pub counters: Counters,
 }
@@ -117,6 +121,7 @@ impl Node {
             anew_from: Cell::new(WallTime::from_micros(0)),
             is_acquainted: Cell::new(false),
             changed_at: Cell::new(Instant::now()),
+            displacements: Displacements::default(),
             counters: Counters::default(),
         });
         node.look_around();

@@ -26,6 +26,8 @@ pub enum Operation<'a> {
     Delete,
     /// Let the value go away at this time.
     ExpireAt(Millis),
+    /// The same on a condition.
+    ExpireAtIf(Millis, ExpireOnly),
     /// Let the value stay.
     Persist,
     /// Add to the number that the value is.
@@ -61,6 +63,32 @@ pub enum Only {
     IfAbsent,
     /// If there is a value.
     IfPresent,
+}
+
+/// On what conditions a value gets another time to go away. A value that stays counts as one that goes away at the end of time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ExpireOnly {
+    /// If it has none yet (`NX`).
+    pub if_persistent: bool,
+    /// If it has one (`XX`).
+    pub if_expiring: bool,
+    /// If the new one is later (`GT`).
+    pub if_later: bool,
+    /// If the new one is earlier (`LT`).
+    pub if_earlier: bool,
+}
+
+impl ExpireOnly {
+    fn allows(self, before: Option<Millis>, at: Millis) -> bool {
+        match before {
+            None => !self.if_expiring && !self.if_later,
+            Some(before) => {
+                !self.if_persistent
+                    && (!self.if_later || at > before)
+                    && (!self.if_earlier || at < before)
+            }
+        }
+    }
 }
 
 /// What the client is told, and what nodes tell each other.
@@ -111,7 +139,7 @@ impl Operation<'_> {
         match self {
             Self::Get | Self::Exists | Self::Lifetime(_) | Self::ExpireAt(_) => true,
             Self::Set { only, .. } => *only != Only::IfAbsent,
-            Self::Delete | Self::Persist | Self::Add(_) => false,
+            Self::Delete | Self::Persist | Self::ExpireAtIf(..) | Self::Add(_) => false,
         }
     }
 
@@ -139,6 +167,10 @@ impl Operation<'_> {
                     Some(Change::Value(value.clone(), Some(at))),
                 ),
             },
+            Self::ExpireAtIf(at, only) => {
+                let held = held.filter(|(_, before)| only.allows(*before, at));
+                Self::ExpireAt(at).apply(held, now)
+            }
             Self::Persist => match held {
                 Some((value, Some(_))) => (
                     Outcome::Integer(1),

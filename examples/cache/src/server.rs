@@ -14,7 +14,7 @@ use tracing::{debug, warn};
 
 use crate::connection;
 use crate::members::{MEMORY_MAX, Members};
-use crate::node::{Node, Settings};
+use crate::node::{Node, Settings, Twin};
 
 /// The most connections, those of other nodes included.
 pub const CONNECTIONS_MAX: usize = 4096;
@@ -112,7 +112,10 @@ async fn run(options: &Options) -> anyhow::Result<()> {
     }
     spawn_local(Rc::clone(&node).watch());
     println!("node {} serves {address}", settings.id);
-    accept(&node, &listener).await
+    tokio::select! {
+        ended = accept(&node, &listener) => ended,
+        twin = node.displaced() => Err(twin.into()),
+    }
 }
 
 /// Before anybody is served, or this node would answer for all keys as if it were alone.
@@ -124,6 +127,7 @@ async fn join(node: &Rc<Node>, seed: SocketAddr) -> anyhow::Result<()> {
                 node.begin_anew();
                 return Ok(());
             }
+            Err(error) if error.is::<Twin>() => return Err(error),
             Err(error) => warn!("{error}"),
         }
         sleep(JOIN_INTERVAL).await;

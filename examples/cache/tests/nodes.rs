@@ -1,8 +1,10 @@
 //! Real processes, from the first node to the last, and no limit on how long anything takes.
 
+use core::net::SocketAddr;
 use core::time::Duration;
+use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use cache::demo::client::Client;
 use cache::demo::cluster::Cluster;
@@ -146,6 +148,15 @@ fn commands_work_at_any_node_as_at_a_single_redis() {
             (&["TTL", "a"], "Integer(100)"),
             (&["PERSIST", "a"], "Integer(1)"),
             (&["TTL", "a"], "Integer(-1)"),
+            (&["EXPIRE", "a", "100", "XX"], "Integer(0)"),
+            (&["EXPIRE", "a", "100", "GT"], "Integer(0)"),
+            (&["EXPIRE", "a", "1000", "nx"], "Integer(1)"),
+            (&["EXPIRE", "a", "2000", "NX"], "Integer(0)"),
+            (&["EXPIRE", "a", "2000", "LT"], "Integer(0)"),
+            (&["EXPIRE", "a", "500", "GT"], "Integer(0)"),
+            (&["EXPIRE", "a", "2000", "GT"], "Integer(1)"),
+            (&["PEXPIRE", "a", "500000", "XX", "LT"], "Integer(1)"),
+            (&["EXPIRE", "b", "100", "LT"], "Integer(1)"),
             (&["DEL", "a", "b", "d"], "Integer(2)"),
             (&["TTL", "a"], "Integer(-2)"),
             (&["SET", "long", &long], "OK"),
@@ -207,6 +218,67 @@ fn answers_come_in_the_order_of_the_requests() {
                 assert_eq!(found.await.unwrap(), expected.as_bytes());
             }
         }
+    });
+}
+
+/// Starts a node by hand. It ends when the child is dropped.
+fn serve(id: &str, listen: &str, more: &[&str]) -> Child {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_cache"));
+    command.args(["serve", "--exit-with-stdin", "--memory", "4MiB"]);
+    command.args(["--id", id, "--listen", listen]).args(more);
+    let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    command.stderr(Stdio::piped()).spawn().unwrap()
+}
+
+/// What a node says that ends by itself with a failure.
+fn failure(mut node: Child) -> String {
+    let _stdin = node.stdin.take();
+    let output = node.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    String::from_utf8(output.stderr).unwrap()
+}
+
+/// Where a node serves.
+fn address_of(node: &mut Child) -> SocketAddr {
+    let mut line = String::new();
+    BufReader::new(node.stdout.as_mut().unwrap())
+        .read_line(&mut line)
+        .unwrap();
+    line.split_whitespace().last().unwrap().parse().unwrap()
+}
+
+#[test]
+fn a_node_with_the_number_of_a_running_one_does_not_join() {
+    run(async |mut cluster| {
+        start(&mut cluster, &[1, 2]).await;
+        let addresses = cluster.addresses(None);
+        let seed = format!("localhost:{}", addresses[0].port());
+        let said = failure(serve("2", "localhost:0", &["--join", &seed]));
+        let expected = format!(
+            "node 2 runs at {} already: give the one at 127.0.0.1:",
+            addresses[1]
+        );
+        assert!(said.contains(&expected), "{said}");
+        assert_eq!(cluster.ask(2, &["CACHE.JOIN", &seed]).await.unwrap(), "OK");
+    });
+}
+
+#[test]
+fn of_two_nodes_with_one_number_one_ends_and_names_both_addresses() {
+    run(async |mut cluster| {
+        start(&mut cluster, &[1]).await;
+        let known = format!("1=localhost:{}", cluster.addresses(None)[0].port());
+        let mut twins = [(); 2].map(|()| serve("2", "127.0.0.1:0", &["--node", &known]));
+        let [one, other] = twins.each_mut().map(address_of);
+        if one > other {
+            twins.reverse();
+        }
+        let [mut staying, ending] = twins;
+        let said = failure(ending);
+        let (stays, ends) = (one.min(other), one.max(other));
+        let expected = format!("node 2 runs at {stays} already: give the one at {ends} another");
+        assert!(said.contains(&expected), "{said}");
+        assert!(staying.wait().unwrap().success());
     });
 }
 

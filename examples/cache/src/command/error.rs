@@ -21,6 +21,10 @@ pub enum CommandError {
     NotAnInteger,
     /// An expiry that is not positive or too far away, of this command.
     ExpireTime(&'static str),
+    /// `EXPIRE` with an option that it does not know.
+    ExpireOption(Box<str>),
+    /// `EXPIRE` with these options, which exclude each other.
+    ExpireOptions(&'static str),
     /// `SELECT` of a database other than 0.
     Database,
     /// `HELLO` with a version other than 2 and 3.
@@ -36,6 +40,10 @@ pub enum CommandError {
 impl CommandError {
     pub(super) fn unknown(name: &[u8]) -> Self {
         Self::Unknown(printable(name))
+    }
+
+    pub(super) fn expire_option(word: &[u8]) -> Self {
+        Self::ExpireOption(printable(word))
     }
 
     pub(super) fn subcommand(name: &[u8]) -> Self {
@@ -63,6 +71,13 @@ impl fmt::Display for CommandError {
             }
             Self::ExpireTime(name) => {
                 return write!(formatter, "ERR invalid expire time in '{name}' command");
+            }
+            Self::ExpireOption(word) => return write!(formatter, "ERR Unsupported option {word}"),
+            Self::ExpireOptions(words) => {
+                return write!(
+                    formatter,
+                    "ERR {words} options at the same time are not compatible"
+                );
             }
             Self::Syntax => "ERR syntax error",
             Self::NotAnInteger => "ERR value is not an integer or out of range",

@@ -5,7 +5,7 @@ use resp::decode::Args;
 use super::table::KEY_LEN_MAX;
 use super::{Command, CommandError, Gather, Task, Words};
 use crate::now;
-use crate::operation::{Only, Operation, Stay, Unit, number};
+use crate::operation::{ExpireOnly, Only, Operation, Stay, Unit, number};
 use crate::record::Millis;
 
 type Parsed<'a> = Result<Command<'a>, CommandError>;
@@ -147,7 +147,27 @@ pub(super) fn expire_millis(args: Args<'_>) -> Parsed<'_> {
 
 fn expire<'a>(args: Args<'a>, unit: i64, name: &'static str) -> Parsed<'a> {
     let span = number(args.at(2).unwrap_or_default()).ok_or(CommandError::NotAnInteger)?;
-    one(args, Operation::ExpireAt(moment(span, unit, name)?))
+    let at = moment(span, unit, name)?;
+    let mut only = ExpireOnly::default();
+    for word in args.iter().skip(3) {
+        match word.to_ascii_uppercase().as_slice() {
+            b"NX" => only.if_persistent = true,
+            b"XX" => only.if_expiring = true,
+            b"GT" => only.if_later = true,
+            b"LT" => only.if_earlier = true,
+            _ => return Err(CommandError::expire_option(word)),
+        }
+    }
+    if only.if_persistent && (only.if_expiring || only.if_later || only.if_earlier) {
+        return Err(CommandError::ExpireOptions("NX and XX, GT or LT"));
+    }
+    if only.if_later && only.if_earlier {
+        return Err(CommandError::ExpireOptions("GT and LT"));
+    }
+    match only == ExpireOnly::default() {
+        true => one(args, Operation::ExpireAt(at)),
+        false => one(args, Operation::ExpireAtIf(at, only)),
+    }
 }
 
 pub(super) fn persist(args: Args<'_>) -> Parsed<'_> {

@@ -98,11 +98,14 @@ pub(super) fn nodes(_: Args<'_>) -> Parsed<'_> {
 }
 
 pub(super) fn join(args: Args<'_>) -> Parsed<'_> {
-    let address = str::from_utf8(args.at(1).unwrap_or_default()).ok();
-    let address = address.and_then(|text| text.parse().ok());
-    Ok(Command::Server(Server::Join(
-        address.ok_or(CommandError::Node)?,
-    )))
+    let text = str::from_utf8(args.at(1).unwrap_or_default()).ok();
+    let text = text
+        .filter(|text| text.contains(':'))
+        .ok_or(CommandError::Node)?;
+    Ok(match text.parse() {
+        Ok(address) => Command::Server(Server::Join(address)),
+        Err(_) => Command::JoinNamed(text),
+    })
 }
 
 pub(super) fn leave(args: Args<'_>) -> Parsed<'_> {

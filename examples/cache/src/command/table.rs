@@ -118,8 +118,8 @@ commands! {
     "exists" -2 ReadOnly ALL keys::exists, "Counts how many of the keys there are.";
     "setex" 4 Write FIRST keys::set_seconds, "Gives a key a value for seconds.";
     "psetex" 4 Write FIRST keys::set_millis, "Gives a key a value for milliseconds.";
-    "expire" 3 Write FIRST keys::expire_seconds, "Lets a key go away after seconds.";
-    "pexpire" 3 Write FIRST keys::expire_millis, "Lets a key go away after milliseconds.";
+    "expire" -3 Write FIRST keys::expire_seconds, "Lets a key go away after seconds.";
+    "pexpire" -3 Write FIRST keys::expire_millis, "Lets a key go away after milliseconds.";
     "persist" 2 Write FIRST keys::persist, "Lets a key stay as long as there is room.";
     "ttl" 2 ReadOnly FIRST keys::lifetime_seconds, "Returns how many seconds a key stays at most.";
     "pttl" 2 ReadOnly FIRST keys::lifetime_millis, "Returns how many milliseconds a key stays at most.";

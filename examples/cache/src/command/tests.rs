@@ -87,6 +87,15 @@ fn wrong_requests_are_refused_in_the_words_of_redis() {
         &["EXPIRE", "k", "9223372036854775807"],
         "ERR invalid expire time in 'expire' command",
     );
+    refusal(&["EXPIRE", "k", "1", "x"], "ERR Unsupported option x");
+    refusal(
+        &["EXPIRE", "k", "1", "NX", "GT"],
+        "ERR NX and XX, GT or LT options at the same time are not compatible",
+    );
+    refusal(
+        &["EXPIRE", "k", "1", "LT", "GT"],
+        "ERR GT and LT options at the same time are not compatible",
+    );
     refusal(&["SELECT", "1"], "ERR DB index is out of range");
     refusal(
         &["GET", &"k".repeat(table::KEY_LEN_MAX + 1)],

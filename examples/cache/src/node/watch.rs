@@ -13,13 +13,14 @@ use std::time::Instant;
 use anyhow::{Context, bail};
 use hashring::Key;
 use resp::encode;
+use tokio::net::lookup_host;
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::info;
 
 use super::{Node, transfer};
 use crate::link::{self, Link};
-use crate::members::{MEMORY_MAX, Members};
+use crate::members::{MEMORY_MAX, Members, choose};
 use crate::now;
 use crate::operation::Outcome;
 use crate::placement::View;
@@ -126,6 +127,9 @@ impl Node {
                 && (is_first || after.is_in)
             {
                 members.declare(id, before.address, self.memory(), true);
+                if after.address != before.address {
+                    self.note_displacement(before.address, after.address);
+                }
             }
         }
         self.forget_flushed();
@@ -135,19 +139,34 @@ impl Node {
     /// Gets to know whom the node at this address knows, and they this one.
     ///
     /// # Errors
-    /// It does not answer, or is no such node.
+    /// It does not answer, is no such node, or knows a [`Twin`](super::Twin) of this one.
     pub async fn join(self: &Rc<Self>, address: SocketAddr) -> anyhow::Result<()> {
+        if let Some(twin) = self.find_twin(address).await {
+            return Err(twin.into());
+        }
         self.take_part();
-        let link = Rc::new(Link::new(address, ANSWER_TIME_MAX));
-        let task = spawn_local(Rc::clone(&link).run());
-        let answer = link::answer(link.ask(&self.greeting(true))).await;
-        task.abort();
-        let Ok(outcome) = answer else {
+        let Some(outcome) = ask_once(address, &self.greeting(true)).await else {
             bail!("{address} does not answer");
         };
         let heard = heard(&outcome).with_context(|| format!("{address} is no cache"))?;
         self.meet(&heard.1);
         Ok(())
+    }
+
+    /// The same for `HOST:PORT` with a name or an address.
+    ///
+    /// # Errors
+    /// As for [`join`](Self::join), or the name has no address.
+    pub async fn join_named(self: &Rc<Self>, name: &str) -> anyhow::Result<()> {
+        let found = lookup_host(name).await.ok();
+        let address = found.and_then(|found| choose(found, self.address()?));
+        self.join(address.with_context(|| format!("{name} has no address"))?)
+            .await
+    }
+
+    /// Where it listens.
+    pub(super) fn address(&self) -> Option<SocketAddr> {
+        Some(self.members.borrow().find(self.settings.id)?.address)
     }
 
     /// Comes back if it had left.
@@ -305,6 +324,15 @@ impl Node {
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         store.sweep(cursor, count, now(), is_held)
     }
+}
+
+/// Asks the node at an address over a connection of its own.
+pub(super) async fn ask_once(address: SocketAddr, request: &[u8]) -> Option<Outcome> {
+    let link = Rc::new(Link::new(address, ANSWER_TIME_MAX));
+    let task = spawn_local(Rc::clone(&link).run());
+    let answer = link::answer(link.ask(request)).await;
+    task.abort();
+    answer.ok()
 }
 
 /// What a node answers to a beat: whether it is fetching records, and whom it knows.

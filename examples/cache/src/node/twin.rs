@@ -1,0 +1,113 @@
+//! Two running nodes with one number.
+//!
+//! A node may come back at another address, so an entry with its number and another address proves nothing. A node that joins
+//! therefore asks at that address, and does not join if a node with its number answers. Twins that meet in another way replace each
+//! other's entry again and again. Both notice that, and the one with the greater address ends.
+
+use core::cell::Cell;
+use core::error::Error;
+use core::fmt;
+use core::net::SocketAddr;
+
+use resp::encode;
+use tokio::sync::Notify;
+use tracing::warn;
+
+use super::Node;
+use super::watch::ask_once;
+use crate::operation::Outcome;
+
+/// An earlier life of a node does not replace its entry so often.
+const DISPLACEMENTS_MAX: u8 = 3;
+
+/// Another running node has the number of this one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Twin {
+    id: u16,
+    own: SocketAddr,
+    other: SocketAddr,
+}
+
+impl fmt::Display for Twin {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { id, own, other } = self;
+        write!(
+            formatter,
+            "node {id} runs at {other} already: give the one at {own} another --id"
+        )
+    }
+}
+
+impl Error for Twin {}
+
+/// Which address last took the place of this node's, and how often in a row.
+#[derive(Debug, Default)]
+pub(super) struct Displacements {
+    latest: Cell<Option<(Twin, u8)>>,
+    given_way: Notify,
+}
+
+impl Node {
+    /// The running node with this one's number, if the node at `seed` knows one.
+    pub(super) async fn find_twin(&self, seed: SocketAddr) -> Option<Twin> {
+        let (id, own) = (self.settings.id, self.address()?);
+        let known = nodes_at(seed).await?;
+        let line = known
+            .lines()
+            .find_map(|line| line.strip_prefix(&format!("{id} ")))?;
+        let other = line
+            .split(' ')
+            .next()?
+            .parse()
+            .ok()
+            .filter(|other| *other != own)?;
+        let is_twin = nodes_at(other)
+            .await?
+            .contains(&format!("seen by node {id}\n"));
+        is_twin.then_some(Twin { id, own, other })
+    }
+
+    /// The others say that this node is at `other`.
+    pub(super) fn note_displacement(&self, own: SocketAddr, other: SocketAddr) {
+        let twin = Twin {
+            id: self.settings.id,
+            own,
+            other,
+        };
+        let before = self
+            .displacements
+            .latest
+            .get()
+            .filter(|(known, _)| *known == twin);
+        let count = before.map_or(1, |(_, count)| count.saturating_add(1));
+        self.displacements.latest.set(Some((twin, count)));
+        match (count == DISPLACEMENTS_MAX, own > other) {
+            (true, true) => self.displacements.given_way.notify_one(),
+            (true, false) => warn!(
+                "node {} runs both here, at {own}, and at {other}, which has to end",
+                twin.id
+            ),
+            (false, _) => {}
+        }
+    }
+
+    /// Waits until this node has to end because of a twin.
+    pub async fn displaced(&self) -> Twin {
+        loop {
+            self.displacements.given_way.notified().await;
+            if let Some((twin, _)) = self.displacements.latest.get() {
+                return twin;
+            }
+        }
+    }
+}
+
+/// What the node at an address answers to `CACHE.NODES`.
+async fn nodes_at(address: SocketAddr) -> Option<String> {
+    let mut request = Vec::new();
+    encode::request(&mut request, [&b"CACHE.NODES"[..]].into_iter());
+    match ask_once(address, &request).await? {
+        Outcome::Value(text) => Some(String::from_utf8_lossy(&text).into_owned()),
+        _ => None,
+    }
+}
