@@ -13,6 +13,9 @@
 //! their [filters](crate::sync::ntp::Filter) and is [selected](crate::sync::select::select) under the assumption that
 //! fewer than half of the servers that are asked lie. The result is an [`Estimate`] whose error holds the truth.
 //!
+//! A server may not be ready when the client starts. Until it first tells the time, the pause between questions doubles only after
+//! every eighth, from 2 s up to the shortest interval. The eight in a row begin with that first answer.
+//!
 //! An answer that cannot be true together with the earlier ones of its server takes their place: the clock there was set, as
 //! by a leap second. Until most servers have answered after that, nobody here can know of it.
 //!
@@ -55,7 +58,8 @@ pub struct Config {
     /// About the local clock and the network.
     pub assumptions: Assumptions,
     /// The shortest interval between two questions to a server after the first eight, which are 2 s apart or this if it
-    /// is less. By default 64 s, as public servers expect it; at least a millisecond, whatever is said here.
+    /// is less. A server that is not ready at the start is asked sooner for some minutes. By default 64 s, as public servers
+    /// expect it; at least a millisecond, whatever is said here.
     pub interval_min: Duration,
     /// The longest interval. By default 1,024 s; never less than the shortest.
     pub interval_max: Duration,

@@ -24,6 +24,8 @@ pub(super) struct Server {
     /// Questions left of the eight in a row, the one that comes next among them.
     in_a_row: u8,
     unanswered: u8,
+    /// How many questions were due since the start, until the first answer that has the time.
+    cold: Option<u8>,
 }
 
 impl Config {
@@ -49,6 +51,7 @@ impl Server {
             interval_min: config.shortest(),
             in_a_row: IN_A_ROW,
             unanswered: 0,
+            cold: Some(0),
         }
     }
 
@@ -71,8 +74,16 @@ impl Server {
             self.unanswered = self.unanswered.saturating_add(1);
         }
         self.in_a_row = self.in_a_row.saturating_sub(1);
+        self.cold = self.cold.map(|asked| asked.saturating_add(1));
         if self.in_a_row > 0 {
             return config.in_a_row();
+        }
+        // After a power cut the server, or the network, may need longer to start than this client.
+        if let Some(asked) = self.cold {
+            let wait = config.in_a_row().saturating_mul(1 << (asked / IN_A_ROW));
+            if wait < self.interval_min {
+                return wait;
+            }
         }
         if self.is_unreachable() {
             self.interval = self.interval.saturating_mul(2).min(config.longest());
@@ -103,7 +114,8 @@ impl Server {
         sample: Sample,
         config: &Config,
     ) -> Option<Duration> {
-        let mut begins_anew = self.is_unreachable();
+        let was_late = self.cold.take().is_some_and(|asked| asked > 1);
+        let mut begins_anew = was_late || self.is_unreachable();
         if let Some(before) = self.contradicted(now, sample, config) {
             self.filter = Filter::new();
             // Only if it was steady: one whose clock always jumps would be asked in a row for ever.
@@ -152,7 +164,7 @@ impl Server {
         if kiss != Kiss::Rate {
             return None;
         }
-        self.in_a_row = 0;
+        (self.in_a_row, self.cold) = (0, None);
         self.interval = self.interval.saturating_mul(2).min(config.longest());
         self.interval_min = self.interval;
         Some(self.interval)

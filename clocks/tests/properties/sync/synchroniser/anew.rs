@@ -52,3 +52,27 @@ fn estimate_after_a_contradiction_does_not_wait_until_that_one_is_worse() {
     let next = network.estimates.get(polled + 1).expect("new answers");
     assert_eq!(clock.synchronise(*next), Synchronised::First);
 }
+
+/// Client and servers are switched on together, and the servers take a while to know the time.
+#[test]
+fn servers_that_are_not_ready_at_the_start_are_not_left_for_a_minute() {
+    let unready: [fn(&mut clocks::sync::ntp::Packet); 2] = [
+        |answer| answer.stratum = 16,
+        |answer| (answer.stratum, answer.reference_id) = (0, *b"INIT"),
+    ];
+    for change in unready {
+        for ready in [1, 9, 13, 15, 30, 60, 120, 300] {
+            let mut network = Network::new(Config::default(), way(5), 1);
+            network
+                .servers
+                .iter_mut()
+                .for_each(|server| server.change = change);
+            network.run(ready);
+            assert!(network.estimates.is_empty());
+            network.servers = way(5);
+            // The pause that has begun, and three more answers.
+            network.run((ready / 6).max(4) + 7);
+            assert!(!network.estimates.is_empty(), "ready after {ready} s");
+        }
+    }
+}
