@@ -25,6 +25,9 @@ pub use journal::{FILE_NAME, Failure, Journal, start_record};
 pub use snapshots::{Snapshots, Source};
 pub use trouble::Trouble;
 
+/// The most memory that a record keeps once it is written.
+const RECORD_KEPT_BYTES_MAX: usize = 1024 * 1024;
+
 /// Something to be stored.
 #[derive(Debug)]
 pub enum Job {
@@ -148,6 +151,10 @@ fn run(
                 let stored = journal.append(&mut record, anew.is_some());
                 if let (Ok(()), Some(snapshot)) = (&stored, &anew) {
                     snapshots.delete_older(snapshot);
+                }
+                // Its memory is used for the next one, but few records are this large.
+                if record.capacity() > RECORD_KEPT_BYTES_MAX {
+                    record = Vec::new();
                 }
                 Done::Appended(record, stored)
             }

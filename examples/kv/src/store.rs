@@ -20,6 +20,7 @@ mod changes;
 mod entry;
 mod hash;
 mod news;
+mod order;
 mod parts;
 mod rehearsal;
 mod snapshot;

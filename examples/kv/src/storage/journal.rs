@@ -26,7 +26,7 @@ const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 const JOURNAL: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("journal");
 const FORMAT: &[u8] = b"kv data directory, version 1";
 /// Nothing is read back while the node runs, so only what is being written has to be in memory.
-const CACHE_BYTES: usize = 32 * 1024 * 1024;
+const CACHE_BYTES: usize = 2 * 1024 * 1024;
 /// Bytes of the checksum in front of each record.
 const CHECKSUM_BYTES: usize = 4;
 

@@ -26,6 +26,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use super::entry::Entry;
+use super::order;
 use super::parts::Parts;
 use super::table::Table;
 use super::value::Collection;
@@ -91,7 +92,7 @@ pub struct Frozen {
 }
 
 impl Frozen {
-    /// Writes the map, sorted by key. Takes time in proportion to the map, and 32 bytes per key.
+    /// Writes the map, sorted by key. Takes time in proportion to the map, and 16 bytes per key.
     ///
     /// # Errors
     /// Those of `out`.
@@ -106,7 +107,7 @@ impl Frozen {
 }
 
 impl Store {
-    /// Writes the map, sorted by key. Takes time in proportion to the map, and 32 bytes per key.
+    /// Writes the map, sorted by key. Takes time in proportion to the map, and 16 bytes per key.
     ///
     /// # Errors
     /// Those of `out`; the store is unchanged.
@@ -172,10 +173,7 @@ fn save<'a>(
     out: &mut impl Write,
 ) -> io::Result<()> {
     let live = entries.filter(|entry| entry.is_live(clock));
-    let mut sorted: Vec<_> = live.map(|entry| (beginning(entry.key()), entry)).collect();
-    sorted.sort_unstable_by(|(first, one), (second, other)| {
-        first.cmp(second).then_with(|| one.key().cmp(other.key()))
-    });
+    let mut sorted = order::by_key(live);
     let is_collection = |(_, entry): &mut (_, &Entry)| matches!(entry, Entry::Collection(_));
     let collections: Vec<_> = sorted
         .extract_if(.., is_collection)
@@ -252,15 +250,6 @@ fn parse_collection(rest: &mut &[u8]) -> Option<Entry> {
         collection,
         (expiry.0 != 0).then_some(expiry),
     ))
-}
-
-/// The first bytes of a key, in an order that is never against that of the keys. Most comparisons need no more, and here they lie side
-/// by side.
-fn beginning(key: &[u8]) -> u128 {
-    let mut bytes = [0; size_of::<u128>()];
-    let places = bytes.iter_mut().zip(key);
-    places.for_each(|(place, byte)| *place = *byte);
-    u128::from_be_bytes(bytes)
 }
 
 fn parse(mut rest: &[u8], version: u8) -> Option<Store> {

@@ -1,0 +1,69 @@
+//! Sorts the entries of a map by their keys, for a snapshot.
+//!
+//! To compare two keys is to wait twice for memory. So eight bytes of each key lie beside the pointer to its entry, and the list
+//! is sorted by those. Only entries that agree in them are looked at again, for their next eight bytes.
+
+use super::entry::Entry;
+
+/// The list asks for at least this much memory, of which it touches only what it needs. The allocator of glibc gives such a block back
+/// to the system when it is freed. After a smaller one it would keep twice that size for good.
+const RESERVED_BYTES: usize = 33 * 1024 * 1024;
+
+const STEP: usize = size_of::<u64>();
+
+/// The entries in ascending order, each behind a number that means nothing any more.
+pub(super) fn by_key<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<(u64, &'a Entry)> {
+    let mut list = Vec::with_capacity(RESERVED_BYTES / size_of::<(u64, &Entry)>());
+    list.extend(entries.map(|entry| (0, entry)));
+    // Parts of the list whose keys agree in so many bytes.
+    let mut open = vec![(0..list.len(), 0)];
+    while let Some((range, depth)) = open.pop() {
+        let (mut start, part) = (range.start, &mut list[range]);
+        let mut longest = 0;
+        for (number, entry) in part.iter_mut() {
+            *number = bytes_at(entry.key(), depth);
+            longest = longest.max(entry.key().len());
+        }
+        if longest <= depth {
+            // They differ only in how many zeros they end with.
+            part.sort_unstable_by_key(|(_, entry)| entry.key().len());
+            continue;
+        }
+        part.sort_unstable_by_key(|(number, _)| *number);
+        for run in part.chunk_by(|one, other| one.0 == other.0) {
+            if run.len() > 1 {
+                open.push((start..start + run.len(), depth + STEP));
+            }
+            start += run.len();
+        }
+    }
+    list
+}
+
+/// Eight bytes of a key, filled up with zeros, as a number that has their order.
+fn bytes_at(key: &[u8], depth: usize) -> u64 {
+    let mut bytes = [0; STEP];
+    let places = bytes.iter_mut().zip(key.iter().skip(depth));
+    places.for_each(|(place, byte)| *place = *byte);
+    u64::from_be_bytes(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::{btree_set, vec};
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(64))]
+        #[test]
+        fn keys_come_in_order_whatever_they_begin_and_end_with(
+            keys in btree_set(vec(prop_oneof![9 => Just(0u8), 1 => 1u8..3], 0..30), 0..60),
+        ) {
+            let entries: Vec<Entry> = keys.iter().rev().map(|key| Entry::new(key, b"", None)).collect();
+            let sorted = by_key(entries.iter());
+            prop_assert!(sorted.iter().map(|(_, entry)| entry.key()).eq(keys.iter()));
+        }
+    }
+}
