@@ -19,4 +19,5 @@ mod storm;
 mod support;
 mod tls;
 mod transactions;
+mod types;
 mod upgrade;

@@ -45,6 +45,9 @@ fn a_backup_has_all_that_was_acknowledged_before_and_founds_another_group(protoc
     assert_eq!(ask(&nodes, &["SET", "short", "x", "EX", "100000"]), "+OK");
     assert_eq!(ask(&nodes, &["INCR", "counter"]), ":1");
 
+    assert_eq!(ask(&nodes, &["HSET", "hash", "a", "1"]), ":1");
+    assert_eq!(ask(&nodes, &["XADD", "stream", "1", "a", "1"]), "1-0");
+
     // Any member will do, also one that does not lead.
     let asked = nodes[(leading + 1) % 3].client.to_string();
     let file = root.path().join("backup");
@@ -94,8 +97,9 @@ fn a_backup_has_all_that_was_acknowledged_before_and_founds_another_group(protoc
     wait_for("a leader", || empty.leads().then_some(()));
     let mut client = empty.connect();
     client.send(&commands);
-    for _ in 0..3 {
-        assert_eq!(client.answer(), "+OK");
+    // The keys come in their order: counter, hash, large, short, stream.
+    for expected in ["+OK", ":0", ":1", "+OK", "+OK", ":0", "1-0", "+OK"] {
+        assert_eq!(client.answer(), expected);
     }
     check(&empty, "1", &large);
 
@@ -116,7 +120,9 @@ fn check(node: &Node, counter: &str, large: &str) {
         (client.call(&["GET", "counter"]) == counter).then_some(())
     });
     assert_eq!(client.call(&["GET", "large"]), large);
-    assert_eq!(client.call(&["DBSIZE"]), ":3");
+    assert_eq!(client.call(&["DBSIZE"]), ":5");
+    assert_eq!(client.call(&["HGETALL", "hash"]), "a\n1");
+    assert_eq!(client.call(&["XRANGE", "stream", "-", "+"]), "1-0\na\n1");
     let left: u64 = client.call(&["TTL", "short"])[1..].parse().unwrap();
     assert!((90_000..=100_000).contains(&left), "{left}");
 }

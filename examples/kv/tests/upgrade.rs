@@ -53,6 +53,8 @@ impl Program {
 
 /// What the first release answers to a peer that it accepts.
 const READS_FIRST: &[u8] = &[0, 0];
+/// What one answers that has transactions, and neither hashes nor streams.
+const READS_SECOND: &[u8] = &[0, 1, 2];
 /// What one answers that reads all there is in these tests.
 const READS_ALL: &[u8] = &[0, 1, 200];
 
@@ -150,6 +152,15 @@ fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &s
     assert_eq!(exec(), "-ERR node 2 is to be upgraded first");
     assert!(greeter.next(READS_FIRST) > 0, "what is old it is sent");
     assert_eq!(node.connect().call(&["SET", "old", "entry"]), "+OK");
+
+    greeter.say(READS_SECOND);
+    wait_for("a transaction", || (exec() == "+OK").then_some(()));
+    for words in [&["HSET", "h", "a", "1"][..], &["XADD", "s", "*", "a", "1"]] {
+        let answer = wait_for("a refusal", || {
+            Some(node.connect().call(words)).filter(|answer| !answer.starts_with("-TRYAGAIN"))
+        });
+        assert_eq!(answer, "-ERR node 2 is to be upgraded first");
+    }
 
     greeter.say(READS_ALL);
     try_until("+OK");

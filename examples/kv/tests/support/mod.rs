@@ -330,9 +330,14 @@ impl Client {
 
     /// The next answer; an empty text if the connection is closed.
     pub fn answer(&mut self) -> String {
+        self.answer_as(|reply| reply.to_string())
+    }
+
+    /// The same, in the words that `show` has for it.
+    pub fn answer_as(&mut self, show: fn(&reply::Reply<'_>) -> String) -> String {
         loop {
             if let Some((reply, len)) = reply::parse(&self.arrived).unwrap() {
-                let text = reply.to_string();
+                let text = show(&reply);
                 self.arrived.drain(..len);
                 return text;
             }
