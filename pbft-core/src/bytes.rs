@@ -1,0 +1,145 @@
+//! Reads and writes the little-endian fields of frames and records.
+
+use crate::{Sequence, View};
+
+/// Larger sequence numbers are not read, so adding a window to one cannot overflow.
+const SEQUENCE_MAX: Sequence = 1 << 62;
+/// The last view. One more still fits a [`View`].
+pub(crate) const VIEW_MAX: View = View::MAX - 1;
+
+/// The bytes that are left to read.
+pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
+
+impl<'a> Reader<'a> {
+    pub(crate) fn array<const L: usize>(&mut self) -> Option<&'a [u8; L]> {
+        let (array, rest) = self.0.split_first_chunk()?;
+        self.0 = rest;
+        Some(array)
+    }
+
+    /// A count of one byte, and so many arrays.
+    pub(crate) fn arrays<const L: usize>(&mut self) -> Option<&'a [[u8; L]]> {
+        let len = usize::from(self.u8()?) * L;
+        Some(self.take(len)?.as_chunks().0)
+    }
+
+    /// A length of two bytes, and so many bytes.
+    pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
+        let len = self.u16()?;
+        self.take(usize::from(len))
+    }
+
+    pub(crate) fn u8(&mut self) -> Option<u8> {
+        self.array().map(|[byte]| *byte)
+    }
+
+    pub(crate) fn u16(&mut self) -> Option<u16> {
+        self.array().copied().map(u16::from_le_bytes)
+    }
+
+    pub(crate) fn u64(&mut self) -> Option<u64> {
+        self.array().copied().map(u64::from_le_bytes)
+    }
+
+    pub(crate) fn flag(&mut self) -> Option<bool> {
+        self.u8().filter(|byte| *byte <= 1).map(|byte| byte == 1)
+    }
+
+    pub(crate) fn view(&mut self) -> Option<View> {
+        let view = View::from_le_bytes(*self.array()?);
+        (view <= VIEW_MAX).then_some(view)
+    }
+
+    pub(crate) fn sequence(&mut self) -> Option<Sequence> {
+        self.u64().filter(|sequence| *sequence <= SEQUENCE_MAX)
+    }
+
+    /// A flag, and a value if it is set.
+    pub(crate) fn option<T>(&mut self, read: fn(&mut Self) -> Option<T>) -> Option<Option<T>> {
+        match self.flag()? {
+            true => read(self).map(Some),
+            false => Some(None),
+        }
+    }
+
+    fn take(&mut self, len: usize) -> Option<&'a [u8]> {
+        let (bytes, rest) = self.0.split_at_checked(len)?;
+        self.0 = rest;
+        Some(bytes)
+    }
+}
+
+/// Fills a buffer. Each call gives `None` if there is no room, or if a length does not fit its field.
+pub(crate) struct Writer<'a> {
+    buffer: &'a mut [u8],
+    len: usize,
+}
+
+impl<'a> Writer<'a> {
+    pub(crate) const fn new(buffer: &'a mut [u8]) -> Self {
+        Writer { buffer, len: 0 }
+    }
+
+    #[inline]
+    pub(crate) fn put(&mut self, bytes: &[u8]) -> Option<()> {
+        let room = self.buffer.get_mut(self.len..)?.get_mut(..bytes.len())?;
+        copy(room, bytes);
+        self.len += bytes.len();
+        Some(())
+    }
+
+    pub(crate) fn arrays<const L: usize>(&mut self, arrays: &[[u8; L]]) -> Option<()> {
+        self.u8(u8::try_from(arrays.len()).ok()?)?;
+        self.put(arrays.as_flattened())
+    }
+
+    pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Option<()> {
+        self.u16(u16::try_from(bytes.len()).ok()?)?;
+        self.put(bytes)
+    }
+
+    pub(crate) fn u8(&mut self, value: u8) -> Option<()> {
+        self.put(&[value])
+    }
+
+    pub(crate) fn u16(&mut self, value: u16) -> Option<()> {
+        self.put(&value.to_le_bytes())
+    }
+
+    pub(crate) fn u64(&mut self, value: u64) -> Option<()> {
+        self.put(&value.to_le_bytes())
+    }
+
+    pub(crate) fn flag(&mut self, flag: bool) -> Option<()> {
+        self.u8(u8::from(flag))
+    }
+
+    pub(crate) fn view(&mut self, view: View) -> Option<()> {
+        self.put(&view.to_le_bytes())
+    }
+
+    pub(crate) fn option<T>(
+        &mut self,
+        value: Option<&T>,
+        write: fn(&T, &mut Self) -> Option<()>,
+    ) -> Option<()> {
+        self.flag(value.is_some())?;
+        value.map_or(Some(()), |value| write(value, self))
+    }
+
+    pub(crate) fn written(&self) -> &[u8] {
+        self.buffer.get(..self.len).unwrap_or_default()
+    }
+
+    pub(crate) fn finish(self) -> &'a [u8] {
+        self.buffer.get(..self.len).unwrap_or_default()
+    }
+}
+
+/// Copies as much as both have room for. `copy_from_slice` would link a panic.
+#[inline]
+pub(crate) fn copy<T: Copy>(into: &mut [T], from: &[T]) {
+    into.iter_mut()
+        .zip(from)
+        .for_each(|(place, value)| *place = *value);
+}

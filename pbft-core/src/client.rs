@@ -1,0 +1,185 @@
+//! A client sends its request to all members, and believes a result when f + 1 of them have given it, `[Castro99 §4.1]`.
+//!
+//! Reads are requests like all others. The shortcut of the paper, which answers them without an order, can keep a client from ever
+//! getting a result, `[Berger21]`.
+
+use core::fmt;
+
+use crate::keys::domain;
+use crate::members::{Set, Table};
+use crate::request::Held;
+use crate::wire::{ENVELOPE_BYTES, REQUEST_BYTES};
+use crate::{Digest, Duration, Frame, Group, Instant, Keys, Message, Party, Refusal, Request};
+
+/// One client, with one request at a time. Commands have at most `B` bytes.
+///
+/// Call [`request`](Client::request), send what [`poll_transmit`](Client::poll_transmit) gives, and pass frames and timeouts in until
+/// there is an [`Outcome`].
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct Client<K, const B: usize> {
+    group: Group,
+    keys: K,
+    me: u16,
+    interval: Duration,
+    now: Instant,
+    request: Held<B>,
+    /// When the request is sent again; `None` once it has an outcome.
+    again: Option<Instant>,
+    owed: Set,
+    /// Members that have answered this number, and what they said.
+    answered: Set,
+    results: Table<Digest, 4>,
+    /// Members that have executed a later number.
+    beyond: Set,
+}
+
+/// How a request has ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Outcome<'a> {
+    /// The request with this number was executed once, with this result.
+    Done(&'a [u8]),
+    /// The group has executed a later number of this client, and will not execute this one any more. Go on with larger numbers.
+    Superseded,
+}
+
+/// Why a request was not made. Nothing has changed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RequestError {
+    /// The command has more than `B` bytes.
+    TooLong,
+    /// The number is not larger than the last one.
+    OldNumber,
+}
+
+impl fmt::Display for RequestError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::TooLong => "the command has more than B bytes",
+            Self::OldNumber => "each request needs a larger number than the last, from 1",
+        })
+    }
+}
+
+impl core::error::Error for RequestError {}
+
+impl<K: Keys, const B: usize> Client<K, B> {
+    /// The longest frame that a client sends or gets.
+    pub const FRAME_BYTES: usize = ENVELOPE_BYTES + REQUEST_BYTES + B;
+
+    /// Client `me` of a group. It sends its request again after each `interval`, which is at least a microsecond.
+    pub fn new(group: Group, me: u16, keys: K, interval: Duration) -> Self {
+        const { assert!(B <= 60_000, "a command has at most 60,000 bytes") };
+        Client {
+            group,
+            keys,
+            me,
+            interval: interval.max(Duration::from_micros(1)),
+            now: Instant::ZERO,
+            request: Held::NULL,
+            again: None,
+            owed: Set::EMPTY,
+            answered: Set::EMPTY,
+            results: Table::new(Digest::NULL),
+            beyond: Set::EMPTY,
+        }
+    }
+
+    /// Makes a request. An earlier one without an outcome is given up: it may still be executed, but not after this one.
+    ///
+    /// The number must be larger than all that this client has used, also before a restart: store it first, or take it from a clock.
+    /// A number that was used for another command may get the result of that command.
+    ///
+    /// # Errors
+    ///
+    /// See [`RequestError`].
+    pub fn request(
+        &mut self,
+        now: Instant,
+        number: u64,
+        command: &[u8],
+    ) -> Result<(), RequestError> {
+        if command.len() > B {
+            return Err(RequestError::TooLong);
+        }
+        if number <= self.request.number() {
+            return Err(RequestError::OldNumber);
+        }
+        let request = Request::new(self.group, &self.keys, self.me, number, command);
+        self.request = Held::new(Some(&request));
+        (self.answered, self.beyond) = (Set::EMPTY, Set::EMPTY);
+        self.send(now);
+        Ok(())
+    }
+
+    /// A frame has arrived. Gives the outcome of the request, once.
+    ///
+    /// # Errors
+    ///
+    /// See [`Refusal`].
+    pub fn handle_frame<'a>(&mut self, bytes: &'a [u8]) -> Result<Option<Outcome<'a>>, Refusal> {
+        let frame = Frame::decode(bytes)?;
+        let from = match (frame.sender(), frame.receiver()) {
+            (Party::Member(from), Party::Client(to))
+                if to == self.me && from < self.group.members() =>
+            {
+                from
+            }
+            _ => return Err(Refusal::Stranger),
+        };
+        frame.authenticate(self.group, &self.keys)?;
+        let Message::Reply { number, result } = *frame.message() else {
+            return Ok(None);
+        };
+        if self.again.is_none() || number < self.request.number() {
+            return Ok(None);
+        }
+        let (witnesses, outcome) = if number > self.request.number() {
+            self.beyond.insert(from);
+            (self.beyond.len(), Outcome::Superseded)
+        } else {
+            let digest = self.keys.digest(&[domain::REPLY, result]);
+            self.answered.insert(from);
+            self.results.set(from, digest);
+            (
+                self.results.count(self.answered, |it| *it == digest),
+                Outcome::Done(result),
+            )
+        };
+        if witnesses <= self.group.liars_max() {
+            return Ok(None);
+        }
+        (self.again, self.owed) = (None, Set::EMPTY);
+        Ok(Some(outcome))
+    }
+
+    /// Time has passed.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        if self.again.is_some_and(|again| again <= now) {
+            self.send(now);
+        }
+    }
+
+    /// The next frame and the member that it is for. A frame that does not fit is lost, see [`FRAME_BYTES`](Self::FRAME_BYTES).
+    pub fn poll_transmit<'b>(&mut self, buffer: &'b mut [u8]) -> Option<(Party, &'b [u8])> {
+        let to = Party::Member(self.owed.pop()?);
+        let (parties, message) = (
+            (Party::Client(self.me), to),
+            Message::Request(self.request.get()?),
+        );
+        Some((
+            to,
+            Frame::encode(self.group, &self.keys, parties, &message, buffer)?,
+        ))
+    }
+
+    /// When to call [`handle_timeout`](Client::handle_timeout); `None` while no request waits for its outcome.
+    pub const fn poll_timeout(&self) -> Option<Instant> {
+        self.again
+    }
+
+    fn send(&mut self, now: Instant) {
+        self.now = self.now.max(now);
+        self.again = Some(self.now.saturating_add(self.interval));
+        self.owed = self.group.all();
+    }
+}

@@ -1,0 +1,135 @@
+//! What all members of a group must agree on, and the settings of one member.
+
+use core::fmt;
+use core::num::NonZeroU8;
+
+use crate::members::Set;
+use crate::{Duration, View};
+
+/// A group. Every signature and every tag covers it, so nothing that is said in one group counts in another.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct Group {
+    id: u64,
+    members: NonZeroU8,
+}
+
+impl Group {
+    /// The largest group. It tolerates four liars.
+    pub const MEMBERS_MAX: u8 = 13;
+
+    /// A group of members `0..members`. Groups that share a key need different identifiers.
+    ///
+    /// # Errors
+    ///
+    /// [`ConfigError::Members`] unless there are 1 to 13 members.
+    pub const fn new(id: u64, members: u8) -> Result<Group, ConfigError> {
+        match NonZeroU8::new(members) {
+            Some(members) if members.get() <= Self::MEMBERS_MAX => Ok(Group { id, members }),
+            _ => Err(ConfigError::Members),
+        }
+    }
+
+    /// How many members there are: n.
+    #[must_use]
+    pub const fn members(self) -> u8 {
+        self.members.get()
+    }
+
+    /// How many members may lie or fail: f. A group of fewer than four tolerates none.
+    #[must_use]
+    pub const fn liars_max(self) -> usize {
+        (self.members() as usize - 1) / 3
+    }
+
+    /// How many members make a quorum: 2f + 1 of 3f + 1. Any two quorums share an honest member.
+    #[must_use]
+    pub const fn quorum(self) -> usize {
+        (self.members() as usize + self.liars_max()) / 2 + 1
+    }
+
+    /// The member that orders requests in a view.
+    #[must_use]
+    pub fn primary(self, view: View) -> u8 {
+        let members = core::num::NonZeroU32::from(self.members);
+        u8::try_from(view % members).unwrap_or(0)
+    }
+
+    pub(crate) const fn all(self) -> Set {
+        Set::first(self.members())
+    }
+
+    /// The protocol, its version, the size of the group and its identifier.
+    pub(crate) const fn to_bytes(self) -> [u8; 14] {
+        let [a, b, c, d, e, f, g, h] = self.id.to_le_bytes();
+        let n = self.members();
+        [b'p', b'b', b'f', b't', 1, n, a, b, c, d, e, f, g, h]
+    }
+}
+
+/// The settings of one member.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct Config {
+    /// Its group.
+    pub group: Group,
+    /// Its number in the group.
+    pub me: u8,
+    /// How often it asks the others for what it lacks. Choose a little more than a round trip and a write.
+    pub retransmit_interval: Duration,
+    /// How long a request may wait before the primary is suspected: at least three intervals. It doubles with each view that fails.
+    pub view_timeout: Duration,
+    /// The doubling ends here. A group whose view change takes longer than this makes no progress.
+    pub view_timeout_max: Duration,
+}
+
+impl Config {
+    /// Settings for a local network: an interval of 100 ms, and a view timeout from one second to ten minutes.
+    #[must_use]
+    pub const fn new(group: Group, me: u8) -> Config {
+        Config {
+            group,
+            me,
+            retransmit_interval: Duration::from_millis(100),
+            view_timeout: Duration::from_secs(1),
+            view_timeout_max: Duration::from_secs(600),
+        }
+    }
+
+    pub(crate) fn check(&self, liars_max: usize) -> Result<(), ConfigError> {
+        if usize::from(self.group.members()) > 3 * liars_max + 1 {
+            return Err(ConfigError::Capacity);
+        }
+        if self.me >= self.group.members() {
+            return Err(ConfigError::NoMember);
+        }
+        let is_ordered = Duration::ZERO < self.retransmit_interval
+            && self.retransmit_interval <= self.view_timeout.saturating_div(3)
+            && self.view_timeout <= self.view_timeout_max;
+        is_ordered.then_some(()).ok_or(ConfigError::Times)
+    }
+}
+
+/// Settings that cannot work. The caller has to change them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ConfigError {
+    /// A group has 1 to 13 members.
+    Members,
+    /// The group has more than 3F + 1 members.
+    Capacity,
+    /// `me` is no member of the group.
+    NoMember,
+    /// The interval is zero, or the timeouts are too short for it.
+    Times,
+}
+
+impl fmt::Display for ConfigError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Members => "a group has 1 to 13 members",
+            Self::Capacity => "the group has more than 3F + 1 members: choose a larger F",
+            Self::NoMember => "members are numbered from 0, and `me` is too large",
+            Self::Times => "choose 0 < 3 intervals <= view_timeout <= view_timeout_max",
+        })
+    }
+}
+
+impl core::error::Error for ConfigError {}

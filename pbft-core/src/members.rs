@@ -1,0 +1,86 @@
+//! Sets of members, and tables with a place for each member.
+
+/// Members, a bit for each. Each slot has seven sets, so they take two bytes and not the eight of `quorum::MemberSet`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+pub(crate) struct Set(pub(crate) u16);
+
+impl Set {
+    pub(crate) const EMPTY: Set = Set(0);
+
+    /// Members `0..count`.
+    pub(crate) const fn first(count: u8) -> Set {
+        Set(!u16::MAX.unbounded_shl(count as u32))
+    }
+
+    pub(crate) const fn one(member: u8) -> Set {
+        Set(1u16.unbounded_shl(member as u32))
+    }
+
+    pub(crate) const fn contains(self, member: u8) -> bool {
+        self.0 & Set::one(member).0 != 0
+    }
+
+    pub(crate) const fn without(self, other: Set) -> Set {
+        Set(self.0 & !other.0)
+    }
+
+    pub(crate) const fn len(self) -> usize {
+        self.0.count_ones() as usize
+    }
+
+    pub(crate) const fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    pub(crate) const fn insert(&mut self, member: u8) {
+        self.extend(Set::one(member));
+    }
+
+    pub(crate) const fn extend(&mut self, other: Set) {
+        self.0 |= other.0;
+    }
+
+    /// Takes the lowest member out.
+    pub(crate) fn pop(&mut self) -> Option<u8> {
+        let member = u8::try_from(self.0.trailing_zeros()).ok()?;
+        self.0 &= self.0.checked_sub(1)?;
+        Some(member)
+    }
+
+    pub(crate) fn iter(mut self) -> impl Iterator<Item = u8> {
+        core::iter::from_fn(move || self.pop())
+    }
+}
+
+/// A value for each of 3F + 1 members. Stable Rust has no arithmetic in the length of an array, so the array is nested.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct Table<T, const F: usize>(T, [[T; 3]; F]);
+
+impl<T: Copy, const F: usize> Table<T, F> {
+    pub(crate) const fn new(value: T) -> Self {
+        Table(value, [[value; 3]; F])
+    }
+
+    pub(crate) fn get(&self, member: u8) -> Option<&T> {
+        match usize::from(member).checked_sub(1) {
+            None => Some(&self.0),
+            Some(index) => self.1.as_flattened().get(index),
+        }
+    }
+
+    pub(crate) fn set(&mut self, member: u8, value: T) {
+        let place = match usize::from(member).checked_sub(1) {
+            None => Some(&mut self.0),
+            Some(index) => self.1.as_flattened_mut().get_mut(index),
+        };
+        if let Some(place) = place {
+            *place = value;
+        }
+    }
+
+    /// How many of these members have a value that passes the test.
+    pub(crate) fn count(&self, among: Set, test: impl Fn(&T) -> bool) -> usize {
+        let passes = |member: &u8| self.get(*member).is_some_and(&test);
+        among.iter().filter(passes).count()
+    }
+}

@@ -1,0 +1,211 @@
+//! What members and clients say to each other.
+//!
+//! No message has more than one request and one certificate. A view change and a new view are several messages, and each of them can
+//! be checked alone.
+
+use crate::{
+    Checkpoint, Digest, Evidence, Group, Prepared, Quorum, Request, Sequence, Signature, Statement,
+    Verifier, View, ViewChange, Vote,
+};
+
+/// The content of a [`Frame`](crate::Frame).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Message<'a> {
+    /// From a client, or passed on by a member.
+    Request(Request<'a>),
+    /// To a client: its latest request was executed.
+    Reply {
+        /// The number of that request.
+        number: u64,
+        /// What the service answered.
+        result: &'a [u8],
+    },
+    /// The primary proposes a request for a slot.
+    PrePrepare {
+        /// The view.
+        view: View,
+        /// The slot.
+        sequence: Sequence,
+        /// `None` is the null request.
+        request: Option<Request<'a>>,
+        /// Under [`Statement::Prepare`]: the proposal is also the primary's vote.
+        signature: Signature,
+        /// For the same request, if the new view has a claim for this slot.
+        prepared: Option<Prepared<'a>>,
+    },
+    /// A member has accepted a proposal. Other members may pass it on.
+    Prepare {
+        /// The view.
+        view: View,
+        /// The slot.
+        sequence: Sequence,
+        /// Of the request.
+        digest: Digest,
+        /// Under [`Statement::Prepare`].
+        vote: Vote,
+    },
+    /// The sender has stored a prepared certificate. Nobody shows this to others, so it has no signature.
+    Commit {
+        /// The view.
+        view: View,
+        /// The slot.
+        sequence: Sequence,
+        /// Of the request.
+        digest: Digest,
+    },
+    /// The sender has reached this state.
+    Checkpoint(Checkpoint, Signature),
+    /// A quorum has reached this state, and the sender has its snapshot.
+    Stable(Checkpoint, Quorum<'a>),
+    /// To the next primary.
+    ViewChange(ViewChange<'a>),
+    /// To the next primary: the proof of one claim of a view change.
+    Certificate {
+        /// The slot.
+        sequence: Sequence,
+        /// `None` is the null request.
+        request: Option<Request<'a>>,
+        /// For that request.
+        prepared: Prepared<'a>,
+    },
+    /// From the primary: one of the view changes on which its view rests.
+    NewView(ViewChange<'a>),
+    /// What the sender has, so that the receiver can send what it lacks.
+    Status(Status),
+    /// The sender knows that this request is committed. The word of f + 1 members is enough.
+    Decided {
+        /// The slot.
+        sequence: Sequence,
+        /// `None` is the null request.
+        request: Option<Request<'a>>,
+    },
+    /// Asks for a part of a snapshot.
+    Fetch {
+        /// The checkpoint.
+        sequence: Sequence,
+        /// Where the part begins.
+        offset: u64,
+    },
+    /// A part of a snapshot: whole blocks of 128 bytes, or all that is left.
+    Part {
+        /// The checkpoint.
+        sequence: Sequence,
+        /// Where the part begins.
+        offset: u64,
+        /// The part.
+        bytes: &'a [u8],
+    },
+    /// A member has lied.
+    Evidence(Evidence),
+}
+
+/// How far a member is. Sets of slots have bit `sequence % W` for each, and speak of the member's view.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Status {
+    /// Its view.
+    pub view: View,
+    /// Whether it has the new view of that view.
+    pub is_established: bool,
+    /// Whether it wants a status in return.
+    pub is_question: bool,
+    /// Its stable checkpoint.
+    pub stable: Sequence,
+    /// It knows the request of every slot up to this one.
+    pub decided: Sequence,
+    /// Slots in which it has voted.
+    pub accepted: u64,
+    /// Slots for which it needs no more prepares.
+    pub prepared: u64,
+    /// Slots for which it needs no more commits.
+    pub committed: u64,
+    /// Members against which it has evidence, a bit for each.
+    pub liars: u16,
+}
+
+impl<'a> Message<'a> {
+    /// The request in it, unless there is none or it is null.
+    #[must_use]
+    pub const fn request(&self) -> Option<&Request<'a>> {
+        match self {
+            Self::Request(request) => Some(request),
+            Self::PrePrepare { request, .. }
+            | Self::Certificate { request, .. }
+            | Self::Decided { request, .. } => request.as_ref(),
+            Self::Reply { .. }
+            | Self::Prepare { .. }
+            | Self::Commit { .. }
+            | Self::Checkpoint(..)
+            | Self::Stable(..)
+            | Self::ViewChange(_)
+            | Self::NewView(_)
+            | Self::Status(_)
+            | Self::Fetch { .. }
+            | Self::Part { .. }
+            | Self::Evidence(_) => None,
+        }
+    }
+
+    /// Whether all signatures in a message of this member are right. It needs no secret, so an auditor can ask it too.
+    pub fn is_signed(&self, sender: u8, group: Group, verifier: &impl Verifier) -> bool {
+        let digest = Request::digest(self.request(), verifier);
+        let is_signed = |request: &Request<'_>| request.is_signed(digest, group, verifier);
+        self.request().is_none_or(is_signed) && self.has_votes(sender, digest, group, verifier)
+    }
+
+    /// The same for the signatures of members alone. The digest is that of the request.
+    pub(crate) fn has_votes(
+        &self,
+        signer: u8,
+        digest: Digest,
+        group: Group,
+        verifier: &impl Verifier,
+    ) -> bool {
+        let signs = |vote: &Vote, statement| vote.proves(&statement, group, verifier);
+        let certifies = |prepared: &Prepared<'_>, sequence| {
+            let statement = Statement::Prepare(prepared.view, sequence, digest);
+            prepared.quorum.proves(&statement, group, verifier)
+        };
+        match *self {
+            Self::PrePrepare {
+                view,
+                sequence,
+                signature,
+                ref prepared,
+                ..
+            } => {
+                let statement = Statement::Prepare(view, sequence, digest);
+                signs(&Vote { signer, signature }, statement)
+                    && prepared.as_ref().is_none_or(|it| certifies(it, sequence))
+            }
+            Self::Prepare {
+                view,
+                sequence,
+                digest,
+                ref vote,
+            } => signs(vote, Statement::Prepare(view, sequence, digest)),
+            Self::Checkpoint(checkpoint, signature) => signs(
+                &Vote { signer, signature },
+                Statement::Checkpoint(checkpoint),
+            ),
+            Self::Stable(checkpoint, quorum) => {
+                quorum.proves(&Statement::Checkpoint(checkpoint), group, verifier)
+            }
+            Self::ViewChange(ref change) | Self::NewView(ref change) => {
+                signs(&change.vote, change.statement(verifier))
+            }
+            Self::Certificate {
+                sequence,
+                ref prepared,
+                ..
+            } => certifies(prepared, sequence),
+            Self::Evidence(ref evidence) => evidence.is_proof(group, verifier),
+            Self::Request(_)
+            | Self::Reply { .. }
+            | Self::Commit { .. }
+            | Self::Status(_)
+            | Self::Decided { .. }
+            | Self::Fetch { .. }
+            | Self::Part { .. } => true,
+        }
+    }
+}

@@ -1,0 +1,296 @@
+//! What anybody with the public keys can check: votes, certificates, view changes, and evidence against a liar.
+
+use crate::bytes::{Reader, Writer};
+use crate::keys::domain;
+use crate::members::Set;
+use crate::{Digest, Group, Party, Sequence, Signature, Statement, Verifier, View};
+
+/// A vote as it is sent and kept: the signer, then the signature.
+type RawVote = [u8; 65];
+
+/// The signature of a member under a [`Statement`].
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct Vote {
+    /// The member.
+    pub signer: u8,
+    /// Its signature.
+    pub signature: Signature,
+}
+
+impl Vote {
+    /// The signer, then the signature.
+    #[must_use]
+    pub const fn to_bytes(&self) -> [u8; 65] {
+        let mut bytes = [self.signer; 65];
+        let [_, signature @ ..] = &mut bytes;
+        *signature = self.signature.0;
+        bytes
+    }
+
+    pub(crate) const fn from_bytes([signer, signature @ ..]: &RawVote) -> Vote {
+        Vote {
+            signer: *signer,
+            signature: Signature(*signature),
+        }
+    }
+
+    /// Whether a member of the group has signed the statement.
+    pub fn proves(&self, statement: &Statement, group: Group, verifier: &impl Verifier) -> bool {
+        let (signer, bytes) = (Party::Member(self.signer), statement.to_bytes(group));
+        self.signer < group.members() && verifier.verify(signer, &bytes, &self.signature)
+    }
+}
+
+/// The votes of a certificate.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Quorum<'a> {
+    others: &'a [RawVote],
+    last: &'a RawVote,
+}
+
+impl<'a> Quorum<'a> {
+    /// From votes as [`Vote::to_bytes`] gives them; `None` if there are none.
+    #[must_use]
+    pub fn new(votes: &'a [[u8; 65]]) -> Option<Self> {
+        let (last, others) = votes.split_last()?;
+        Some(Quorum { others, last })
+    }
+
+    /// The votes.
+    pub fn votes(&self) -> impl Iterator<Item = Vote> + use<'a> {
+        self.others.iter().chain([self.last]).map(Vote::from_bytes)
+    }
+
+    /// Whether exactly a quorum of different members has signed the statement.
+    pub fn proves(&self, statement: &Statement, group: Group, verifier: &impl Verifier) -> bool {
+        let mut signers = Set::EMPTY;
+        self.votes().for_each(|vote| signers.insert(vote.signer));
+        let is_signed = |vote: Vote| vote.proves(statement, group, verifier);
+        self.others.len() + 1 == group.quorum()
+            && signers.len() == group.quorum()
+            && self.votes().all(is_signed)
+    }
+
+    pub(crate) fn read(from: &mut Reader<'a>) -> Option<Self> {
+        Quorum::new(from.arrays()?)
+    }
+
+    pub(crate) fn write(&self, out: &mut Writer<'_>) -> Option<()> {
+        out.u8(u8::try_from(self.others.len() + 1).ok()?)?;
+        out.put(self.others.as_flattened())?;
+        out.put(self.last)
+    }
+}
+
+/// A prepared certificate: a quorum has accepted one request for a slot in this view.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Prepared<'a> {
+    /// The view.
+    pub view: View,
+    /// Signatures under [`Statement::Prepare`].
+    pub quorum: Quorum<'a>,
+}
+
+impl<'a> Prepared<'a> {
+    pub(crate) fn read(from: &mut Reader<'a>) -> Option<Self> {
+        let (view, quorum) = (from.view()?, Quorum::read(from)?);
+        Some(Prepared { view, quorum })
+    }
+
+    pub(crate) fn write(&self, out: &mut Writer<'_>) -> Option<()> {
+        out.view(self.view)?;
+        self.quorum.write(out)
+    }
+}
+
+/// Names the state after a sequence number: that of the service, and the sessions of the clients.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct Checkpoint {
+    /// The last slot that was executed.
+    pub sequence: Sequence,
+    /// The length of the snapshot, in bytes.
+    pub size: u64,
+    /// The digest of the snapshot.
+    pub digest: Digest,
+}
+
+impl Checkpoint {
+    pub(crate) fn read(from: &mut Reader<'_>) -> Option<Self> {
+        Some(Checkpoint {
+            sequence: from.sequence()?,
+            size: from.u64()?,
+            digest: Digest(*from.array()?),
+        })
+    }
+
+    pub(crate) fn write(&self, out: &mut Writer<'_>) -> Option<()> {
+        out.u64(self.sequence)?;
+        out.u64(self.size)?;
+        out.put(&self.digest.0)
+    }
+}
+
+/// A member has left all views before this one, and says what it has prepared in them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ViewChange<'a> {
+    /// The view that it wants.
+    pub view: View,
+    /// Its stable checkpoint.
+    pub stable: Sequence,
+    /// For each slot after `stable`: one more than the view of its certificate, or 0 if it has none; little endian.
+    pub claims: &'a [[u8; 4]],
+    /// The member and its signature.
+    pub vote: Vote,
+}
+
+impl<'a> ViewChange<'a> {
+    /// What the member signs.
+    pub fn statement(&self, verifier: &impl Verifier) -> Statement {
+        let digest = verifier.digest(&[domain::CLAIMS, self.claims.as_flattened()]);
+        Statement::ViewChange(self.view, self.stable, digest)
+    }
+
+    pub(crate) fn read(from: &mut Reader<'a>) -> Option<Self> {
+        Some(ViewChange {
+            view: from.view()?,
+            stable: from.sequence()?,
+            claims: from.arrays()?,
+            vote: Vote::from_bytes(from.array()?),
+        })
+    }
+
+    pub(crate) fn write(&self, out: &mut Writer<'_>) -> Option<()> {
+        out.view(self.view)?;
+        out.u64(self.stable)?;
+        out.arrays(self.claims)?;
+        out.put(&self.vote.to_bytes())
+    }
+}
+
+/// A member has signed two requests for one slot in one view. An honest member that keeps its disk never does.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct Evidence {
+    /// The member.
+    pub liar: u8,
+    /// The view.
+    pub view: View,
+    /// The slot.
+    pub sequence: Sequence,
+    /// Both digests, each with the signature under its [`Statement::Prepare`].
+    pub votes: [(Digest, Signature); 2],
+}
+
+impl Evidence {
+    /// Whether it proves the lie.
+    pub fn is_proof(&self, group: Group, verifier: &impl Verifier) -> bool {
+        let is_signed = |&(digest, signature): &(Digest, Signature)| {
+            let (signer, statement) = (
+                self.liar,
+                Statement::Prepare(self.view, self.sequence, digest),
+            );
+            Vote { signer, signature }.proves(&statement, group, verifier)
+        };
+        let [(one, _), (other, _)] = &self.votes;
+        one != other && self.votes.iter().all(is_signed)
+    }
+
+    pub(crate) fn read(from: &mut Reader<'_>) -> Option<Self> {
+        let (liar, view, sequence) = (from.u8()?, from.view()?, from.sequence()?);
+        let mut vote = || Some((Digest(*from.array()?), Signature(*from.array()?)));
+        Some(Evidence {
+            liar,
+            view,
+            sequence,
+            votes: [vote()?, vote()?],
+        })
+    }
+
+    pub(crate) fn write(&self, out: &mut Writer<'_>) -> Option<()> {
+        out.u8(self.liar)?;
+        out.view(self.view)?;
+        out.u64(self.sequence)?;
+        self.votes.iter().try_for_each(|(digest, signature)| {
+            out.put(&digest.0)?;
+            out.put(&signature.0)
+        })
+    }
+}
+
+/// Up to 2F votes for one statement. The vote that completes the quorum goes straight into a [`Certificate`].
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct Tally<const F: usize> {
+    len: u8,
+    votes: [[RawVote; 2]; F],
+}
+
+impl<const F: usize> Tally<F> {
+    pub(crate) const EMPTY: Self = Tally {
+        len: 0,
+        votes: [[[0; 65]; 2]; F],
+    };
+
+    /// Whether one more vote makes a quorum.
+    pub(crate) fn is_full(&self, group: Group) -> bool {
+        usize::from(self.len) + 1 >= group.quorum()
+    }
+
+    pub(crate) fn find(&self, signer: u8) -> Option<Vote> {
+        let vote = self.votes().iter().find(|[it, ..]| *it == signer);
+        vote.map(Vote::from_bytes)
+    }
+
+    /// Counts a vote, once for each signer. Gives the certificate if the vote completes one, and then stays as it is.
+    pub(crate) fn add(&mut self, vote: &Vote, group: Group) -> Option<Certificate<F>> {
+        if self.find(vote.signer).is_some() {
+            return None;
+        }
+        if self.is_full(group) {
+            let (others, last) = (*self, vote.to_bytes());
+            return Some(Certificate { others, last });
+        }
+        self.push(vote.to_bytes());
+        None
+    }
+
+    fn push(&mut self, vote: RawVote) {
+        if let Some(place) = self.votes.as_flattened_mut().get_mut(usize::from(self.len)) {
+            *place = vote;
+            self.len += 1;
+        }
+    }
+
+    fn votes(&self) -> &[RawVote] {
+        let votes = self.votes.as_flattened();
+        votes.get(..usize::from(self.len)).unwrap_or_default()
+    }
+}
+
+/// A [`Quorum`] that is kept.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct Certificate<const F: usize> {
+    others: Tally<F>,
+    last: RawVote,
+}
+
+impl<const F: usize> Certificate<F> {
+    pub(crate) fn new(quorum: Quorum<'_>) -> Self {
+        let (mut others, last) = (Tally::EMPTY, *quorum.last);
+        quorum.others.iter().for_each(|vote| others.push(*vote));
+        Certificate { others, last }
+    }
+
+    pub(crate) fn quorum(&self) -> Quorum<'_> {
+        Quorum {
+            others: self.others.votes(),
+            last: &self.last,
+        }
+    }
+
+    pub(crate) fn find(&self, signer: u8) -> Option<Vote> {
+        let last = Vote::from_bytes(&self.last);
+        match last.signer == signer {
+            true => Some(last),
+            false => self.others.find(signer),
+        }
+    }
+}

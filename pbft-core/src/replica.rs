@@ -1,0 +1,274 @@
+//! One member of a group: it orders requests with the others, and says what to execute, to store and to send.
+//!
+//! This file has the state. Beneath `replica/` there is a file for each concern: [`admit`] (what is worth checking), [`order`] (the
+//! three phases), [`view`] (the view change), [`checkpoint`], [`transfer`] (of a state), [`repair`] (of lost frames), [`evidence`],
+//! [`durable`] and [`record`] (what is stored), and [`poll`] (what is sent).
+
+mod admit;
+mod checkpoint;
+mod durable;
+mod evidence;
+mod handle;
+mod order;
+mod poll;
+mod record;
+mod repair;
+mod slot;
+mod transfer;
+mod view;
+
+pub use admit::{Admit, Verified};
+pub use checkpoint::Committed;
+pub use durable::{Ticket, Write};
+pub use handle::Errand;
+pub use record::{Recovery, RestoreError};
+
+use self::checkpoint::{Ballot, Proven};
+use self::durable::Storage;
+use self::order::Waiting;
+use self::poll::Owed;
+use self::slot::Slot;
+use self::transfer::Transfer;
+use self::view::Change;
+use crate::members::{Set, Table};
+use crate::service::BLOCK_BYTES;
+use crate::wire::{ENVELOPE_BYTES, PART_BYTES, REQUEST_BYTES};
+use crate::{
+    Checkpoint, Config, ConfigError, Digest, Duration, Evidence, Instant, Keys, Sequence,
+    Statement, View, Vote,
+};
+
+/// A member of a group of at most 3`F` + 1, with a window of `W` slots, for `C` clients whose commands have at most `B` bytes.
+///
+/// `F` is 1 to 4. `W` is even, from 2 to 64; there is a checkpoint after every `W / 2` slots. All members need the same `W`, `C` and
+/// `B`. The replica owns its [`Keys`], which may be a reference.
+///
+/// | kind | calls |
+/// |---|---|
+/// | begin | [`found`](Replica::found), [`Recovery`] |
+/// | something happened | [`handle_frame`](Replica::handle_frame), [`handle_timeout`](Replica::handle_timeout), [`handle_persisted`](Replica::handle_persisted) |
+/// | the replica wants | [`poll_persist`](Replica::poll_persist), [`poll_committed`](Replica::poll_committed), [`poll_transmit`](Replica::poll_transmit), [`poll_timeout`](Replica::poll_timeout) |
+/// | the application wants | [`suspect`](Replica::suspect) |
+///
+/// After each call, poll until nothing is left. The `Node` of `pbft-driver` is such a loop.
+///
+/// A call takes O(n·W + C·W) steps. It checks at most 2f + 3 signatures, and makes at most W + 2.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: usize> {
+    config: Config,
+    keys: K,
+    /// The latest time that was seen.
+    now: Instant,
+
+    view: View,
+    /// False from the moment a view is entered until its new view is complete.
+    is_established: bool,
+    /// View changes for this view. Those in `basis` count; once the view is established they are its new view.
+    changes: Table<Change<W>, F>,
+    basis: Set,
+    /// The latest view that each member is known to have entered.
+    views: Table<View, F>,
+    /// The view timeout as it is now.
+    patience: Duration,
+    /// Since when a quorum has waited for the new view.
+    changing_since: Option<Instant>,
+
+    /// The window: slot `sequence % W`, for the `W` numbers after the stable checkpoint.
+    slots: [Slot<F, B>; W],
+    clients: [Waiting<B>; C],
+    /// All slots up to here are committed.
+    decided: Sequence,
+    executed: Sequence,
+    /// What the members in `reporters` say was decided in the slot after `decided`.
+    reports: Table<Digest, F>,
+    reporters: Set,
+
+    /// Its snapshot is stored. `None` stands for the first state.
+    stable: Option<Proven<F>>,
+    /// A later checkpoint, whose snapshot is still to be saved or fetched.
+    proven: Option<Proven<F>>,
+    ballot: Ballot<F>,
+    transfer: Transfer,
+
+    /// When the others are next asked for what is missing.
+    tick: Option<Instant>,
+    /// Members whose latest status was the same as the own one.
+    level: Set,
+    /// Members that sent something too early. They are asked again when this replica has moved on.
+    deferred: Set,
+    evidence: [Option<Evidence>; F],
+    owed: Owed<F>,
+    storage: Storage,
+}
+
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
+    Replica<K, F, W, C, B>
+{
+    /// The longest frame, but for parts of a snapshot, which the driver may make longer.
+    pub const FRAME_BYTES: usize = {
+        let pre_prepare = ENVELOPE_BYTES + 12 + 1 + REQUEST_BYTES + B + 64 + 5 + Self::QUORUM_BYTES;
+        let view_change = ENVELOPE_BYTES + Self::CHANGE_BYTES;
+        assert!(pre_prepare >= PART_BYTES + BLOCK_BYTES);
+        if pre_prepare > view_change {
+            pre_prepare
+        } else {
+            view_change
+        }
+    };
+
+    /// The longest record.
+    pub const RECORD_BYTES: usize = {
+        let head = 1 + 14 + 6 + 5 + 1 + 48 + Self::QUORUM_BYTES + 1;
+        let slot = 8 + 2 + 1 + REQUEST_BYTES + B + 5 + Self::QUORUM_BYTES;
+        head + (2 * F + 1) * Self::CHANGE_BYTES + W * slot
+    };
+
+    const QUORUM_BYTES: usize = 1 + 65 * (2 * F + 1);
+    const CHANGE_BYTES: usize = 12 + 1 + 4 * W + 65;
+
+    /// A member that has never run. The seed must differ at each start.
+    ///
+    /// A member that has lost its disk may contradict what it said before. It counts as one of the f liars.
+    ///
+    /// # Errors
+    ///
+    /// See [`ConfigError`].
+    pub fn found(config: Config, keys: K, seed: u64, now: Instant) -> Result<Self, ConfigError> {
+        let mut replica = Self::blank(config, keys, seed)?;
+        replica.begin(now);
+        Ok(replica)
+    }
+
+    fn blank(config: Config, keys: K, seed: u64) -> Result<Self, ConfigError> {
+        const {
+            assert!(F >= 1 && F <= 4, "F is 1 to 4");
+            assert!(
+                W >= 2 && W <= 64 && W.is_multiple_of(2),
+                "W is even, from 2 to 64"
+            );
+            assert!(C >= 1 && C <= 1 << 15, "C is 1 to 32,768");
+            assert!(B <= 60_000, "a command has at most 60,000 bytes");
+        }
+        config.check(F)?;
+        Ok(Replica {
+            config,
+            keys,
+            now: Instant::ZERO,
+            view: 0,
+            is_established: true,
+            changes: Table::new(Change::NONE),
+            basis: Set::EMPTY,
+            views: Table::new(0),
+            patience: config.view_timeout,
+            changing_since: None,
+            slots: [Slot::EMPTY; W],
+            clients: [Waiting::NONE; C],
+            decided: 0,
+            executed: 0,
+            reports: Table::new(Digest::NULL),
+            reporters: Set::EMPTY,
+            stable: None,
+            proven: None,
+            ballot: Ballot::EMPTY,
+            transfer: Transfer::NONE,
+            tick: None,
+            level: Set::EMPTY,
+            deferred: Set::EMPTY,
+            evidence: [None; F],
+            owed: Owed::NOTHING,
+            storage: Storage::new(seed),
+        })
+    }
+
+    /// Writes all of the state once, and asks the others how far they are.
+    fn begin(&mut self, now: Instant) {
+        self.now = now;
+        self.storage.mark_all();
+        self.mark_question(self.peers());
+        self.mark_moved();
+    }
+
+    /// Its settings.
+    pub const fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// Its keys.
+    pub const fn keys(&self) -> &K {
+        &self.keys
+    }
+
+    /// The view that it is in, or is changing to.
+    pub const fn view(&self) -> View {
+        self.view
+    }
+
+    /// Whether it takes part in its view, and does not wait for the new view.
+    pub const fn is_established(&self) -> bool {
+        self.is_established
+    }
+
+    /// Whether it orders requests now.
+    pub fn is_primary(&self) -> bool {
+        self.is_established && self.primary() == self.config.me
+    }
+
+    /// The last slot that was executed, or that a loaded snapshot stands for.
+    pub const fn executed(&self) -> Sequence {
+        self.executed
+    }
+
+    /// The checkpoint at which the window begins; `None` before the first one.
+    pub fn stable(&self) -> Option<Checkpoint> {
+        self.stable.as_ref().map(|stable| stable.checkpoint)
+    }
+
+    fn primary(&self) -> u8 {
+        self.config.group.primary(self.view)
+    }
+
+    const fn peers(&self) -> Set {
+        self.config.group.all().without(Set::one(self.config.me))
+    }
+
+    /// The low watermark, h.
+    fn low(&self) -> Sequence {
+        self.stable.as_ref().map_or(0, |it| it.checkpoint.sequence)
+    }
+
+    fn window(&self) -> core::ops::Range<Sequence> {
+        self.low() + 1..self.low() + 1 + W as u64
+    }
+
+    /// The bit of a slot in a set of slots.
+    const fn bit(sequence: Sequence) -> u64 {
+        1 << (sequence % W as u64)
+    }
+
+    /// The sequence number that a place of the ring has now.
+    fn sequence_at(&self, place: u32) -> Sequence {
+        let (first, width) = (self.low() + 1, W as u64);
+        first + (u64::from(place) + width - first % width) % width
+    }
+
+    fn place(&self, sequence: Sequence) -> Option<usize> {
+        let place = usize::try_from(sequence % W as u64).ok();
+        place.filter(|_| self.window().contains(&sequence))
+    }
+
+    fn slot(&self, sequence: Sequence) -> Option<&Slot<F, B>> {
+        self.slots.get(self.place(sequence)?)
+    }
+
+    fn slot_mut(&mut self, sequence: Sequence) -> Option<&mut Slot<F, B>> {
+        let place = self.place(sequence)?;
+        self.slots.get_mut(place)
+    }
+
+    fn sign(&self, statement: &Statement) -> Vote {
+        Vote {
+            signer: self.config.me,
+            signature: statement.sign(self.config.group, &self.keys),
+        }
+    }
+}

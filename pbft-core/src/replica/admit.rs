@@ -1,0 +1,255 @@
+//! Decides whether a frame is worth checking, and checks it.
+//!
+//! A signature can take a microcontroller a tenth of a second, so the replica first asks whether the frame could change anything.
+//! Frames for later views and slots are not kept: their sender is asked again later. So no flood can take any memory.
+
+use super::Replica;
+use super::slot::{Slot, Stance};
+use crate::{
+    Digest, Frame, Keys, Message, Party, Prepared, Refusal, Request, Sequence, View, ViewChange,
+};
+
+/// What to do with a frame.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Admit {
+    /// It would change nothing: it is old, known, against the rules, or not needed any more.
+    Drop,
+    /// It comes too early. [`Replica::handle_frame`] checks only its tag, and asks the sender again later.
+    Defer,
+    /// It is worth the price of its signatures.
+    Verify,
+}
+
+/// A frame whose tag and signatures are right. Only [`Replica::verify`] makes one.
+///
+/// ```compile_fail,E0451
+/// fn forge<'a>(frame: &'a pbft_core::Frame<'a>) -> pbft_core::Verified<'a> {
+///     pbft_core::Verified { frame, digest: pbft_core::Digest::NULL }
+/// }
+/// ```
+#[derive(Clone, Copy, Debug)]
+pub struct Verified<'a> {
+    pub(super) frame: &'a Frame<'a>,
+    /// Of the request in it.
+    pub(super) digest: Digest,
+}
+
+impl Admit {
+    pub(super) const fn only_if(is_useful: bool) -> Admit {
+        if is_useful {
+            Admit::Verify
+        } else {
+            Admit::Drop
+        }
+    }
+}
+
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
+    Replica<K, F, W, C, B>
+{
+    /// Whether a frame is worth checking. It uses no cryptography, and changes nothing.
+    ///
+    /// # Errors
+    ///
+    /// [`Refusal::Stranger`] and [`Refusal::Capacity`].
+    pub fn admit(&self, frame: &Frame<'_>) -> Result<Admit, Refusal> {
+        self.check_envelope(frame)?;
+        Ok(match (frame.sender(), frame.message()) {
+            (Party::Member(from), message) => self.admit_message(from, message),
+            (Party::Client(from), Message::Request(request)) if request.client == from => {
+                // A client that repeats an executed request gets its reply again.
+                Admit::only_if(self.is_new(request) || self.is_done(request))
+            }
+            (Party::Client(_), _) => Admit::Drop,
+        })
+    }
+
+    /// Checks the tag of a frame and then its signatures. It changes nothing, so several threads can do it at once.
+    ///
+    /// # Errors
+    ///
+    /// See [`Refusal`].
+    pub fn verify<'a>(&self, frame: &'a Frame<'a>) -> Result<Verified<'a>, Refusal> {
+        self.check_envelope(frame)?;
+        self.check_signatures(frame)
+    }
+
+    pub(super) fn check_signatures<'a>(
+        &self,
+        frame: &'a Frame<'a>,
+    ) -> Result<Verified<'a>, Refusal> {
+        let (group, message) = (self.config.group, frame.message());
+        frame.authenticate(group, &self.keys)?;
+        let digest = Request::digest(message.request(), &self.keys);
+        let has_client = message.request().is_none_or(|request| {
+            let is_repeated = matches!(message, Message::Request(_)) && self.is_done(request);
+            is_repeated || self.is_waiting(request) || request.is_signed(digest, group, &self.keys)
+        });
+        let is_signed = has_client
+            && match frame.sender() {
+                Party::Member(from) => message.has_votes(from, digest, group, &self.keys),
+                Party::Client(_) => true,
+            };
+        let refusal = Refusal::WrongSignature(frame.sender());
+        is_signed
+            .then_some(Verified { frame, digest })
+            .ok_or(refusal)
+    }
+
+    fn check_envelope(&self, frame: &Frame<'_>) -> Result<(), Refusal> {
+        let is_known = match frame.sender() {
+            Party::Member(from) => self.peers().contains(from),
+            Party::Client(from) => usize::from(from) < C,
+        };
+        if !is_known || frame.receiver() != Party::Member(self.config.me) {
+            return Err(Refusal::Stranger);
+        }
+        let fits = match frame.message() {
+            Message::ViewChange(change) | Message::NewView(change) => change.claims.len() == W,
+            message => message.request().is_none_or(Self::has_room_for),
+        };
+        fits.then_some(()).ok_or(Refusal::Capacity)
+    }
+
+    pub(super) fn has_room_for(request: &Request<'_>) -> bool {
+        usize::from(request.client) < C && request.command.len() <= B
+    }
+
+    fn admit_message(&self, from: u8, message: &Message<'_>) -> Admit {
+        let request = message.request();
+        let in_slot = match *message {
+            Message::PrePrepare {
+                view,
+                sequence,
+                ref prepared,
+                ..
+            } => self.open_slot(view, sequence).map(|slot| {
+                self.admit_pre_prepare(from, sequence, slot, request, prepared.as_ref())
+            }),
+            Message::Prepare {
+                view,
+                sequence,
+                ref digest,
+                ref vote,
+            } => self
+                .open_slot(view, sequence)
+                .map(|slot| self.admit_prepare(slot, digest, vote.signer)),
+            Message::Commit {
+                view,
+                sequence,
+                ref digest,
+            } => self
+                .open_slot(view, sequence)
+                .map(|slot| self.admit_commit(slot, digest, from)),
+            Message::Certificate {
+                sequence,
+                ref prepared,
+                ..
+            } => self.open_slot(self.view, sequence).map(|slot| {
+                let is_better =
+                    slot.prepared_view() < Some(prepared.view) && prepared.view < self.view;
+                Admit::only_if(self.is_collecting() && is_better && slot.allows(request))
+            }),
+            Message::Request(ref request) => Ok(Admit::only_if(self.is_new(request))),
+            Message::Checkpoint(ref checkpoint, _) => Ok(self.admit_checkpoint(from, checkpoint)),
+            Message::Stable(ref checkpoint, _) => Ok(self.admit_stable(from, checkpoint)),
+            Message::ViewChange(ref change) => {
+                Ok(self.admit_change(change, change.vote.signer == from && self.is_collecting()))
+            }
+            Message::NewView(ref change) => Ok(self.admit_change(change, from == self.primary())),
+            Message::Decided { sequence, .. } => {
+                let is_next = sequence == self.decided + 1 && self.window().contains(&sequence);
+                Ok(Admit::only_if(is_next && !self.reporters.contains(from)))
+            }
+            Message::Part {
+                sequence,
+                offset,
+                bytes,
+            } => Ok(Admit::only_if(
+                self.wants_part(from, sequence, offset, bytes),
+            )),
+            Message::Evidence(ref evidence) => Ok(Admit::only_if(self.can_convict(evidence.liar))),
+            Message::Status(_) | Message::Fetch { .. } => Ok(Admit::Verify),
+            Message::Reply { .. } => Ok(Admit::Drop),
+        };
+        in_slot.unwrap_or_else(|outside| outside)
+    }
+
+    /// The slot, if the view is the current one and the number lies between the watermarks.
+    fn open_slot(&self, view: View, sequence: Sequence) -> Result<&Slot<F, B>, Admit> {
+        if view < self.view || sequence <= self.low() {
+            return Err(Admit::Drop);
+        }
+        let slot = self.slot(sequence).filter(|_| view == self.view);
+        slot.ok_or(Admit::Defer)
+    }
+
+    fn admit_pre_prepare(
+        &self,
+        from: u8,
+        sequence: Sequence,
+        slot: &Slot<F, B>,
+        request: Option<&Request<'_>>,
+        prepared: Option<&Prepared<'_>>,
+    ) -> Admit {
+        if from != self.primary() {
+            return Admit::Drop;
+        }
+        match slot.stance {
+            Stance::Open if !self.is_established => Admit::Defer,
+            Stance::Open => {
+                let prepared = prepared.map(|prepared| prepared.view);
+                Admit::only_if(slot.allows(request) && self.is_justified(sequence, prepared))
+            }
+            Stance::Voted => {
+                Admit::only_if(!slot.request.is(request) && self.can_expose(slot, from))
+            }
+            Stance::Overruled => Admit::Drop,
+        }
+    }
+
+    fn admit_prepare(&self, slot: &Slot<F, B>, digest: &Digest, signer: u8) -> Admit {
+        if !self.peers().contains(signer) {
+            return Admit::Drop;
+        }
+        if slot.digest.as_ref().is_some_and(|it| it != digest) {
+            return match self.can_expose(slot, signer) {
+                true => Admit::Verify,
+                false => Self::admit_other_digest(slot),
+            };
+        }
+        let lacks_votes = match slot.stance {
+            // The own vote will be the last one.
+            Stance::Open => !slot.prepares.is_full(self.config.group),
+            Stance::Voted => slot.prepared_view() != Some(self.view),
+            Stance::Overruled => false,
+        };
+        Admit::only_if(lacks_votes && slot.prepares.find(signer).is_none())
+    }
+
+    fn admit_commit(&self, slot: &Slot<F, B>, digest: &Digest, from: u8) -> Admit {
+        if slot.is_decided {
+            return Admit::Drop;
+        }
+        if slot.digest.as_ref().is_some_and(|it| it != digest) {
+            return Self::admit_other_digest(slot);
+        }
+        Admit::only_if(!slot.commits.contains(from))
+    }
+
+    /// Before the proposal has come, a vote for a second digest may be the honest one.
+    fn admit_other_digest(slot: &Slot<F, B>) -> Admit {
+        match slot.stance {
+            Stance::Open => Admit::Defer,
+            Stance::Voted | Stance::Overruled => Admit::Drop,
+        }
+    }
+
+    fn admit_change(&self, change: &ViewChange<'_>, is_for_me: bool) -> Admit {
+        if change.view > self.view {
+            return Admit::Defer;
+        }
+        let is_wanted = change.view == self.view && !self.is_established;
+        Admit::only_if(is_for_me && is_wanted && !self.basis.contains(change.vote.signer))
+    }
+}

@@ -1,0 +1,190 @@
+//! Execution and checkpoints: a quorum vouches for a state, and then the window moves, `[Castro99 §4.3]`.
+//!
+//! # Deviations
+//!
+//! The window moves only when the snapshot of its checkpoint is stored. So a member that has dropped slots always has the state that
+//! stands for them, also after all members have lost power.
+//!
+//! Execution waits at a checkpoint until it is stable, while the ordering goes on. So a member needs one copy of the state in memory
+//! and two snapshots on disk. The price is one more message delay and one save for the request after each checkpoint.
+
+use super::poll::Tell;
+use super::slot::Slot;
+use super::transfer::Transfer;
+use super::{Admit, Replica};
+use crate::members::Set;
+use crate::proof::{Certificate, Tally};
+use crate::{Checkpoint, Instant, Keys, Replicated, Request, Sequence, Service, Statement, Vote};
+
+/// What is to be done with the state.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Committed<'a> {
+    /// Give the request to [`Replicated::execute`], and send the frame of [`Replica::reply`]. `None` is the null request.
+    /// After a restart, the slots after the stable checkpoint come again.
+    Execute(Sequence, Option<Request<'a>>),
+    /// Call [`Replica::checkpoint`]. This comes again until that is done.
+    Checkpoint,
+    /// Store the snapshot of the state, keep the stable one too, and call [`Replica::handle_saved`].
+    Save(Checkpoint),
+}
+
+/// A checkpoint that a quorum has signed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) struct Proven<const F: usize> {
+    pub(super) checkpoint: Checkpoint,
+    pub(super) certificate: Certificate<F>,
+}
+
+/// The votes for the next checkpoint.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) struct Ballot<const F: usize> {
+    /// The own one, or until then the first that anybody named.
+    checkpoint: Option<Checkpoint>,
+    pub(super) is_own: bool,
+    votes: Tally<F>,
+}
+
+impl<const F: usize> Ballot<F> {
+    pub(super) const EMPTY: Self = Ballot {
+        checkpoint: None,
+        is_own: false,
+        votes: Tally::EMPTY,
+    };
+
+    pub(super) fn is_own(&self, checkpoint: &Checkpoint) -> bool {
+        self.is_own && self.checkpoint.as_ref() == Some(checkpoint)
+    }
+}
+
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
+    Replica<K, F, W, C, B>
+{
+    /// The next thing to do with the state, in order.
+    pub fn poll_committed(&mut self) -> Option<Committed<'_>> {
+        if self.transfer.is_writing {
+            return None;
+        }
+        if self.executed < self.next_checkpoint() {
+            return (self.executed < self.decided).then(|| self.execute_next())?;
+        }
+        if !self.ballot.is_own {
+            return Some(Committed::Checkpoint);
+        }
+        // The disk may drop the snapshot before the stable one only when a record names the stable one.
+        let checkpoint = self
+            .proven_own()
+            .filter(|_| self.storage.is_head_durable())?;
+        self.transfer.is_writing = true;
+        Some(Committed::Save(checkpoint))
+    }
+
+    /// Hashes the state and votes for it, after [`Committed::Checkpoint`]. At any other time it does nothing.
+    pub fn checkpoint<S: Service>(&mut self, state: &Replicated<S, C, B>) {
+        if self.executed != self.next_checkpoint() || self.ballot.is_own || self.transfer.is_writing
+        {
+            return;
+        }
+        let checkpoint = state.checkpoint(self.executed, &self.keys);
+        if self.ballot.checkpoint != Some(checkpoint) {
+            self.ballot = Ballot::EMPTY;
+        }
+        self.ballot.is_own = true;
+        self.on_checkpoint(checkpoint, &self.sign(&Statement::Checkpoint(checkpoint)));
+        self.owed.mark(Tell::Checkpoint, self.peers());
+        self.mark_deferred();
+        self.arm_tick();
+    }
+
+    /// The snapshot of [`Committed::Save`] is durable. At any other time it does nothing.
+    pub fn handle_saved(&mut self, now: Instant) {
+        if self.transfer.is_writing && self.proven_own().is_some() {
+            self.advance(now);
+            self.become_stable();
+        }
+    }
+
+    fn execute_next(&mut self) -> Option<Committed<'_>> {
+        self.executed += 1;
+        let request = self.slots.get(self.place(self.executed)?)?.request.get();
+        if let Some(request) = &request
+            && let Some(client) = self.clients.get_mut(usize::from(request.client))
+        {
+            // The doubled timeout is kept until a request shows that the first one is enough.
+            let is_in_time = self.now.saturating_since(client.since) < self.config.view_timeout;
+            if self.is_established && client.waits() && is_in_time {
+                self.patience = self.config.view_timeout;
+            }
+            client.done = client.done.max(request.number);
+        }
+        Some(Committed::Execute(self.executed, request))
+    }
+
+    pub(super) fn next_checkpoint(&self) -> Sequence {
+        self.low() + W as u64 / 2
+    }
+
+    /// The proven checkpoint, if it is the state that this member has.
+    pub(super) fn proven_own(&self) -> Option<Checkpoint> {
+        let checkpoint = self.proven.as_ref()?.checkpoint;
+        self.ballot.is_own(&checkpoint).then_some(checkpoint)
+    }
+
+    /// The latest own vote. It may have completed a certificate before it was sent.
+    pub(super) fn own_checkpoint(&self) -> Option<(Checkpoint, Vote)> {
+        let me = self.config.me;
+        let within = |it: &Proven<F>| Some((it.checkpoint, it.certificate.find(me)?));
+        let counted = self.ballot.checkpoint.zip(self.ballot.votes.find(me));
+        counted.or_else(|| self.proven.iter().chain(&self.stable).find_map(within))
+    }
+
+    pub(super) fn admit_checkpoint(&self, from: u8, checkpoint: &Checkpoint) -> Admit {
+        let (ballot, next) = (&self.ballot, self.next_checkpoint());
+        if checkpoint.sequence > next {
+            return Admit::Defer;
+        }
+        if checkpoint.sequence < next || self.proven_own().is_some() || self.transfer.is_writing {
+            return Admit::Drop;
+        }
+        if ballot.checkpoint.is_some_and(|it| it != *checkpoint) {
+            return if ballot.is_own {
+                Admit::Drop
+            } else {
+                Admit::Defer
+            };
+        }
+        let has_room = ballot.is_own || !ballot.votes.is_full(self.config.group);
+        Admit::only_if(has_room && ballot.votes.find(from).is_none())
+    }
+
+    pub(super) fn on_checkpoint(&mut self, checkpoint: Checkpoint, vote: &Vote) {
+        self.ballot.checkpoint = Some(checkpoint);
+        if let Some(certificate) = self.ballot.votes.add(vote, self.config.group) {
+            self.proven = Some(Proven {
+                checkpoint,
+                certificate,
+            });
+        }
+    }
+
+    /// The snapshot of the proven checkpoint is stored, and is the state: the window moves.
+    pub(super) fn become_stable(&mut self) {
+        let Some(proven) = self.proven.take() else {
+            return;
+        };
+        let low = proven.checkpoint.sequence;
+        for sequence in self.window().take_while(|it| *it <= low) {
+            if let Some(slot) = self.slot_mut(sequence) {
+                *slot = Slot::EMPTY;
+            }
+        }
+        (self.stable, self.ballot, self.transfer) = (Some(proven), Ballot::EMPTY, Transfer::NONE);
+        (self.executed, self.decided) = (low, self.decided.max(low));
+        self.reporters = Set::EMPTY;
+        self.storage.mark_all();
+        self.advance_decided();
+        self.mark_deferred();
+        self.mark_moved();
+        self.maybe_establish();
+        self.maybe_propose();
+    }
+}

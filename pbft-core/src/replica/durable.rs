@@ -1,0 +1,216 @@
+//! What a member has promised is stored before it is said.
+//!
+//! A member that forgets a vote may vote again for something else, and is then a liar. So votes, certificates and view changes can
+//! be made only from a [`Durable`], and only this module makes one. One write is under way at a time; all that changes meanwhile goes
+//! into the next.
+
+use super::Replica;
+use super::slot::{Slot, Stance};
+use super::view::Change;
+use crate::bytes::Writer;
+use crate::{Checkpoint, Digest, Instant, Keys, Message, Sequence, View, ViewChange, Vote};
+
+/// What the disk lacks. The head is the view, its new view and the stable checkpoint.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) struct Storage {
+    /// Slots that have changed since the last write began, and those in that write.
+    changed: u64,
+    writing: u64,
+    /// The same for the head.
+    has_head_changed: bool,
+    is_writing_head: bool,
+    /// Of the write that is under way, or of the next one.
+    ticket: Ticket,
+}
+
+/// Names a write. A ticket of an earlier write, or of another start, changes nothing.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[must_use = "the replica says nothing more until it gets the ticket back"]
+pub struct Ticket {
+    start: u64,
+    number: u64,
+}
+
+/// A record that has to be stored, as a whole or not at all. It is offered again until [`into_ticket`](Write::into_ticket) takes it.
+#[derive(Debug)]
+pub struct Write<'a, K, const F: usize, const W: usize, const C: usize, const B: usize>(
+    &'a mut Replica<K, F, W, C, B>,
+);
+
+/// Something that a crash cannot undo.
+pub(super) struct Durable<'a, T>(&'a T);
+
+impl Storage {
+    pub(super) const fn new(seed: u64) -> Self {
+        Storage {
+            changed: 0,
+            writing: 0,
+            has_head_changed: false,
+            is_writing_head: false,
+            ticket: Ticket {
+                start: seed,
+                number: 0,
+            },
+        }
+    }
+
+    pub(super) const fn mark(&mut self, slots: u64) {
+        self.changed |= slots;
+    }
+
+    /// The head has changed. The next record has everything, so the journal stays short.
+    pub(super) const fn mark_all(&mut self) {
+        (self.changed, self.has_head_changed) = (u64::MAX, true);
+    }
+
+    pub(super) const fn is_head_durable(&self) -> bool {
+        !self.has_head_changed && !self.is_writing_head
+    }
+
+    pub(super) const fn durable_slots(&self) -> u64 {
+        !(self.changed | self.writing)
+    }
+
+    /// Ends the write of this ticket, and gives its slots.
+    fn end(&mut self, ticket: Ticket) -> Option<u64> {
+        (ticket == self.ticket && self.writing != 0).then(|| {
+            self.ticket.number = self.ticket.number.wrapping_add(1);
+            self.is_writing_head = false;
+            core::mem::take(&mut self.writing)
+        })
+    }
+}
+
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
+    Write<'_, K, F, W, C, B>
+{
+    /// Whether it stands for all records before it. When it is durable, they may go, and so may all snapshots before
+    /// [`stable`](Write::stable).
+    #[must_use]
+    pub const fn is_anew(&self) -> bool {
+        self.0.storage.has_head_changed
+    }
+
+    /// The snapshot that a restart from this record needs.
+    #[must_use]
+    pub fn stable(&self) -> Option<Checkpoint> {
+        self.0.stable()
+    }
+
+    /// Writes the record; `None` if it does not fit. [`Replica::RECORD_BYTES`] are always enough.
+    pub fn encode<'b>(&self, buffer: &'b mut [u8]) -> Option<&'b [u8]> {
+        let mut out = Writer::new(buffer);
+        out.flag(self.is_anew())?;
+        if self.is_anew() {
+            self.0.write_head(&mut out)?;
+        }
+        self.0.write_slots(self.0.storage.changed, &mut out)?;
+        Some(out.finish())
+    }
+
+    /// The record is on its way to the disk.
+    pub fn into_ticket(self) -> Ticket {
+        let storage = &mut self.0.storage;
+        storage.writing = core::mem::take(&mut storage.changed);
+        storage.is_writing_head = core::mem::take(&mut storage.has_head_changed);
+        storage.ticket
+    }
+}
+
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
+    Replica<K, F, W, C, B>
+{
+    /// What has to be stored; `None` if there is nothing, or while a write is under way.
+    pub fn poll_persist(&mut self) -> Option<Write<'_, K, F, W, C, B>> {
+        (self.storage.changed != 0 && self.storage.writing == 0).then_some(Write(self))
+    }
+
+    /// The write of this ticket is durable.
+    pub fn handle_persisted(&mut self, now: Instant, ticket: Ticket) {
+        let Some(written) = self.storage.end(ticket) else {
+            return;
+        };
+        self.advance(now);
+        // The own commit counts only now, as that of any other member would.
+        for sequence in self.sequences(written) {
+            if let Some(digest) = self
+                .durable_slot(sequence)
+                .and_then(|it| it.commit(self.view))
+            {
+                self.on_commit(self.config.me, sequence, digest);
+            }
+        }
+    }
+
+    /// The write of this ticket has failed, or found no room. The next record has everything.
+    pub fn handle_persist_failed(&mut self, ticket: Ticket) {
+        if self.storage.end(ticket).is_some() {
+            self.storage.mark_all();
+        }
+    }
+
+    /// The sequence numbers of a set of slots.
+    pub(super) fn sequences(
+        &self,
+        slots: u64,
+    ) -> impl Iterator<Item = Sequence> + use<K, F, W, C, B> {
+        self.window().filter(move |it| slots & Self::bit(*it) != 0)
+    }
+
+    pub(super) fn durable_slot(&self, sequence: Sequence) -> Option<Durable<'_, Slot<F, B>>> {
+        let is_durable = self.storage.durable_slots() & Self::bit(sequence) != 0;
+        self.slot(sequence).filter(|_| is_durable).map(Durable)
+    }
+
+    pub(super) fn durable_change(&self, member: u8) -> Option<Durable<'_, Change<W>>> {
+        let change = self.changes.get(member);
+        change
+            .filter(|_| self.storage.is_head_durable())
+            .map(Durable)
+    }
+}
+
+impl<'a, const F: usize, const B: usize> Durable<'a, Slot<F, B>> {
+    /// The vote of a member for the request that this member has voted for.
+    pub(super) fn prepare(&self, signer: u8, view: View) -> Option<(Digest, Vote)> {
+        let digest = self.0.digest.filter(|_| self.0.stance == Stance::Voted)?;
+        Some((digest, self.0.vote(signer, view)?))
+    }
+
+    /// The digest to commit.
+    pub(super) fn commit(&self, view: View) -> Option<Digest> {
+        let is_prepared = self.0.stance == Stance::Voted && self.0.prepared_view() == Some(view);
+        self.0.digest.filter(|_| is_prepared)
+    }
+
+    pub(super) fn pre_prepare(
+        &self,
+        me: u8,
+        view: View,
+        sequence: Sequence,
+        claim: Option<View>,
+    ) -> Option<Message<'a>> {
+        Some(Message::PrePrepare {
+            view,
+            sequence,
+            request: self.0.request.get(),
+            signature: self.prepare(me, view)?.1.signature,
+            prepared: claim.and(self.0.certificate()),
+        })
+    }
+
+    pub(super) fn certificate(&self, sequence: Sequence) -> Option<Message<'a>> {
+        let (request, prepared) = (self.0.request.get(), self.0.certificate()?);
+        Some(Message::Certificate {
+            sequence,
+            request,
+            prepared,
+        })
+    }
+}
+
+impl<'a, const W: usize> Durable<'a, Change<W>> {
+    pub(super) const fn view_change(&self, view: View, signer: u8) -> ViewChange<'a> {
+        self.0.get(view, signer)
+    }
+}

@@ -1,0 +1,165 @@
+//! Frames and time come in.
+
+use super::{Admit, Replica, Verified};
+use crate::{Checkpoint, Frame, Instant, Keys, Message, Party, Refusal, Vote};
+
+/// What the driver has to do for a frame, because it has the state and the snapshot.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Errand<'a> {
+    /// A client has missed its reply: send the frame of [`Replica::reply`].
+    Reply(u16),
+    /// A member wants a part of the stable snapshot: read [`Replica::part_len`] bytes, and send the frame of [`Replica::part`].
+    Serve {
+        /// The member.
+        to: u8,
+        /// The snapshot.
+        checkpoint: Checkpoint,
+        /// Where the part begins.
+        offset: u64,
+    },
+    /// A part of a snapshot has come. Store it, and call [`Replica::handle_stored`]. After the last part, load the snapshot and call
+    /// [`Replica::handle_loaded`] instead. A part at offset 0 begins a snapshot anew.
+    Store {
+        /// The snapshot.
+        checkpoint: Checkpoint,
+        /// Where the part begins.
+        offset: u64,
+        /// The part.
+        bytes: &'a [u8],
+    },
+}
+
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
+    Replica<K, F, W, C, B>
+{
+    /// A frame has arrived: reads it, [admits](Replica::admit) it, [verifies](Replica::verify) it and handles it.
+    ///
+    /// # Errors
+    ///
+    /// See [`Refusal`]. Nothing has changed. A frame that is late or doubled is no error.
+    pub fn handle_frame<'a>(
+        &mut self,
+        now: Instant,
+        bytes: &'a [u8],
+    ) -> Result<Option<Errand<'a>>, Refusal> {
+        let frame = &Frame::decode(bytes)?;
+        match (self.admit(frame)?, frame.sender()) {
+            (Admit::Verify, _) => {
+                let digest = self.check_signatures(frame)?.digest;
+                return Ok(self.on_frame(now, frame, digest));
+            }
+            (Admit::Defer, Party::Member(from)) => {
+                frame.authenticate(self.config.group, &self.keys)?;
+                self.on_early(now, from);
+            }
+            (Admit::Defer | Admit::Drop, _) => {}
+        }
+        Ok(None)
+    }
+
+    /// Handles a frame that this replica has [verified](Replica::verify), if it is still worth it.
+    pub fn handle_verified<'a>(
+        &mut self,
+        now: Instant,
+        verified: Verified<'a>,
+    ) -> Option<Errand<'a>> {
+        let Verified { frame, digest } = verified;
+        match (self.admit(frame).ok()?, frame.sender()) {
+            (Admit::Verify, _) => return self.on_frame(now, frame, digest),
+            (Admit::Defer, Party::Member(from)) => self.on_early(now, from),
+            (Admit::Defer | Admit::Drop, _) => {}
+        }
+        None
+    }
+
+    /// Time has passed. A call before [`poll_timeout`](Replica::poll_timeout) does nothing.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= now);
+        if is_due(self.view_deadline()) {
+            self.suspect(now);
+        }
+        if is_due(self.tick) {
+            self.advance(now);
+            self.on_tick();
+        }
+    }
+
+    /// When to call [`handle_timeout`](Replica::handle_timeout). `None` in a group that is idle and whose members are all level.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        match (self.tick, self.view_deadline()) {
+            (Some(tick), Some(deadline)) => Some(tick.min(deadline)),
+            (tick, deadline) => tick.or(deadline),
+        }
+    }
+
+    pub(super) fn advance(&mut self, now: Instant) {
+        self.now = self.now.max(now);
+    }
+
+    fn on_early(&mut self, now: Instant, from: u8) {
+        self.advance(now);
+        self.deferred.insert(from);
+        self.arm_tick();
+    }
+
+    fn on_frame<'a>(
+        &mut self,
+        now: Instant,
+        frame: &Frame<'a>,
+        digest: crate::Digest,
+    ) -> Option<Errand<'a>> {
+        self.advance(now);
+        self.arm_tick();
+        let (message, request) = (frame.message(), frame.message().request());
+        let from = match (frame.sender(), request) {
+            (Party::Member(from), _) => from,
+            (Party::Client(from), Some(it)) if self.is_done(it) => {
+                return Some(Errand::Reply(from));
+            }
+            (Party::Client(_), request) => {
+                self.on_request(request?);
+                return None;
+            }
+        };
+        let vote = |signature| Vote {
+            signer: from,
+            signature,
+        };
+        match *message {
+            Message::Request(ref request) => self.on_request(request),
+            Message::PrePrepare {
+                sequence,
+                signature,
+                ..
+            } => {
+                self.on_pre_prepare(sequence, request, digest, &vote(signature));
+            }
+            Message::Prepare {
+                sequence,
+                digest,
+                ref vote,
+                ..
+            } => self.on_prepare(sequence, digest, vote),
+            Message::Commit {
+                sequence, digest, ..
+            } => self.on_commit(from, sequence, digest),
+            Message::Checkpoint(checkpoint, signature) => {
+                self.on_checkpoint(checkpoint, &vote(signature))
+            }
+            Message::Stable(checkpoint, quorum) => self.on_stable(from, checkpoint, quorum),
+            Message::ViewChange(ref change) | Message::NewView(ref change) => {
+                self.on_change(change)
+            }
+            Message::Certificate {
+                sequence, prepared, ..
+            } => self.on_certificate(sequence, request, prepared),
+            Message::Status(ref status) => self.on_status(from, status),
+            Message::Decided { sequence, .. } => self.on_decided(from, sequence, request, digest),
+            Message::Fetch { sequence, offset } => return self.on_fetch(from, sequence, offset),
+            Message::Part { bytes, .. } => return self.on_part(bytes),
+            Message::Evidence(ref evidence) => self.convict(evidence),
+            Message::Reply { .. } => {}
+        }
+        None
+    }
+}

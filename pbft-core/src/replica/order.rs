@@ -1,0 +1,235 @@
+//! The normal case: pre-prepare, prepare, commit, `[Castro99 §4.2]`.
+//!
+//! The primary proposes a request for a slot. Each member votes for at most one request in a slot and view, so at most one gets a
+//! quorum of prepares. A member that has stored such a certificate sends a commit. A quorum of commits decides the slot: every later
+//! view will hear of the certificate. Nothing is executed before that.
+//!
+//! # Deviations
+//!
+//! The primary's pre-prepare is signed as a prepare and counts as its one vote. So a certificate is simply a quorum of signers.
+
+use super::Replica;
+use super::slot::{Say, Stance};
+use crate::members::Set;
+use crate::request::Held;
+use crate::{Digest, Instant, Keys, Request, Sequence, Statement, Vote};
+
+/// What a replica knows of one client.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) struct Waiting<const B: usize> {
+    /// The latest number that was executed.
+    pub(super) done: u64,
+    /// The latest request. It waits if its number is above `done`.
+    pub(super) request: Held<B>,
+    /// Since when it has waited in this view. Each request has its own clock, so a primary cannot starve one by serving others.
+    pub(super) since: Instant,
+    /// Whether it has a slot in this view.
+    pub(super) is_ordered: bool,
+    /// Members that it is to be passed on to.
+    pub(super) owed: Set,
+}
+
+impl<const B: usize> Waiting<B> {
+    pub(super) const NONE: Self = Waiting {
+        done: 0,
+        request: Held::NULL,
+        since: Instant::ZERO,
+        is_ordered: false,
+        owed: Set::EMPTY,
+    };
+
+    pub(super) const fn waits(&self) -> bool {
+        self.request.number() > self.done
+    }
+}
+
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
+    Replica<K, F, W, C, B>
+{
+    fn client(&self, request: &Request<'_>) -> Option<&Waiting<B>> {
+        self.clients.get(usize::from(request.client))
+    }
+
+    pub(super) fn is_done(&self, request: &Request<'_>) -> bool {
+        self.client(request)
+            .is_some_and(|it| request.number <= it.done)
+    }
+
+    pub(super) fn is_new(&self, request: &Request<'_>) -> bool {
+        let latest = |it: &Waiting<B>| it.done.max(it.request.number());
+        self.client(request)
+            .is_some_and(|it| request.number > latest(it))
+    }
+
+    /// Whether this very request is held, so that its signature has been checked.
+    pub(super) fn is_waiting(&self, request: &Request<'_>) -> bool {
+        self.client(request)
+            .is_some_and(|it| it.request.get().as_ref() == Some(request))
+    }
+
+    pub(super) fn on_request(&mut self, request: &Request<'_>) {
+        self.note(request);
+        self.maybe_propose();
+    }
+
+    /// Starts the clock of a request, if it is new.
+    pub(super) fn note(&mut self, request: &Request<'_>) {
+        if self.is_new(request)
+            && let Some(client) = self.clients.get_mut(usize::from(request.client))
+        {
+            *client = Waiting {
+                done: client.done,
+                request: Held::new(Some(request)),
+                since: self.now,
+                ..Waiting::NONE
+            };
+        }
+    }
+
+    /// The primary gives the free slots to the requests that have waited longest.
+    pub(super) fn maybe_propose(&mut self) {
+        if !self.is_primary() {
+            return;
+        }
+        for sequence in self.decided + 1..self.window().end {
+            let slot = self.slot(sequence);
+            if !slot.is_some_and(|slot| slot.stance == Stance::Open && !slot.is_decided) {
+                continue;
+            }
+            let unordered = self
+                .clients
+                .iter()
+                .filter(|it| it.waits() && !it.is_ordered);
+            let Some(held) = unordered.min_by_key(|it| it.since).map(|it| it.request) else {
+                return;
+            };
+            self.propose(sequence, held.get().as_ref());
+        }
+    }
+
+    pub(super) fn propose(&mut self, sequence: Sequence, request: Option<&Request<'_>>) {
+        self.accept(
+            sequence,
+            request,
+            Request::digest(request, &self.keys),
+            None,
+        );
+        self.mark(sequence, Say::PrePrepare, self.peers());
+    }
+
+    pub(super) fn on_pre_prepare(
+        &mut self,
+        sequence: Sequence,
+        request: Option<&Request<'_>>,
+        digest: Digest,
+        vote: &Vote,
+    ) {
+        if self.maybe_expose(sequence, digest, vote) {
+            return;
+        }
+        if self
+            .slot(sequence)
+            .is_some_and(|slot| slot.stance == Stance::Open)
+        {
+            self.accept(sequence, request, digest, Some(vote));
+            self.mark(sequence, Say::Prepare, self.peers());
+            self.mark_deferred();
+        }
+    }
+
+    /// Votes for a request. The vote leaves when the slot is durable.
+    fn accept(
+        &mut self,
+        sequence: Sequence,
+        request: Option<&Request<'_>>,
+        digest: Digest,
+        primary: Option<&Vote>,
+    ) {
+        let group = self.config.group;
+        let Some(slot) = self.slot_mut(sequence) else {
+            return;
+        };
+        let was_misled = slot.digest.is_some_and(|it| it != digest);
+        if was_misled {
+            slot.clear_votes();
+        }
+        slot.hold(request);
+        if let Some(vote) = primary.filter(|_| !slot.prepares.is_full(group)) {
+            slot.prepares.add(vote, group);
+        }
+        self.storage.mark(Self::bit(sequence));
+        self.vote(sequence, digest);
+        if let Some(request) = request {
+            self.mark_ordered(request);
+        }
+        self.maybe_decide(sequence);
+    }
+
+    /// Signs the own prepare for the request that the slot holds, and counts it.
+    pub(super) fn vote(&mut self, sequence: Sequence, digest: Digest) {
+        let vote = self.sign(&Statement::Prepare(self.view, sequence, digest));
+        if let Some(slot) = self.slot_mut(sequence) {
+            slot.stance = Stance::Voted;
+        }
+        self.count_prepare(sequence, digest, &vote);
+    }
+
+    pub(super) fn mark_ordered(&mut self, request: &Request<'_>) {
+        self.note(request);
+        if let Some(client) = self.clients.get_mut(usize::from(request.client)) {
+            client.is_ordered |= client.request.number() == request.number;
+        }
+    }
+
+    pub(super) fn on_prepare(&mut self, sequence: Sequence, digest: Digest, vote: &Vote) {
+        if !self.maybe_expose(sequence, digest, vote) {
+            self.count_prepare(sequence, digest, vote);
+        }
+    }
+
+    fn count_prepare(&mut self, sequence: Sequence, digest: Digest, vote: &Vote) {
+        let (group, view) = (self.config.group, self.view);
+        let Some(slot) = self.slot_mut(sequence) else {
+            return;
+        };
+        slot.digest = Some(digest);
+        if let Some(certificate) = slot.prepares.add(vote, group)
+            && slot.stance == Stance::Voted
+        {
+            slot.prepared = Some((view, certificate));
+            self.storage.mark(Self::bit(sequence));
+            self.mark(sequence, Say::Commit, self.peers());
+        }
+    }
+
+    pub(super) fn on_commit(&mut self, from: u8, sequence: Sequence, digest: Digest) {
+        if let Some(slot) = self.slot_mut(sequence) {
+            slot.digest = Some(digest);
+            slot.commits.insert(from);
+            self.maybe_decide(sequence);
+        }
+    }
+
+    /// A quorum of commits decides a slot only if this member has the request: a digest cannot be executed.
+    fn maybe_decide(&mut self, sequence: Sequence) {
+        let quorum = self.config.group.quorum();
+        if let Some(slot) = self.slot_mut(sequence)
+            && slot.stance == Stance::Voted
+            && slot.commits.len() >= quorum
+        {
+            slot.is_decided = true;
+            self.advance_decided();
+        }
+    }
+
+    pub(super) fn advance_decided(&mut self) {
+        while self
+            .slot(self.decided + 1)
+            .is_some_and(|slot| slot.is_decided)
+        {
+            self.decided += 1;
+            self.reporters = Set::EMPTY;
+            self.mark_moved();
+        }
+    }
+}

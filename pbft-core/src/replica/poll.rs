@@ -1,0 +1,262 @@
+//! Frames go out. None is queued: the replica notes to whom something is owed, and makes the message when it is asked.
+//!
+//! So memory does not depend on what others send, and a message that has become pointless is never made.
+
+use super::Replica;
+use super::slot::Say;
+use crate::members::{Set, Table};
+use crate::{Frame, Keys, Message, Party, Replicated, Sequence, Service, Status};
+
+/// What can be owed beside slots, new views, evidence and requests.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Tell {
+    Question,
+    Status,
+    ViewChange,
+    Checkpoint,
+    Stable,
+    Fetch,
+}
+
+impl Tell {
+    const ALL: [Tell; 6] = [
+        Tell::Question,
+        Tell::Status,
+        Tell::ViewChange,
+        Tell::Checkpoint,
+        Tell::Stable,
+        Tell::Fetch,
+    ];
+}
+
+/// To whom something is owed. The flags let an idle replica answer with a few comparisons.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(super) struct Owed<const F: usize> {
+    tell: [Set; 6],
+    /// For each member of the basis: to whom its view change is owed.
+    new_view: Table<Set, F>,
+    pub(super) evidence: [Set; F],
+    /// Whether any of the above may be owed.
+    pub(super) has_news: bool,
+    pub(super) has_requests: bool,
+    /// Slots of which something may be owed.
+    slots: u64,
+}
+
+impl<const F: usize> Owed<F> {
+    pub(super) const NOTHING: Self = Owed {
+        tell: [Set::EMPTY; 6],
+        new_view: Table::new(Set::EMPTY),
+        evidence: [Set::EMPTY; F],
+        has_news: false,
+        has_requests: false,
+        slots: 0,
+    };
+
+    pub(super) fn mark(&mut self, tell: Tell, to: Set) {
+        if let Some(owed) = self.tell.get_mut(tell as usize) {
+            owed.extend(to);
+            self.has_news |= !to.is_empty();
+        }
+    }
+
+    /// Forgets what was owed for a view change.
+    pub(super) fn clear_view(&mut self) {
+        self.new_view = Table::new(Set::EMPTY);
+        if let Some(owed) = self.tell.get_mut(Tell::ViewChange as usize) {
+            *owed = Set::EMPTY;
+        }
+    }
+}
+
+/// Which message is next.
+#[derive(Clone, Copy)]
+enum Next {
+    Tell(Tell),
+    NewView(u8),
+    Evidence(usize),
+    Slot(Sequence, Say),
+    Request(usize),
+}
+
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
+    Replica<K, F, W, C, B>
+{
+    /// The next frame and its receiver. A frame that does not fit is lost; [`FRAME_BYTES`](Self::FRAME_BYTES) are always enough.
+    pub fn poll_transmit<'b>(&mut self, buffer: &'b mut [u8]) -> Option<(Party, &'b [u8])> {
+        loop {
+            let (to, next) = self
+                .next_news()
+                .or_else(|| self.next_of_slots())
+                .or_else(|| self.next_request())?;
+            let to = Party::Member(to);
+            let frame = self
+                .message(next)
+                .and_then(|it| self.encode(to, &it, buffer));
+            if let Some(len) = frame.map(<[u8]>::len) {
+                return Some((to, buffer.get(..len)?));
+            }
+        }
+    }
+
+    /// Writes the reply to the latest request of a client; `None` if there is none, or if it does not fit.
+    pub fn reply<'b, S: Service>(
+        &self,
+        client: u16,
+        state: &Replicated<S, C, B>,
+        buffer: &'b mut [u8],
+    ) -> Option<&'b [u8]> {
+        let (number, result) = state.latest(client)?;
+        self.encode(
+            Party::Client(client),
+            &Message::Reply { number, result },
+            buffer,
+        )
+    }
+
+    pub(super) fn encode<'b>(
+        &self,
+        to: Party,
+        message: &Message<'_>,
+        buffer: &'b mut [u8],
+    ) -> Option<&'b [u8]> {
+        let parties = (Party::Member(self.config.me), to);
+        Frame::encode(self.config.group, &self.keys, parties, message, buffer)
+    }
+
+    pub(super) fn mark(&mut self, sequence: Sequence, say: Say, to: Set) {
+        if let Some(owed) = self
+            .slot_mut(sequence)
+            .and_then(|it| it.owed.get_mut(say as usize))
+        {
+            owed.extend(to);
+            self.owed.slots |= Self::bit(sequence);
+        }
+    }
+
+    pub(super) fn mark_new_view(&mut self, to: Set) {
+        for member in self.basis.iter() {
+            let mut owed = self.owed.new_view.get(member).copied().unwrap_or_default();
+            owed.extend(to);
+            self.owed.new_view.set(member, owed);
+        }
+        self.owed.has_news = true;
+    }
+
+    fn next_news(&mut self) -> Option<(u8, Next)> {
+        let owed = &mut self.owed;
+        if !owed.has_news || !self.storage.is_head_durable() {
+            return None;
+        }
+        for (tell, to) in Tell::ALL.into_iter().zip(&mut owed.tell) {
+            if let Some(to) = to.pop() {
+                return Some((to, Next::Tell(tell)));
+            }
+        }
+        for member in self.basis.iter() {
+            let mut rest = owed.new_view.get(member).copied().unwrap_or_default();
+            if let Some(to) = rest.pop() {
+                owed.new_view.set(member, rest);
+                return Some((to, Next::NewView(member)));
+            }
+        }
+        let mut evidence = owed.evidence.iter_mut().enumerate();
+        let next = evidence.find_map(|(index, to)| Some((to.pop()?, Next::Evidence(index))));
+        owed.has_news = next.is_some();
+        next
+    }
+
+    fn next_of_slots(&mut self) -> Option<(u8, Next)> {
+        loop {
+            let ready = self.owed.slots & self.storage.durable_slots();
+            let place = core::num::NonZeroU64::new(ready)?.trailing_zeros();
+            let slot = self.slots.get_mut(place as usize)?;
+            let mut owed = Say::ALL.into_iter().zip(&mut slot.owed);
+            if let Some((to, say)) = owed.find_map(|(say, to)| Some((to.pop()?, say))) {
+                return Some((to, Next::Slot(self.sequence_at(place), say)));
+            }
+            self.owed.slots &= !(1 << place);
+        }
+    }
+
+    fn next_request(&mut self) -> Option<(u8, Next)> {
+        if !self.owed.has_requests {
+            return None;
+        }
+        let mut clients = self.clients.iter_mut().enumerate();
+        let next = clients.find_map(|(index, it)| Some((it.owed.pop()?, Next::Request(index))));
+        self.owed.has_requests = next.is_some();
+        next
+    }
+
+    fn message(&self, next: Next) -> Option<Message<'_>> {
+        match next {
+            Next::Slot(sequence, say) => self.slot_message(sequence, say),
+            Next::Tell(tell) => self.news(tell),
+            Next::NewView(member) => {
+                let change = self.durable_change(member)?;
+                Some(Message::NewView(change.view_change(self.view, member)))
+            }
+            Next::Evidence(index) => self.evidence.get(index)?.map(Message::Evidence),
+            Next::Request(index) => self.clients.get(index)?.request.get().map(Message::Request),
+        }
+    }
+
+    fn news(&self, tell: Tell) -> Option<Message<'_>> {
+        let me = self.config.me;
+        Some(match tell {
+            Tell::Question => Message::Status(Status {
+                is_question: true,
+                ..self.status()
+            }),
+            Tell::Status => Message::Status(self.status()),
+            Tell::ViewChange => {
+                Message::ViewChange(self.durable_change(me)?.view_change(self.view, me))
+            }
+            Tell::Checkpoint => {
+                let (checkpoint, vote) = self.own_checkpoint()?;
+                Message::Checkpoint(checkpoint, vote.signature)
+            }
+            Tell::Stable => {
+                let stable = self.stable.as_ref()?;
+                Message::Stable(stable.checkpoint, stable.certificate.quorum())
+            }
+            Tell::Fetch => Message::Fetch {
+                sequence: self.target()?.sequence,
+                offset: self.transfer.offset,
+            },
+        })
+    }
+
+    fn slot_message(&self, sequence: Sequence, say: Say) -> Option<Message<'_>> {
+        let (slot, view, me) = (self.durable_slot(sequence)?, self.view, self.config.me);
+        let prepare = |signer| {
+            let (digest, vote) = slot.prepare(signer, view)?;
+            Some(Message::Prepare {
+                view,
+                sequence,
+                digest,
+                vote,
+            })
+        };
+        match say {
+            Say::PrePrepare => slot.pre_prepare(me, view, sequence, self.claim(sequence)),
+            Say::Prepare => prepare(me),
+            Say::Relay => prepare(self.primary()),
+            Say::Commit => Some(Message::Commit {
+                view,
+                sequence,
+                digest: slot.commit(view)?,
+            }),
+            Say::Certificate => slot.certificate(sequence),
+            Say::Decided => {
+                let request = self
+                    .slot(sequence)
+                    .filter(|it| it.is_decided)?
+                    .request
+                    .get();
+                Some(Message::Decided { sequence, request })
+            }
+        }
+    }
+}

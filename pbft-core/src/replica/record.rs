@@ -1,0 +1,255 @@
+//! The records of the journal, and the restart from them.
+//!
+//! A record has the slots that have changed. If the view or the stable checkpoint has changed, it has a head and all slots, and
+//! stands for all records before it. The own disk is trusted, behind the driver's checksum, so signatures are not checked again.
+
+use core::fmt;
+
+use super::Replica;
+use super::checkpoint::Proven;
+use super::slot::{Slot, Stance};
+use super::view::Change;
+use crate::bytes::{Reader, Writer};
+use crate::members::Set;
+use crate::proof::Certificate;
+use crate::request::Held;
+use crate::{
+    Checkpoint, Config, ConfigError, Instant, Keys, Prepared, Quorum, Replicated, Request, Service,
+    ViewChange,
+};
+
+/// A replica that is being read back: give it all records, load the snapshot that it names, and finish.
+#[derive(Clone, Debug)]
+pub struct Recovery<K, const F: usize, const W: usize, const C: usize, const B: usize> {
+    replica: Replica<K, F, W, C, B>,
+    has_head: bool,
+    /// The first record that was refused spoils the whole.
+    error: Option<RestoreError>,
+}
+
+/// Why a replica cannot go on from what is stored.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RestoreError {
+    /// The journal is that of another member or group, or was written with another `W`, `C` or `B`. Use the right disk and settings.
+    Foreign,
+    /// A record is damaged, or the first one is missing.
+    Damaged,
+    /// The state is not that of the checkpoint: the snapshot is damaged, or [`Service::load`] does not undo [`Service::save`].
+    Snapshot,
+}
+
+impl fmt::Display for RestoreError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Foreign => "the journal is of another member or group, or of other capacities",
+            Self::Damaged => "the journal is damaged",
+            Self::Snapshot => "the snapshot is damaged, or the service cannot load what it saves",
+        })
+    }
+}
+
+impl core::error::Error for RestoreError {}
+
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
+    Recovery<K, F, W, C, B>
+{
+    /// Begins. The seed must differ at each start. Without any record the result is that of [`Replica::found`].
+    ///
+    /// # Errors
+    ///
+    /// See [`ConfigError`].
+    pub fn new(config: Config, keys: K, seed: u64) -> Result<Self, ConfigError> {
+        Ok(Recovery {
+            replica: Replica::blank(config, keys, seed)?,
+            has_head: false,
+            error: None,
+        })
+    }
+
+    /// Takes the next record, the oldest first. [`finish`](Recovery::finish) reports what was wrong with it.
+    pub fn read(&mut self, record: &[u8]) {
+        if self.error.is_none() {
+            self.error = self.read_record(&mut Reader(record)).err();
+        }
+    }
+
+    /// The snapshot to load. With `None` the state is the default one.
+    pub fn stable(&self) -> Option<Checkpoint> {
+        self.replica.stable().filter(|_| self.error.is_none())
+    }
+
+    /// The replica, which goes on from this state.
+    ///
+    /// # Errors
+    ///
+    /// See [`RestoreError`].
+    pub fn finish<S: Service>(
+        self,
+        now: Instant,
+        state: &Replicated<S, C, B>,
+    ) -> Result<Replica<K, F, W, C, B>, RestoreError> {
+        let Recovery {
+            mut replica, error, ..
+        } = self;
+        error.map_or(Ok(()), Err)?;
+        if replica
+            .stable()
+            .is_some_and(|it| it != state.checkpoint(it.sequence, &replica.keys))
+        {
+            return Err(RestoreError::Snapshot);
+        }
+        replica.begin(now);
+        replica.take_sessions(state);
+        replica.resume();
+        Ok(replica)
+    }
+
+    fn read_record(&mut self, from: &mut Reader<'_>) -> Result<(), RestoreError> {
+        if from.flag().ok_or(RestoreError::Damaged)? {
+            let owner = from.array().ok_or(RestoreError::Damaged)?;
+            if *owner != self.replica.owner() {
+                return Err(RestoreError::Foreign);
+            }
+            self.replica.read_head(from).ok_or(RestoreError::Damaged)?;
+            self.has_head = true;
+        }
+        while !from.0.is_empty() {
+            self.replica.read_slot(from).ok_or(RestoreError::Damaged)?;
+        }
+        self.has_head.then_some(()).ok_or(RestoreError::Damaged)
+    }
+}
+
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
+    Replica<K, F, W, C, B>
+{
+    /// The group, the member and the capacities.
+    fn owner(&self) -> [u8; 20] {
+        let mut bytes = [0; 20];
+        let mut out = Writer::new(&mut bytes);
+        // The fields add up to the length of the array, and `blank` has checked the capacities.
+        out.put(&self.config.group.to_bytes());
+        out.put(&[self.config.me, u8::try_from(W).unwrap_or(0)]);
+        out.u16(u16::try_from(C).unwrap_or(0));
+        out.u16(u16::try_from(B).unwrap_or(0));
+        bytes
+    }
+
+    pub(super) fn write_head(&self, out: &mut Writer<'_>) -> Option<()> {
+        out.put(&self.owner())?;
+        out.view(self.view)?;
+        out.flag(self.is_established)?;
+        out.option(self.stable.as_ref(), |stable, out| {
+            stable.checkpoint.write(out)?;
+            stable.certificate.quorum().write(out)
+        })?;
+        let basis = if self.is_established {
+            self.basis
+        } else {
+            Set::EMPTY
+        };
+        out.u8(u8::try_from(basis.len()).ok()?)?;
+        basis
+            .iter()
+            .try_for_each(|it| self.changes.get(it)?.get(self.view, it).write(out))
+    }
+
+    fn read_head(&mut self, from: &mut Reader<'_>) -> Option<()> {
+        (self.view, self.is_established) = (from.view()?, from.flag()?);
+        self.stable = from.option(|from| {
+            let checkpoint = Checkpoint::read(from)?;
+            Some(Proven {
+                checkpoint,
+                certificate: Certificate::new(Quorum::read(from)?),
+            })
+        })?;
+        self.slots.fill(Slot::EMPTY);
+        self.basis = Set::EMPTY;
+        for _ in 0..from.u8()? {
+            let change = ViewChange::read(from)?;
+            let is_sound = change.view == self.view && change.claims.len() == W;
+            (is_sound && change.vote.signer < self.config.group.members()).then_some(())?;
+            self.changes.set(change.vote.signer, Change::new(&change));
+            self.basis.insert(change.vote.signer);
+        }
+        let has_new_view = self.is_established && self.view > 0;
+        let expected = if has_new_view {
+            self.config.group.quorum()
+        } else {
+            0
+        };
+        (self.basis.len() == expected).then_some(())
+    }
+
+    pub(super) fn write_slots(&self, slots: u64, out: &mut Writer<'_>) -> Option<()> {
+        for sequence in self.sequences(slots) {
+            let slot = self.slot(sequence)?;
+            if slot.stance == Stance::Open && slot.prepared.is_none() && !slot.is_decided {
+                continue;
+            }
+            out.u64(sequence)?;
+            out.u8(slot.stance as u8)?;
+            out.flag(slot.is_decided)?;
+            out.option(slot.request.get().as_ref(), Request::write)?;
+            out.option(slot.certificate().as_ref(), Prepared::write)?;
+        }
+        Some(())
+    }
+
+    fn read_slot(&mut self, from: &mut Reader<'_>) -> Option<()> {
+        let sequence = from.sequence()?;
+        let stance =
+            *[Stance::Open, Stance::Voted, Stance::Overruled].get(usize::from(from.u8()?))?;
+        let is_decided = from.flag()?;
+        let (request, prepared) = (from.option(Request::read)?, from.option(Prepared::read)?);
+        let is_sound = request.as_ref().is_none_or(Self::has_room_for)
+            && (self.is_established || stance == Stance::Open)
+            && prepared.is_none_or(|it| {
+                it.view < self.view || (it.view == self.view && stance == Stance::Voted)
+            });
+        *self.slot_mut(sequence).filter(|_| is_sound)? = Slot {
+            request: Held::new(request.as_ref()),
+            prepared: prepared.map(|it| (it.view, Certificate::new(it.quorum))),
+            is_decided,
+            stance,
+            ..Slot::EMPTY
+        };
+        Some(())
+    }
+
+    /// Makes again what was not stored: digests, the own signatures, and the clocks of requests.
+    fn resume(&mut self) {
+        (self.executed, self.decided) = (self.low(), self.low());
+        for sequence in self.window() {
+            let Some(&Slot {
+                request: held,
+                stance,
+                ref prepared,
+                ..
+            }) = self.slot(sequence)
+            else {
+                continue;
+            };
+            let is_prepared = prepared
+                .as_ref()
+                .is_some_and(|(view, _)| *view == self.view);
+            let request = held.get();
+            match (&request, stance) {
+                (Some(request), Stance::Voted) => self.mark_ordered(request),
+                (Some(request), Stance::Open | Stance::Overruled) => self.note(request),
+                (None, _) => {}
+            }
+            let digest = Request::digest(request.as_ref(), &self.keys);
+            if let Some(slot) = self.slot_mut(sequence).filter(|_| is_prepared) {
+                slot.digest = Some(digest);
+            } else if stance == Stance::Voted {
+                self.vote(sequence, digest);
+            }
+        }
+        self.advance_decided();
+        if !self.is_established {
+            self.begin_change();
+        }
+        self.maybe_propose();
+    }
+}

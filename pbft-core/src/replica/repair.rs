@@ -1,0 +1,167 @@
+//! Makes up for lost frames: members tell each other what they have, and send what the other lacks, `[Castro02]`.
+//!
+//! No message is kept for this; each is made from the state again. A member asks all others while it has unfinished work, and
+//! otherwise those that were not level with it. So an idle group falls silent.
+
+use super::Replica;
+use super::poll::Tell;
+use super::slot::{Say, Stance};
+use crate::members::Set;
+use crate::{Digest, Keys, Request, Sequence, Status};
+
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
+    Replica<K, F, W, C, B>
+{
+    pub(super) fn arm_tick(&mut self) {
+        if self.tick.is_none() {
+            self.tick = Some(self.now.saturating_add(self.config.retransmit_interval));
+        }
+    }
+
+    /// The own status has changed, so nobody is known to be level.
+    pub(super) fn mark_moved(&mut self) {
+        self.level = Set::EMPTY;
+        self.arm_tick();
+    }
+
+    pub(super) fn mark_question(&mut self, to: Set) {
+        self.owed.mark(Tell::Question, to);
+    }
+
+    /// What came too early may fit now.
+    pub(super) fn mark_deferred(&mut self) {
+        self.owed
+            .mark(Tell::Status, core::mem::take(&mut self.deferred));
+    }
+
+    pub(super) fn on_tick(&mut self) {
+        let peers = self.peers();
+        let mut asked = if self.is_busy() {
+            peers
+        } else {
+            peers.without(self.level)
+        };
+        asked.extend(core::mem::take(&mut self.deferred));
+        self.mark_question(asked);
+        self.tend_transfer();
+        // A request that only some members know goes to all. Then the primary orders it, or all suspect the primary together.
+        for client in &mut self.clients {
+            if client.waits()
+                && self.now.saturating_since(client.since) >= self.config.retransmit_interval
+            {
+                client.owed = peers;
+                self.owed.has_requests = true;
+            }
+        }
+        self.tick = None;
+        if !asked.is_empty() {
+            self.arm_tick();
+        }
+    }
+
+    fn is_busy(&self) -> bool {
+        let is_unfinished = |slot: &super::Slot<F, B>| {
+            slot.stance == Stance::Voted
+                && !(slot.is_decided && slot.prepared_view() == Some(self.view))
+        };
+        !self.is_established
+            || self.ballot.is_own
+            || self.proven.is_some()
+            || self.clients.iter().any(|client| client.waits())
+            || self.slots.iter().any(is_unfinished)
+    }
+
+    pub(super) fn status(&self) -> Status {
+        let mut status = Status {
+            view: self.view,
+            is_established: self.is_established,
+            stable: self.low(),
+            decided: self.decided,
+            liars: self.liars().0,
+            ..Status::default()
+        };
+        for (place, slot) in self.slots.iter().enumerate() {
+            let is_prepared =
+                slot.prepared_view() == Some(self.view) || slot.stance == Stance::Overruled;
+            status.accepted |= u64::from(slot.stance != Stance::Open) << place;
+            status.prepared |= u64::from(is_prepared) << place;
+            status.committed |= u64::from(slot.is_decided) << place;
+        }
+        status
+    }
+
+    pub(super) fn on_status(&mut self, from: u8, status: &Status) {
+        self.on_view_seen(from, status.view);
+        let to = Set::one(from);
+        let summary = |it: &Status| (it.view, it.is_established, it.stable, it.decided, it.liars);
+        self.level = self.level.without(to);
+        if summary(status) == summary(&self.status()) {
+            self.level.insert(from);
+        }
+        if status.is_question {
+            self.owed.mark(Tell::Status, to);
+        }
+        if status.stable < self.low() {
+            self.owed.mark(Tell::Stable, to);
+        } else if status.stable == self.low() && self.ballot.is_own {
+            self.owed.mark(Tell::Checkpoint, to);
+        }
+        self.mark(status.decided + 1, Say::Decided, to);
+        self.mark_evidence(Set(status.liars), to);
+        let lacks_new_view = (status.view, status.is_established) < (self.view, true);
+        if lacks_new_view && self.is_primary() {
+            self.mark_new_view(to);
+        } else if lacks_new_view && !self.is_established && from == self.primary() {
+            self.mark_change();
+        }
+        if status.view == self.view {
+            self.mark_votes(status, to);
+        }
+    }
+
+    /// Owes a member of the same view the votes that it lacks.
+    fn mark_votes(&mut self, status: &Status, to: Set) {
+        let theirs = status.stable + 1..status.stable + 1 + W as u64;
+        for sequence in self.window().filter(|it| theirs.contains(it)) {
+            let lacks = |slots: u64| slots & Self::bit(sequence) == 0;
+            if lacks(status.prepared) {
+                match (self.is_primary(), lacks(status.accepted)) {
+                    (true, true) => self.mark(sequence, Say::PrePrepare, to),
+                    (true, false) | (false, true) => self.mark(sequence, Say::Prepare, to),
+                    (false, false) => {
+                        self.mark(sequence, Say::Prepare, to);
+                        self.mark(sequence, Say::Relay, to);
+                    }
+                }
+            }
+            if lacks(status.committed) {
+                self.mark(sequence, Say::Commit, to);
+            }
+        }
+    }
+
+    /// This is how a member follows that has missed a proposal or has left the view: f + 1 members include an honest one.
+    pub(super) fn on_decided(
+        &mut self,
+        from: u8,
+        sequence: Sequence,
+        request: Option<&Request<'_>>,
+        digest: Digest,
+    ) {
+        self.reports.set(from, digest);
+        self.reporters.insert(from);
+        if self.reports.count(self.reporters, |it| *it == digest) <= self.config.group.liars_max() {
+            return;
+        }
+        let Some(slot) = self.slot_mut(sequence) else {
+            return;
+        };
+        if slot.stance == Stance::Voted && !slot.request.is(request) {
+            slot.stance = Stance::Overruled;
+        }
+        slot.hold(request);
+        slot.is_decided = true;
+        self.advance_decided();
+        self.owed.mark(Tell::Status, self.peers());
+    }
+}

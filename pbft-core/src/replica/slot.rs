@@ -1,0 +1,112 @@
+//! What a replica knows of one sequence number: one request, the best certificate for it, and the votes of the current view.
+//!
+//! # Deviations
+//!
+//! The paper keeps every request and certificate until the checkpoint. A slot keeps one request, and drops its certificate when it
+//! takes another request. That is safe. Suppose a request is committed in some view. Then all certificates from that view on are for
+//! that request, and so are all proposals that an honest member accepts later, see [`view`](super::view). So no honest member ever
+//! drops a certificate on which a commit rests.
+
+use crate::members::Set;
+use crate::proof::{Certificate, Tally};
+use crate::request::Held;
+use crate::{Digest, Prepared, Request, View, Vote};
+
+/// What this member has said about the slot in the current view.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) enum Stance {
+    /// Nothing.
+    Open,
+    /// It has voted for the request that the slot holds.
+    Voted,
+    /// It has voted, and then learned that another request was decided. It says no more.
+    Overruled,
+}
+
+/// What can be owed about a slot.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Say {
+    PrePrepare,
+    Prepare,
+    Commit,
+    /// The primary's vote, which exposes a primary that has told the receiver something else.
+    Relay,
+    Certificate,
+    Decided,
+}
+
+impl Say {
+    pub(super) const ALL: [Say; 6] = [
+        Say::PrePrepare,
+        Say::Prepare,
+        Say::Commit,
+        Say::Relay,
+        Say::Certificate,
+        Say::Decided,
+    ];
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) struct Slot<const F: usize, const B: usize> {
+    pub(super) request: Held<B>,
+    /// For `request`, from the latest view that is known to have one.
+    pub(super) prepared: Option<(View, Certificate<F>)>,
+    pub(super) is_decided: bool,
+    pub(super) stance: Stance,
+    /// What the votes below are for. Until this member votes, it is the first digest that anybody named.
+    pub(super) digest: Option<Digest>,
+    pub(super) prepares: Tally<F>,
+    pub(super) commits: Set,
+    /// To whom each [`Say`] is owed.
+    pub(super) owed: [Set; 6],
+}
+
+impl<const F: usize, const B: usize> Slot<F, B> {
+    pub(super) const EMPTY: Self = Slot {
+        request: Held::NULL,
+        prepared: None,
+        is_decided: false,
+        stance: Stance::Open,
+        digest: None,
+        prepares: Tally::EMPTY,
+        commits: Set::EMPTY,
+        owed: [Set::EMPTY; 6],
+    };
+
+    /// Takes a request. The certificate goes if it is for another one.
+    pub(super) fn hold(&mut self, request: Option<&Request<'_>>) {
+        if !self.request.is(request) {
+            (self.request, self.prepared) = (Held::new(request), None);
+        }
+    }
+
+    /// Forgets the votes of others.
+    pub(super) const fn clear_votes(&mut self) {
+        (self.digest, self.prepares, self.commits) = (None, Tally::EMPTY, Set::EMPTY);
+    }
+
+    /// Whether it may still take this request.
+    pub(super) fn allows(&self, request: Option<&Request<'_>>) -> bool {
+        !self.is_decided || self.request.is(request)
+    }
+
+    pub(super) fn prepared_view(&self) -> Option<View> {
+        self.prepared.as_ref().map(|(view, _)| *view)
+    }
+
+    pub(super) fn certificate(&self) -> Option<Prepared<'_>> {
+        let (view, certificate) = self.prepared.as_ref()?;
+        Some(Prepared {
+            view: *view,
+            quorum: certificate.quorum(),
+        })
+    }
+
+    /// The prepare of a member in the current view, for `digest`.
+    pub(super) fn vote(&self, signer: u8, view: View) -> Option<Vote> {
+        match &self.prepared {
+            Some((of, certificate)) if *of == view => certificate.find(signer),
+            _ => self.prepares.find(signer),
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! The view change: the members replace a primary, and keep every request that may have been committed, `[Castro99 §4.4]`.
+//!
+//! A member that leaves a view signs a claim for each slot: the view of its certificate. The next primary collects a quorum of such
+//! view changes, and sends them to all as its new view. A backup then accepts a proposal for a slot only with a certificate that is at
+//! least as late as every claim for that slot. Without a claim the primary is free; it fills gaps with null requests.
+//!
+//! Why that is safe: a request that was committed in view v has certificates at a quorum. Every later new view has an honest member
+//! of that quorum. That member claims v or later, or has a checkpoint beyond the slot, which closes the slot. By induction over the
+//! views, every certificate from v on is for the same request.
+//!
+//! # Deviations
+//!
+//! In the paper a view change contains its certificates, and a new view contains a quorum of view changes: kilobytes. Here they
+//! travel one by one, as the timeout certificates of `[Gelashvili22]` do. The primary counts a view change only when it has a
+//! certificate for each claim, so a false claim costs the liar its own vote and hides no other. A certificate comes with its request,
+//! so the primary never has to propose a request that nobody has any more.
+
+use super::Replica;
+use super::slot::{Say, Stance};
+use crate::bytes::{VIEW_MAX, copy};
+use crate::members::Set;
+use crate::proof::Certificate;
+use crate::request::Held;
+use crate::{Instant, Keys, Prepared, Request, Sequence, Signature, View, ViewChange, Vote};
+
+/// A [`ViewChange`] for the current view that is kept.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) struct Change<const W: usize> {
+    stable: Sequence,
+    claims: [[u8; 4]; W],
+    signature: Signature,
+}
+
+impl<const W: usize> Change<W> {
+    pub(super) const NONE: Self = Change {
+        stable: 0,
+        claims: [[0; 4]; W],
+        signature: Signature([0; 64]),
+    };
+
+    pub(super) fn new(change: &ViewChange<'_>) -> Self {
+        let mut claims = [[0; 4]; W];
+        copy(&mut claims, change.claims);
+        Change {
+            stable: change.stable,
+            claims,
+            signature: change.vote.signature,
+        }
+    }
+
+    pub(super) const fn get(&self, view: View, signer: u8) -> ViewChange<'_> {
+        let vote = Vote {
+            signer,
+            signature: self.signature,
+        };
+        ViewChange {
+            view,
+            stable: self.stable,
+            claims: &self.claims,
+            vote,
+        }
+    }
+
+    fn claim(&self, sequence: Sequence) -> Option<View> {
+        let index = usize::try_from(sequence.checked_sub(self.stable + 1)?).ok()?;
+        View::from_le_bytes(*self.claims.get(index)?).checked_sub(1)
+    }
+}
+
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
+    Replica<K, F, W, C, B>
+{
+    /// Leaves the view, as a timeout does. The primary changes when f + 1 members have left.
+    ///
+    /// A primary can delay each request by a little less than the view timeout. An application that expects more of it calls this on
+    /// all members, `[Clement09]`. A member that leaves alone goes on executing, but votes again only in a later view.
+    pub fn suspect(&mut self, now: Instant) {
+        self.advance(now);
+        self.become_changing(self.view + 1);
+    }
+
+    /// Whether it is the primary of a view that it has yet to establish.
+    pub(super) fn is_collecting(&self) -> bool {
+        !self.is_established && self.primary() == self.config.me
+    }
+
+    /// When the view is given up.
+    pub(super) fn view_deadline(&self) -> Option<Instant> {
+        let since = match self.is_established {
+            true => self
+                .clients
+                .iter()
+                .filter(|it| it.waits())
+                .map(|it| it.since)
+                .min(),
+            false => self.changing_since,
+        };
+        let since = since.filter(|_| self.view < VIEW_MAX)?;
+        Some(since.saturating_add(self.patience))
+    }
+
+    /// The latest view in which a member of the new view has prepared a slot.
+    pub(super) fn claim(&self, sequence: Sequence) -> Option<View> {
+        let claim = |member| self.changes.get(member)?.claim(sequence);
+        self.basis.iter().filter_map(claim).max()
+    }
+
+    /// Whether the new view allows a proposal that has a certificate of this view, or none.
+    pub(super) fn is_justified(&self, sequence: Sequence, prepared: Option<View>) -> bool {
+        let is_closed = self.changes.count(self.basis, |it| sequence <= it.stable) > 0;
+        !is_closed && self.claim(sequence) <= prepared && prepared <= Some(self.view)
+    }
+
+    /// A member is in this view. One of any f + 1 members is honest, so the replica follows that many, `[Castro99 §4.5.2]`.
+    pub(super) fn on_view_seen(&mut self, from: u8, view: View) {
+        if self.views.get(from).is_none_or(|known| *known >= view) {
+            return;
+        }
+        self.views.set(from, view);
+        let has_honest = |view: &View| self.reached(*view) > self.config.group.liars_max();
+        let views = self
+            .peers()
+            .iter()
+            .filter_map(|it| self.views.get(it).copied());
+        match views.filter(has_honest).max() {
+            Some(view) if view > self.view => self.become_changing(view),
+            _ => self.maybe_start_clock(),
+        }
+    }
+
+    /// How many others have entered this view or a later one.
+    fn reached(&self, view: View) -> usize {
+        self.views.count(self.peers(), |known| *known >= view)
+    }
+
+    /// The clock of a view change starts only when a quorum is there, so a member that is alone does not run away.
+    fn maybe_start_clock(&mut self) {
+        if !self.is_established && self.reached(self.view) + 1 >= self.config.group.quorum() {
+            self.changing_since.get_or_insert(self.now);
+        }
+    }
+
+    pub(super) fn become_changing(&mut self, view: View) {
+        if view > VIEW_MAX {
+            return;
+        }
+        let (group, liars) = (self.config.group, self.liars());
+        let is_honest = |view: &View| !liars.contains(group.primary(*view));
+        let view = (view..=VIEW_MAX)
+            .take(F + 1)
+            .find(is_honest)
+            .unwrap_or(view);
+        (self.view, self.is_established) = (view, false);
+        (self.basis, self.changing_since) = (Set::EMPTY, None);
+        self.patience = self
+            .patience
+            .saturating_mul(2)
+            .min(self.config.view_timeout_max);
+        for slot in &mut self.slots {
+            slot.clear_votes();
+            (slot.stance, slot.owed) = (Stance::Open, Default::default());
+        }
+        self.clients.iter_mut().for_each(|it| it.is_ordered = false);
+        self.owed.clear_view();
+        self.storage.mark_all();
+        self.mark_question(self.peers());
+        self.mark_moved();
+        self.begin_change();
+    }
+
+    /// Does the own part of a view change, also after a restart.
+    pub(super) fn begin_change(&mut self) {
+        self.maybe_start_clock();
+        if self.is_collecting() {
+            self.maybe_establish();
+        } else {
+            self.sign_change();
+            self.mark_change();
+        }
+    }
+
+    fn sign_change(&mut self) {
+        let mut change = Change {
+            stable: self.low(),
+            ..Change::NONE
+        };
+        for (claim, sequence) in change.claims.iter_mut().zip(self.window()) {
+            let view = self.slot(sequence).and_then(|slot| slot.prepared_view());
+            *claim = view.map_or(0, |view| view + 1).to_le_bytes();
+        }
+        let statement = change.get(self.view, self.config.me).statement(&self.keys);
+        change.signature = self.sign(&statement).signature;
+        self.changes.set(self.config.me, change);
+    }
+
+    /// The primary is owed the view change and its certificates.
+    pub(super) fn mark_change(&mut self) {
+        let primary = Set::one(self.primary());
+        self.owed.mark(super::poll::Tell::ViewChange, primary);
+        for sequence in self.window() {
+            self.mark(sequence, Say::Certificate, primary);
+        }
+    }
+
+    /// A view change has come to the primary, or from it as a piece of the new view.
+    pub(super) fn on_change(&mut self, change: &ViewChange<'_>) {
+        self.changes.set(change.vote.signer, Change::new(change));
+        self.basis.insert(change.vote.signer);
+        if self.is_collecting() {
+            self.maybe_establish();
+        } else if self.basis.len() >= self.config.group.quorum() {
+            self.become_established();
+        }
+    }
+
+    pub(super) fn on_certificate(
+        &mut self,
+        sequence: Sequence,
+        request: Option<&Request<'_>>,
+        prepared: Prepared<'_>,
+    ) {
+        if let Some(slot) = self.slot_mut(sequence) {
+            slot.hold(request);
+            slot.prepared = Some((prepared.view, Certificate::new(prepared.quorum)));
+            self.storage.mark(Self::bit(sequence));
+            self.maybe_establish();
+        }
+    }
+
+    /// Whether the primary could prove all that a view change says.
+    fn is_backed(&self, change: &Change<W>) -> bool {
+        let prepared = |sequence| self.slot(sequence)?.prepared_view();
+        change.stable <= self.low() && self.window().all(|it| change.claim(it) <= prepared(it))
+    }
+
+    pub(super) fn maybe_establish(&mut self) {
+        if !self.is_collecting() {
+            return;
+        }
+        let quorum = self.config.group.quorum();
+        let mut basis = Set::one(self.config.me);
+        for member in self.basis.iter() {
+            if basis.len() < quorum
+                && self
+                    .changes
+                    .get(member)
+                    .is_some_and(|it| self.is_backed(it))
+            {
+                basis.insert(member);
+            }
+        }
+        if basis.len() < quorum {
+            return;
+        }
+        // The own view change is made last, so it claims every certificate that was collected.
+        self.sign_change();
+        self.basis = basis;
+        self.become_established();
+        self.mark_new_view(self.peers());
+        let last = self.window().rfind(|it| self.claim(*it).is_some());
+        for sequence in self.low() + 1..last.map_or(0, |last| last + 1) {
+            let slot = self
+                .slot(sequence)
+                .filter(|it| it.prepared.is_some() || it.is_decided);
+            let held = slot.map_or(Held::NULL, |slot| slot.request);
+            self.propose(sequence, held.get().as_ref());
+        }
+        self.maybe_propose();
+    }
+
+    fn become_established(&mut self) {
+        (self.is_established, self.changing_since) = (true, None);
+        self.clients.iter_mut().for_each(|it| it.since = self.now);
+        self.owed.clear_view();
+        self.storage.mark_all();
+        self.mark_deferred();
+        self.mark_moved();
+    }
+}

@@ -1,0 +1,126 @@
+//! What a client wants, with its signature.
+//!
+//! A request is signed and not only tagged. Otherwise a client could make one that the primary accepts and the backups refuse, and
+//! so cause one view change after the other, `[Clement09]`.
+
+use crate::bytes::{Reader, Writer, copy};
+use crate::keys::domain;
+use crate::{Digest, Group, Keys, Party, Signature, Statement, Verifier};
+
+/// A command of a client. Where a request is optional, `None` is the null request, which fills a gap and does nothing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Request<'a> {
+    /// The client.
+    pub client: u16,
+    /// Larger than that of every earlier request of this client, and not 0.
+    pub number: u64,
+    /// What the service is to do.
+    pub command: &'a [u8],
+    /// Of the client.
+    pub signature: Signature,
+}
+
+impl<'a> Request<'a> {
+    /// A request, signed with the keys of its client.
+    pub fn new(
+        group: Group,
+        keys: &impl Keys,
+        client: u16,
+        number: u64,
+        command: &'a [u8],
+    ) -> Self {
+        let mut request = Request {
+            client,
+            number,
+            command,
+            signature: Signature([0; 64]),
+        };
+        let digest = Request::digest(Some(&request), keys);
+        request.signature = Statement::Request(digest).sign(group, keys);
+        request
+    }
+
+    /// What members vote on. It covers all but the signature.
+    pub fn digest(request: Option<&Self>, verifier: &impl Verifier) -> Digest {
+        request.map_or(Digest::NULL, |it| {
+            let (client, number) = (it.client.to_le_bytes(), it.number.to_le_bytes());
+            verifier.digest(&[domain::REQUEST, &client, &number, it.command])
+        })
+    }
+
+    pub(crate) fn is_signed(&self, digest: Digest, group: Group, verifier: &impl Verifier) -> bool {
+        let statement = Statement::Request(digest).to_bytes(group);
+        verifier.verify(Party::Client(self.client), &statement, &self.signature)
+    }
+
+    pub(crate) fn read(from: &mut Reader<'a>) -> Option<Self> {
+        Some(Request {
+            client: from.u16()?,
+            number: from.u64().filter(|number| *number > 0)?,
+            command: from.bytes()?,
+            signature: Signature(*from.array()?),
+        })
+    }
+
+    pub(crate) fn write(&self, out: &mut Writer<'_>) -> Option<()> {
+        out.u16(self.client)?;
+        out.u64(self.number)?;
+        out.bytes(self.command)?;
+        out.put(&self.signature.0)
+    }
+}
+
+/// A request of at most `B` bytes that is kept, or the null request. The number is kept as bytes, which need no padding.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct Held<const B: usize> {
+    client: u16,
+    len: u16,
+    number: [u8; 8],
+    command: [u8; B],
+    signature: Signature,
+}
+
+impl<const B: usize> Held<B> {
+    pub(crate) const NULL: Self = Held {
+        client: 0,
+        len: 0,
+        number: [0; 8],
+        command: [0; B],
+        signature: Signature([0; 64]),
+    };
+
+    /// The caller has checked that the command fits.
+    pub(crate) fn new(request: Option<&Request<'_>>) -> Self {
+        let mut held = Self::NULL;
+        if let Some(request) = request {
+            held.client = request.client;
+            held.len = u16::try_from(request.command.len()).unwrap_or(0);
+            held.number = request.number.to_le_bytes();
+            copy(&mut held.command, request.command);
+            held.signature = request.signature;
+        }
+        held
+    }
+
+    /// 0 for the null request.
+    pub(crate) const fn number(&self) -> u64 {
+        u64::from_le_bytes(self.number)
+    }
+
+    pub(crate) fn get(&self) -> Option<Request<'_>> {
+        (self.number() > 0).then_some(Request {
+            client: self.client,
+            number: self.number(),
+            command: self.command.get(..usize::from(self.len))?,
+            signature: self.signature,
+        })
+    }
+
+    /// Whether both have the same digest.
+    pub(crate) fn is(&self, other: Option<&Request<'_>>) -> bool {
+        other.map_or(self.number() == 0, |other| {
+            (self.client, self.number()) == (other.client, other.number)
+                && self.command.get(..usize::from(self.len)) == Some(other.command)
+        })
+    }
+}

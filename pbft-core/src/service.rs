@@ -1,0 +1,146 @@
+//! The state that members replicate: a service that users write, and the sessions of its clients.
+//!
+//! The sessions are part of every snapshot and of its digest. Otherwise a member that has fetched a snapshot would execute an old
+//! request again, and a liar could hand out false sessions with a true state.
+
+use crate::bytes::copy;
+use crate::keys::domain;
+use crate::{Checkpoint, Digest, Request, Sequence, Verifier};
+
+/// A snapshot is hashed in blocks of this length, so a part can be checked without the parts before it in memory.
+pub(crate) const BLOCK_BYTES: usize = 128;
+
+/// What commands do. The result must follow from the state and the command alone: no time, no chance, no order of a `HashMap`.
+pub trait Service: Default {
+    /// Executes a command, writes its result to the front of `result`, and says its length. Clients may lie, so the command can be
+    /// any bytes.
+    fn execute(&mut self, client: u16, command: &[u8], result: &mut [u8]) -> usize;
+
+    /// Gives all of the state to `out`, in pieces of any length. Equal states must give equal bytes.
+    fn save(&self, out: &mut impl FnMut(&[u8]));
+
+    /// Reads what [`save`](Service::save) wrote. `read` fills a buffer with the next bytes, or gives `None` at the end.
+    fn load(read: &mut impl FnMut(&mut [u8]) -> Option<()>) -> Option<Self>;
+}
+
+/// A service with a session for each of `C` clients. A session has the latest number and its result of at most `B` bytes.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct Replicated<S, const C: usize, const B: usize> {
+    sessions: [Session<B>; C],
+    service: S,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+struct Session<const B: usize> {
+    number: u64,
+    len: u16,
+    result: [u8; B],
+}
+
+impl<const B: usize> Session<B> {
+    const NEW: Self = Session {
+        number: 0,
+        len: 0,
+        result: [0; B],
+    };
+
+    fn result(&self) -> &[u8] {
+        self.result.get(..usize::from(self.len)).unwrap_or_default()
+    }
+}
+
+impl<S: Default, const C: usize, const B: usize> Default for Replicated<S, C, B> {
+    fn default() -> Self {
+        Replicated {
+            sessions: [Session::NEW; C],
+            service: S::default(),
+        }
+    }
+}
+
+impl<S: Service, const C: usize, const B: usize> Replicated<S, C, B> {
+    /// Executes a committed request, unless its client has had this number or a later one. Says whether it did.
+    pub fn execute(&mut self, request: &Request<'_>) -> bool {
+        let Request {
+            client,
+            number,
+            command,
+            ..
+        } = *request;
+        let session = self.sessions.get_mut(usize::from(client));
+        let Some(session) = session.filter(|session| session.number < number) else {
+            return false;
+        };
+        let mut result = [0; B];
+        let len = self.service.execute(client, command, &mut result).min(B);
+        *session = Session::NEW;
+        session.number = number;
+        session.len = u16::try_from(len).unwrap_or(0);
+        copy(&mut session.result, result.get(..len).unwrap_or_default());
+        true
+    }
+
+    /// The service.
+    pub const fn service(&self) -> &S {
+        &self.service
+    }
+
+    /// The number and the result of the latest request of a client that was executed.
+    pub fn latest(&self, client: u16) -> Option<(u64, &[u8])> {
+        let session = self.sessions.get(usize::from(client))?;
+        (session.number > 0).then(|| (session.number, session.result()))
+    }
+
+    /// Gives the snapshot to `out`: the sessions, then the service.
+    pub fn save(&self, out: &mut impl FnMut(&[u8])) {
+        for session in &self.sessions {
+            out(&session.number.to_le_bytes());
+            out(&session.len.to_le_bytes());
+            out(session.result());
+        }
+        self.service.save(out);
+    }
+
+    /// Reads a snapshot, as [`Service::load`] does.
+    pub fn load(read: &mut impl FnMut(&mut [u8]) -> Option<()>) -> Option<Self> {
+        let mut sessions = [Session::NEW; C];
+        for session in &mut sessions {
+            let (mut number, mut len) = ([0; 8], [0; 2]);
+            read(&mut number).and(read(&mut len))?;
+            (session.number, session.len) = (u64::from_le_bytes(number), u16::from_le_bytes(len));
+            read(session.result.get_mut(..usize::from(session.len))?)?;
+        }
+        let service = S::load(read)?;
+        Some(Replicated { sessions, service })
+    }
+
+    /// The name of this state, if it is the one after `sequence`. The work is that of hashing the snapshot.
+    pub fn checkpoint(&self, sequence: Sequence, verifier: &impl Verifier) -> Checkpoint {
+        let (mut block, mut filled) = ([0; BLOCK_BYTES], 0);
+        let (mut digest, mut size) = (Digest::NULL, 0u64);
+        self.save(&mut |mut bytes: &[u8]| {
+            size = size.saturating_add(bytes.len() as u64);
+            while !bytes.is_empty() {
+                let room = block.get_mut(filled..).unwrap_or_default();
+                let len = room.len().min(bytes.len());
+                copy(room, bytes);
+                (filled, bytes) = (filled + len, bytes.get(len..).unwrap_or_default());
+                if filled == BLOCK_BYTES {
+                    (digest, filled) = (chain(digest, &block, verifier), 0);
+                }
+            }
+        });
+        let digest = chain(digest, block.get(..filled).unwrap_or_default(), verifier);
+        Checkpoint {
+            sequence,
+            size,
+            digest,
+        }
+    }
+}
+
+/// The digest of a snapshot after these further bytes. All bytes before them were whole blocks.
+pub(crate) fn chain(before: Digest, bytes: &[u8], verifier: &impl Verifier) -> Digest {
+    let link = |digest: Digest, block| verifier.digest(&[domain::STATE, &digest.0, block]);
+    bytes.chunks(BLOCK_BYTES).fold(before, link)
+}

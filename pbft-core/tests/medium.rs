@@ -1,0 +1,225 @@
+//! A disk with no more than `raft_driver::Disk` promises: a journal, and room for two snapshots.
+
+use proof_kit::{Out, read, write};
+use raft_driver::{Disk, EntryId, Part, Snapshot, Stored};
+
+type State = pbft_driver::Saved<crate::Log, 3, 16>;
+
+/// The files of the kit: the journal, then the two snapshots.
+pub(crate) const JOURNAL: u8 = 0;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Medium {
+    /// Writes go to the kit and end later; otherwise they end at once.
+    is_slow: bool,
+    /// Each with the snapshot that it names, if it begins anew.
+    pub(crate) journal: Vec<(Option<u64>, Vec<u8>)>,
+    /// The journal takes only so many records after one that begins anew.
+    pub(crate) records_max: Option<usize>,
+    snapshots: [(u64, Vec<u8>); 2],
+    /// The snapshot that must stay, and the one that the record on its way names.
+    named: u64,
+    naming: Option<u64>,
+    begun: Vec<(u8, bool, Vec<u8>)>,
+    is_writing: [bool; 2],
+    pub(crate) has_failed: bool,
+}
+
+impl Medium {
+    /// What has survived on a disk of the kit.
+    pub(crate) fn of(disk: &proof_kit::Disk) -> Medium {
+        let journal: Vec<(Option<u64>, Vec<u8>)> =
+            disk.records(JOURNAL).map(|it| read(it).unwrap()).collect();
+        Medium {
+            is_slow: true,
+            named: journal.first().and_then(|(named, _)| *named).unwrap_or(0),
+            journal,
+            snapshots: [1, 2].map(|file| disk.last(file).unwrap_or_default()),
+            ..Medium::default()
+        }
+    }
+
+    /// Gives the kit the writes that have begun.
+    pub(crate) fn hand_over<F>(&mut self, out: &mut Out<F>) {
+        for (file, is_anew, record) in self.begun.drain(..) {
+            match is_anew {
+                true => out.replace(file, &record),
+                false => out.append(file, &record),
+            }
+        }
+    }
+
+    pub(crate) fn handle_written(&mut self, file: u8, is_stored: bool) {
+        self.has_failed |= !is_stored;
+        self.is_writing[usize::from(file != JOURNAL)] = false;
+        if file == JOURNAL {
+            self.named = self.naming.take().unwrap_or(self.named);
+        }
+    }
+
+    fn begin(&mut self, file: u8, is_anew: bool, record: Vec<u8>) -> Result<Stored, ()> {
+        let kind = usize::from(file != JOURNAL);
+        assert!(!self.is_writing[kind], "two writes of one kind at a time");
+        self.is_writing[kind] = true;
+        match self.is_slow {
+            true => self.begun.push((file, is_anew, record)),
+            false => self.handle_written(file, true),
+        }
+        self.poll(kind)
+    }
+
+    fn poll(&self, kind: usize) -> Result<Stored, ()> {
+        let stored = if self.is_writing[kind] {
+            Stored::Later
+        } else {
+            Stored::Done(())
+        };
+        (!self.has_failed).then_some(stored).ok_or(())
+    }
+}
+
+fn saved(stored: Stored) -> Stored<Snapshot> {
+    match stored {
+        Stored::Done(()) => Stored::Done(Snapshot::default()),
+        _ => Stored::Later,
+    }
+}
+
+impl Disk<State> for Medium {
+    type Error = ();
+
+    fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> Result<(), ()> {
+        self.journal.iter().for_each(|(_, record)| each(record));
+        Ok(())
+    }
+
+    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, ()> {
+        self.naming = anew.map(|name| name.last.index.value());
+        if anew.is_some() {
+            self.journal.clear();
+        } else if self
+            .records_max
+            .is_some_and(|most| self.journal.len() > most)
+        {
+            return Ok(Stored::Full);
+        }
+        let record = (self.naming, record.concat());
+        let bytes = write(&record);
+        self.journal.push(record);
+        self.begin(JOURNAL, anew.is_some(), bytes)
+    }
+
+    fn save(&mut self, state: &State, last: EntryId) -> Result<Stored<Snapshot>, ()> {
+        let mut bytes = Vec::new();
+        let of = raft_driver::save(state, last, |part| bytes.extend(part));
+        self.keep(&Part {
+            of,
+            offset: 0,
+            bytes: &bytes,
+        })
+        .map(saved)
+    }
+
+    fn keep(&mut self, part: &Part<'_>) -> Result<Stored, ()> {
+        let free = usize::from(self.snapshots[0].0 == self.named);
+        let snapshot = &mut self.snapshots[free];
+        if part.offset == 0 {
+            *snapshot = (part.of.last.index.value(), Vec::new());
+        }
+        let place = (part.of.last.index.value(), part.offset as usize);
+        assert_eq!((snapshot.0, snapshot.1.len()), place, "parts come in order");
+        snapshot.1.extend(part.bytes);
+        let record = write(snapshot);
+        self.begin(1 + free as u8, true, record)
+    }
+
+    fn read(&mut self, of: &Snapshot, offset: u64, into: &mut [u8]) -> Result<bool, ()> {
+        let name = (of.last.index.value(), of.size as usize);
+        let found = self.snapshots.iter().find(|it| (it.0, it.1.len()) == name);
+        if let Some((_, bytes)) = found {
+            into.copy_from_slice(&bytes[offset as usize..][..into.len()]);
+        }
+        Ok(found.is_some())
+    }
+
+    fn poll_append(&mut self) -> Result<Stored, ()> {
+        self.poll(0)
+    }
+
+    fn poll_save(&mut self) -> Result<Stored<Snapshot>, ()> {
+        self.poll(1).map(saved)
+    }
+
+    fn poll_keep(&mut self) -> Result<Stored, ()> {
+        self.poll(1)
+    }
+}
+
+/// What a journal says, read by the table of `docs/WIRE.md` and not by the code that wrote it.
+#[derive(Debug, Default)]
+pub(crate) struct Journal {
+    pub(crate) view: u64,
+    pub(crate) is_established: bool,
+    pub(crate) stable: u64,
+    /// The sequence number, whether the member has voted, whether the slot is decided, and the view of its certificate.
+    pub(crate) slots: Vec<(u64, bool, bool, Option<u64>)>,
+}
+
+struct Fields<'a>(&'a [u8]);
+
+impl Fields<'_> {
+    fn number(&mut self, len: usize) -> u64 {
+        let number = self.0[..len]
+            .iter()
+            .rfold(0, |sum, byte| sum << 8 | u64::from(*byte));
+        self.skip(len as u64);
+        number
+    }
+
+    fn skip(&mut self, len: u64) {
+        self.0 = &self.0[len as usize..];
+    }
+
+    /// A count, so many items, and some more bytes.
+    fn skip_list(&mut self, count_len: usize, each: u64, more: u64) {
+        let count = self.number(count_len);
+        self.skip(count * each + more);
+    }
+}
+
+impl Journal {
+    pub(crate) fn of(disk: &proof_kit::Disk) -> Journal {
+        let mut journal = Journal::default();
+        for record in disk.records(JOURNAL) {
+            let (_, record): (Option<u64>, Vec<u8>) = read(record).unwrap();
+            journal.read(&mut Fields(&record));
+        }
+        journal
+    }
+
+    fn read(&mut self, from: &mut Fields<'_>) {
+        if from.number(1) == 1 {
+            from.skip(20);
+            (self.view, self.is_established) = (from.number(4), from.number(1) == 1);
+            if from.number(1) == 1 {
+                self.stable = from.number(8);
+                from.skip(40);
+                from.skip_list(1, 65, 0);
+            }
+            from.skip_list(1, 78 + 4 * crate::W as u64, 0);
+        }
+        while !from.0.is_empty() {
+            let (sequence, has_voted, is_decided) =
+                (from.number(8), from.number(1) > 0, from.number(1) == 1);
+            if from.number(1) == 1 {
+                from.skip(10);
+                from.skip_list(2, 1, 64);
+            }
+            let prepared = (from.number(1) == 1).then(|| from.number(4));
+            if prepared.is_some() {
+                from.skip_list(1, 65, 0);
+            }
+            self.slots.push((sequence, has_voted, is_decided, prepared));
+        }
+    }
+}

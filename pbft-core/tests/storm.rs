@@ -1,0 +1,57 @@
+//! Storms in which up to f members lie. `PBFT_STORMS` asks for more of them, and `PBFT_MEMBERS` for one size of group.
+
+use proof_kit::{Fault, Judge, Seeds, Word, laws, noticed, run};
+
+use crate::judge::Laws;
+use crate::member::Member;
+
+fn seeds(count: u64) -> Seeds {
+    let first = std::env::var("PBFT_FIRST").map_or(1, |it| it.parse().unwrap());
+    Seeds {
+        seeds: Some(count),
+        first,
+        seconds: None,
+    }
+}
+
+fn prove(word: Word) -> String {
+    let report = run::<Member, Laws>(&word, &[]).unwrap_or_else(|found| panic!("{found}"));
+    println!("{report}");
+    report
+}
+
+#[test]
+fn storms_with_liars_break_no_law_and_end_well() {
+    let count = std::env::var("PBFT_STORMS").map_or(400, |it| it.parse().unwrap());
+    let report = prove(Word::Storms(seeds(count)));
+    for case in Laws::cases() {
+        let is_met = |line: &str| line.ends_with(case) && !line.trim().starts_with("0 ");
+        assert!(report.lines().any(is_met), "{case}");
+    }
+}
+
+#[test]
+fn each_law_notices_its_fault() {
+    for law in laws::<Member, Laws>()
+        .iter()
+        .filter(|law| law.seeded != Fault::None)
+    {
+        let seed = noticed::<Member, Laws>(law, 5_000);
+        println!(
+            "{} notices {} with seed {seed:?}",
+            law.name,
+            law.seeded.name()
+        );
+        assert!(seed.is_some(), "{law:?}");
+    }
+}
+
+#[test]
+fn persist_before_promise() {
+    prove(Word::CrashPoints(seeds(3)));
+}
+
+#[test]
+fn bent_and_late_frames_break_no_law() {
+    prove(Word::Hostile(seeds(20)));
+}

@@ -1,0 +1,382 @@
+//! The loop around a replica: it stores records and snapshots on a [`Disk`], executes requests, and hands out frames.
+//!
+//! The disk is that of `raft-driver`, so its files and its flash serve here too. A node has no thread and reads no clock.
+
+use core::fmt;
+
+use pbft_core::{
+    Checkpoint, Committed, Config, ConfigError, Errand, Instant, Keys, Party, Recovery, Refusal,
+    Replica, Replicated, Request, RestoreError, Sequence, Service, Ticket,
+};
+use raft_driver::{Disk, Part, Snapshot, Stored};
+
+use crate::snapshot::{Saved, load, name};
+
+/// A member with its service `S`, its disk `D`, and a buffer `M` of [`BUFFER_BYTES`](Node::BUFFER_BYTES) or more.
+///
+/// Give it frames with [`handle_frame`](Node::handle_frame). Call [`serve`](Node::serve) after the start, after frames, at
+/// [`poll_timeout`](Node::poll_timeout), and when the disk has finished something that it put off.
+#[derive(Clone, Debug)]
+pub struct Node<S, D, K, M, const F: usize, const W: usize, const C: usize, const B: usize> {
+    replica: Replica<K, F, W, C, B>,
+    state: Saved<S, C, B>,
+    disk: D,
+    buffer: M,
+    /// The record that is on its way.
+    record: Option<Ticket>,
+    /// What is on its way to the snapshot.
+    job: Option<Job>,
+    has_stopped: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Job {
+    Save,
+    Part,
+    LastPart(Checkpoint),
+}
+
+/// What a node hands out.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Output<'a> {
+    /// Send this frame. It may be lost, doubled or late. It has at most [`Replica::FRAME_BYTES`].
+    Send(Party, &'a [u8]),
+    /// A slot was executed; `None` is the null request. This is for logs: slots come again after a restart, and a snapshot skips some.
+    Executed(Sequence, Option<Request<'a>>),
+    /// A frame was refused.
+    Refused(Refusal),
+}
+
+/// Why a node has not started, or has stopped. Nothing that a peer sends causes this.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Failure<E> {
+    /// The settings are wrong.
+    Config(ConfigError),
+    /// The buffer is shorter than [`Node::BUFFER_BYTES`].
+    Buffer,
+    /// What is stored cannot be used.
+    Restore(RestoreError),
+    /// The disk has failed. Start the node again.
+    Disk(E),
+    /// The disk has no room for the longest record or for two snapshots. Give it more.
+    Full,
+    /// An earlier call has failed. Start the node again.
+    Stopped,
+}
+
+impl<E: fmt::Debug> fmt::Display for Failure<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Config(error) => fmt::Display::fmt(error, f),
+            Self::Buffer => f.write_str("the buffer is shorter than Node::BUFFER_BYTES"),
+            Self::Restore(error) => fmt::Display::fmt(error, f),
+            Self::Disk(error) => write!(f, "the disk has failed: {error:?}"),
+            Self::Full => f.write_str("the disk has no room for a record or a snapshot"),
+            Self::Stopped => f.write_str("the node has stopped: start it again"),
+        }
+    }
+}
+
+impl<E: fmt::Debug> core::error::Error for Failure<E> {}
+
+impl<S, D, K, M, const F: usize, const W: usize, const C: usize, const B: usize>
+    Node<S, D, K, M, F, W, C, B>
+where
+    S: Service,
+    D: Disk<Saved<S, C, B>>,
+    K: Keys,
+    M: AsMut<[u8]>,
+{
+    /// The shortest buffer. It holds a record, or a part of a snapshot and its frame.
+    pub const BUFFER_BYTES: usize = {
+        let (record, frames) = (
+            Replica::<K, F, W, C, B>::RECORD_BYTES,
+            2 * Self::FRAME_BYTES,
+        );
+        if record > frames { record } else { frames }
+    };
+
+    const FRAME_BYTES: usize = Replica::<K, F, W, C, B>::FRAME_BYTES;
+
+    /// Goes on from what the disk holds; on a blank disk it begins. The seed must differ at each start.
+    ///
+    /// # Errors
+    ///
+    /// See [`Failure`].
+    pub fn start(
+        config: Config,
+        keys: K,
+        mut disk: D,
+        mut buffer: M,
+        seed: u64,
+        now: Instant,
+    ) -> Result<Self, Failure<D::Error>> {
+        if buffer.as_mut().len() < Self::BUFFER_BYTES {
+            return Err(Failure::Buffer);
+        }
+        let mut recovery = Recovery::new(config, keys, seed).map_err(Failure::Config)?;
+        disk.open(&mut |record| recovery.read(record))
+            .map_err(Failure::Disk)?;
+        let state = match recovery.stable() {
+            Some(checkpoint) => load(&mut disk, &checkpoint, buffer.as_mut())?,
+            None => Saved::default(),
+        };
+        let replica = recovery.finish(now, &state.0).map_err(Failure::Restore)?;
+        Ok(Node {
+            replica,
+            state,
+            disk,
+            buffer,
+            record: None,
+            job: None,
+            has_stopped: false,
+        })
+    }
+
+    /// A frame has arrived, from anybody. Several frames before one [`serve`](Node::serve) share one write.
+    ///
+    /// # Errors
+    ///
+    /// See [`Failure`]. The node has stopped.
+    pub fn handle_frame(
+        &mut self,
+        now: Instant,
+        frame: &[u8],
+        out: &mut impl FnMut(Output<'_>),
+    ) -> Result<(), Failure<D::Error>> {
+        self.guarded(|node| match node.replica.handle_frame(now, frame) {
+            Ok(errand) => errand.map_or(Ok(()), |errand| node.run(now, errand, out)),
+            Err(refusal) => {
+                out(Output::Refused(refusal));
+                Ok(())
+            }
+        })
+    }
+
+    /// Does all that there is to do now.
+    ///
+    /// # Errors
+    ///
+    /// See [`Failure`]. The node has stopped.
+    pub fn serve(
+        &mut self,
+        now: Instant,
+        out: &mut impl FnMut(Output<'_>),
+    ) -> Result<(), Failure<D::Error>> {
+        self.guarded(|node| {
+            // First what has arrived is executed, so that a driver that comes late does not suspect the primary.
+            node.work(now, out)?;
+            if node.replica.poll_timeout().is_some_and(|at| at <= now) {
+                node.replica.handle_timeout(now);
+                node.work(now, out)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// See [`Replica::suspect`].
+    pub fn suspect(&mut self, now: Instant) {
+        self.replica.suspect(now);
+    }
+
+    /// When to [`serve`](Node::serve) at the latest.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.replica.poll_timeout().filter(|_| !self.has_stopped)
+    }
+
+    /// The replica.
+    pub const fn replica(&self) -> &Replica<K, F, W, C, B> {
+        &self.replica
+    }
+
+    /// The service and the sessions.
+    pub const fn state(&self) -> &Replicated<S, C, B> {
+        &self.state.0
+    }
+
+    /// The disk.
+    pub const fn disk(&mut self) -> &mut D {
+        &mut self.disk
+    }
+
+    fn guarded(
+        &mut self,
+        call: impl FnOnce(&mut Self) -> Result<(), Failure<D::Error>>,
+    ) -> Result<(), Failure<D::Error>> {
+        if self.has_stopped {
+            return Err(Failure::Stopped);
+        }
+        call(self).inspect_err(|_| self.has_stopped = true)
+    }
+
+    fn work(
+        &mut self,
+        now: Instant,
+        out: &mut impl FnMut(Output<'_>),
+    ) -> Result<(), Failure<D::Error>> {
+        loop {
+            let is_busy = self.persist(now)? | self.poll_job(now)?;
+            // Votes leave before the next step, which may be a slow save.
+            while let Some((to, frame)) = self.replica.poll_transmit(self.buffer.as_mut()) {
+                out(Output::Send(to, frame));
+            }
+            if !(self.execute(now, out)? || is_busy) {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Begins or ends a write of a record, and says whether one has ended.
+    fn persist(&mut self, now: Instant) -> Result<bool, Failure<D::Error>> {
+        let (stored, ticket, is_anew) = if let Some(ticket) = self.record.take() {
+            (self.disk.poll_append(), ticket, false)
+        } else if let Some(write) = self.replica.poll_persist() {
+            let record = write.encode(self.buffer.as_mut()).ok_or(Failure::Buffer)?;
+            let stable = write.stable().as_ref().map(name).unwrap_or_default();
+            let anew = write.is_anew().then_some(&stable);
+            (
+                self.disk.append(&[record], anew),
+                write.into_ticket(),
+                anew.is_some(),
+            )
+        } else {
+            return Ok(false);
+        };
+        match stored.map_err(Failure::Disk)? {
+            Stored::Done(()) => self.replica.handle_persisted(now, ticket),
+            Stored::Later => self.record = Some(ticket),
+            Stored::Full if is_anew => return Err(Failure::Full),
+            // A record that begins anew frees the journal.
+            Stored::Full => self.replica.handle_persist_failed(ticket),
+        }
+        Ok(self.record.is_none())
+    }
+
+    /// Does the next thing with the state, and says whether there was any.
+    fn execute(
+        &mut self,
+        now: Instant,
+        out: &mut impl FnMut(Output<'_>),
+    ) -> Result<bool, Failure<D::Error>> {
+        match self.replica.poll_committed() {
+            None => return Ok(false),
+            Some(Committed::Execute(sequence, request)) => {
+                let client = request
+                    .filter(|it| self.state.0.execute(it))
+                    .map(|it| it.client);
+                out(Output::Executed(sequence, request));
+                if let Some(client) = client {
+                    self.reply(client, out);
+                }
+            }
+            Some(Committed::Checkpoint) => self.replica.checkpoint(&self.state.0),
+            Some(Committed::Save(checkpoint)) => {
+                let stored = self.disk.save(&self.state, name(&checkpoint).last);
+                self.on_stored(now, Job::Save, stored.map(forget))?;
+            }
+        }
+        Ok(true)
+    }
+
+    fn reply(&mut self, client: u16, out: &mut impl FnMut(Output<'_>)) {
+        if let Some(frame) = self
+            .replica
+            .reply(client, &self.state.0, self.buffer.as_mut())
+        {
+            out(Output::Send(Party::Client(client), frame));
+        }
+    }
+
+    fn run(
+        &mut self,
+        now: Instant,
+        errand: Errand<'_>,
+        out: &mut impl FnMut(Output<'_>),
+    ) -> Result<(), Failure<D::Error>> {
+        match errand {
+            Errand::Reply(client) => self.reply(client, out),
+            Errand::Serve {
+                to,
+                checkpoint,
+                offset,
+            } => {
+                let len =
+                    Replica::<K, F, W, C, B>::part_len(&checkpoint, offset, Self::FRAME_BYTES);
+                let (part, rest) = self
+                    .buffer
+                    .as_mut()
+                    .split_at_mut_checked(len)
+                    .ok_or(Failure::Buffer)?;
+                if self
+                    .disk
+                    .read(&name(&checkpoint), offset, part)
+                    .map_err(Failure::Disk)?
+                    && let Some(frame) = self.replica.part(to, offset, part, rest)
+                {
+                    out(Output::Send(Party::Member(to), frame));
+                }
+            }
+            Errand::Store {
+                checkpoint,
+                offset,
+                bytes,
+            } => {
+                let part = Part {
+                    of: name(&checkpoint),
+                    offset,
+                    bytes,
+                };
+                let job = if part.is_last() {
+                    Job::LastPart(checkpoint)
+                } else {
+                    Job::Part
+                };
+                let stored = self.disk.keep(&part);
+                self.on_stored(now, job, stored)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks what has become of a write to the snapshot, and says whether one has ended.
+    fn poll_job(&mut self, now: Instant) -> Result<bool, Failure<D::Error>> {
+        let Some(job) = self.job.take() else {
+            return Ok(false);
+        };
+        let stored = match job {
+            Job::Save => self.disk.poll_save().map(forget),
+            Job::Part | Job::LastPart(_) => self.disk.poll_keep(),
+        };
+        self.on_stored(now, job, stored)?;
+        Ok(self.job.is_none())
+    }
+
+    fn on_stored(
+        &mut self,
+        now: Instant,
+        job: Job,
+        stored: Result<Stored, D::Error>,
+    ) -> Result<(), Failure<D::Error>> {
+        match (stored.map_err(Failure::Disk)?, job) {
+            (Stored::Full, _) => return Err(Failure::Full),
+            (Stored::Later, job) => self.job = Some(job),
+            (Stored::Done(()), Job::Save) => self.replica.handle_saved(now),
+            (Stored::Done(()), Job::Part) => self.replica.handle_stored(now),
+            (Stored::Done(()), Job::LastPart(checkpoint)) => {
+                self.state = load(&mut self.disk, &checkpoint, self.buffer.as_mut())?;
+                self.replica
+                    .handle_loaded(now, &self.state.0)
+                    .map_err(Failure::Restore)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+const fn forget(stored: Stored<Snapshot>) -> Stored {
+    match stored {
+        Stored::Done(_) => Stored::Done(()),
+        Stored::Later => Stored::Later,
+        Stored::Full => Stored::Full,
+    }
+}

@@ -1,0 +1,68 @@
+//! Snapshots of `pbft-core` on a disk that was made for Raft: their names, and how they are written and read.
+
+use pbft_core::{Checkpoint, Replicated, RestoreError, Service};
+use raft_core::{LogIndex, Term};
+use raft_driver::{Disk, Entry, EntryId, Sink, Snapshot, Source, State};
+
+use crate::Failure;
+
+/// The state of a node, as the disks of `raft-driver` want it. They only save it: requests are executed by the node.
+#[derive(Clone, Debug, Default)]
+pub struct Saved<S, const C: usize, const B: usize>(pub Replicated<S, C, B>);
+
+impl<S: Service, const C: usize, const B: usize> State for Saved<S, C, B> {
+    type Answer = ();
+
+    /// An entry of a Raft log has no client's signature, so it changes nothing.
+    fn apply(&mut self, _: &Entry<'_>) {}
+
+    fn save(&self, out: &mut Sink<'_>) {
+        self.0.save(&mut |bytes| out.put(bytes));
+    }
+
+    fn load(from: &mut Source<'_>) -> Option<Self> {
+        Replicated::load(&mut |into| from.take(into)).map(Saved)
+    }
+
+    /// A snapshot needs its name before its bytes have come. The digest of the checkpoint does the work of a checksum.
+    fn checksum(_: Option<u64>, _: &[u8]) -> u64 {
+        0
+    }
+}
+
+/// What the disk calls the snapshot of a checkpoint.
+pub(crate) fn name(checkpoint: &Checkpoint) -> Snapshot {
+    let last = EntryId::new(LogIndex::new(checkpoint.sequence), Term::ZERO);
+    Snapshot {
+        last,
+        size: checkpoint.size,
+        checksum: 0,
+    }
+}
+
+/// Reads a snapshot through the buffer.
+pub(crate) fn load<S: Service, D: Disk<Saved<S, C, B>>, const C: usize, const B: usize>(
+    disk: &mut D,
+    checkpoint: &Checkpoint,
+    buffer: &mut [u8],
+) -> Result<Saved<S, C, B>, Failure<D::Error>> {
+    let (name, mut failure) = (name(checkpoint), Failure::Restore(RestoreError::Snapshot));
+    let (mut offset, mut unread) = (0, 0..0);
+    let state = Replicated::load(&mut |into: &mut [u8]| {
+        for byte in into {
+            if unread.is_empty() {
+                let left = usize::try_from(name.size - offset).unwrap_or(usize::MAX);
+                unread = 0..left.min(buffer.len());
+                let chunk = buffer.get_mut(unread.clone()).filter(|it| !it.is_empty())?;
+                let read = disk.read(&name, offset, chunk);
+                read.map_err(|error| failure = Failure::Disk(error))
+                    .ok()?
+                    .then_some(())?;
+                offset += chunk.len() as u64;
+            }
+            *byte = *buffer.get(unread.next()?)?;
+        }
+        Some(())
+    });
+    state.map(Saved).ok_or(failure)
+}
