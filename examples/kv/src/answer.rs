@@ -1,5 +1,6 @@
 //! Turns what the map says into replies.
 
+mod foreseen;
 mod hash;
 mod script;
 mod stream;
@@ -9,14 +10,15 @@ use std::rc::Rc;
 
 use crate::command::{self, Command, Read, Write};
 use crate::glob;
-use crate::operation::{Change, Operation};
+use crate::operation::{Change, Draft, Operation};
 use crate::store::{Hash, Lifetime, Outcome, Store, VALUE_BYTES_MAX, Value, WrongType};
 use crate::timestamp::{Now, Timestamp};
 use resp::Protocol;
 use resp::decode::OwnedArgs;
 use resp::encode::Encoder;
 
-pub use script::Script;
+pub use foreseen::Foreseen;
+pub use script::{Script, accepted};
 pub use stream::Following;
 
 const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
@@ -37,6 +39,10 @@ pub enum Reply {
     Before,
     /// One reply to each command of a transaction.
     Each(Script),
+    /// This number.
+    Count(usize),
+    /// What a script has returned, if its transaction takes place.
+    Foreseen(Rc<Foreseen>),
 }
 
 /// What the client of an operation hears now that it is applied.
@@ -46,6 +52,8 @@ pub enum Told<'a> {
     Outcome(Outcome),
     /// The replies of a transaction, unless that did not take place.
     Each(Option<&'a [u8]>),
+    /// Nothing yet: the transaction of a script did not take place.
+    Again(&'a Foreseen),
 }
 
 impl Reply {
@@ -60,14 +68,23 @@ impl Reply {
     /// How many bytes it keeps until then.
     pub fn size(&self) -> usize {
         match self {
-            Self::Outcome | Self::Before => 0,
+            Self::Outcome | Self::Before | Self::Count(_) => 0,
+            Self::Foreseen(foreseen) => foreseen.size(),
             Self::Each(script) => script.size(),
+        }
+    }
+
+    /// When its operation has to take place, if that is settled.
+    pub fn time(&self) -> Option<Now> {
+        match self {
+            Self::Foreseen(foreseen) => Some(foreseen.now),
+            _ => None,
         }
     }
 
     /// Applies an operation that has a client. The replies of a transaction take the place of what was in `replies`.
     pub fn apply<'a>(
-        &self,
+        &'a self,
         operation: &Operation<'_>,
         store: &mut Store,
         protocol: Protocol,
@@ -84,6 +101,14 @@ impl Reply {
                 let is_done = script.apply(operation, store, protocol, replies);
                 Told::Each(is_done.then_some(replies))
             }
+            Self::Count(count) => {
+                store.apply(operation);
+                Told::Outcome(Outcome::Integer(i64::try_from(*count).unwrap_or(i64::MAX)))
+            }
+            Self::Foreseen(foreseen) => match store.apply(operation) {
+                Outcome::Refused => Told::Again(foreseen),
+                _ => Told::Each(Some(&foreseen.reply)),
+            },
         }
     }
 }
@@ -94,7 +119,7 @@ impl Told<'_> {
         match self {
             Self::Outcome(outcome) => write(outcome, encoder),
             Self::Each(Some(replies)) => encoder.encoded(replies),
-            Self::Each(None) => encoder.null_array(),
+            Self::Each(None) | Self::Again(_) => encoder.null_array(),
         }
     }
 }
@@ -108,6 +133,8 @@ pub enum Inquiry {
     Each(Script),
     /// That of a client that waits for entries of streams.
     Following(Rc<Following>),
+    /// A script that only reads, and what the keys have to hold for its reply.
+    Foreseen(Rc<(Draft, Foreseen)>),
 }
 
 impl Inquiry {
@@ -115,9 +142,20 @@ impl Inquiry {
     pub fn size(&self) -> usize {
         match self {
             Self::One(args) => args.size(),
+            Self::Foreseen(both) => both.1.size(),
             Self::Following(following) => following.size(),
             Self::Each(script) => script.size(),
         }
+    }
+
+    /// The script whose reply is not true of this map, if it is one.
+    pub fn outdated(&self, store: &Store) -> Option<&Foreseen> {
+        let Self::Foreseen(both) = self else {
+            return None;
+        };
+        let (draft, foreseen) = &**both;
+        let is_kept = |(key, held)| store.fingerprint(key, foreseen.now.time) == held;
+        (!draft.transaction().watched().all(is_kept)).then_some(foreseen)
     }
 
     /// Answers from the map as it is at `now`.
@@ -129,6 +167,7 @@ impl Inquiry {
                 _ => encoder.error("ERR not a read"),
             },
             Self::Each(script) => script.answer(store, now, encoder),
+            Self::Foreseen(both) => encoder.encoded(&both.1.reply),
             Self::Following(following) => following.answer(store, now.time, encoder),
         }
     }

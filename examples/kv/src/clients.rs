@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use crate::command::Selection;
 use crate::outbox::Outbox;
+use crate::pubsub::Subscriber;
 use crate::session::ClientSession;
 use crate::transaction::{Queue, Transaction};
 
@@ -32,6 +33,10 @@ pub struct Client {
     transaction: Cell<(i64, usize)>,
     /// What it calls itself.
     names: RefCell<String>,
+    /// What it has subscribed to, if it ever has.
+    pub(crate) subscriber: RefCell<Option<Subscriber>>,
+    /// Since when its next subscription has waited for this node to catch up.
+    pub(crate) waiting_since: Cell<Option<Instant>>,
 }
 
 impl Clients {
@@ -54,6 +59,8 @@ impl Clients {
             command: Cell::new("NULL"),
             transaction: Cell::new((-1, 0)),
             names: RefCell::new("name= lib-name= lib-ver= resp=2".into()),
+            subscriber: RefCell::default(),
+            waiting_since: Cell::default(),
         });
         self.0.borrow_mut().insert(id, Rc::clone(&client));
         client
@@ -104,9 +111,12 @@ impl Client {
         self.transaction.set((queued, watching.count()));
     }
 
-    /// It calls itself otherwise from now on.
+    /// It calls itself otherwise from now on, or speaks another version.
     pub fn rename(&self, session: &ClientSession) {
         self.names.replace(session.names());
+        if let Some(subscriber) = &*self.subscriber.borrow() {
+            subscriber.speak(session.protocol());
+        }
     }
 
     /// Its line.
@@ -121,19 +131,35 @@ impl Client {
         let (age, idle) = (since.as_secs(), active.as_secs());
         let (command, names) = (self.command.get(), self.names.borrow());
         let (multi, watch) = self.transaction.get();
+        let [sub, psub, ssub] = self.subscriptions();
+        let flags = if self.is_subscriber() { 'P' } else { 'N' };
         // Writing into a string cannot fail.
         let _ = writeln!(
             out,
-            "id={id} addr={address} laddr={own_address} {names} age={age} idle={idle} flags=N db=0 \
-             sub=0 psub=0 ssub=0 multi={multi} watch={watch} cmd={command} user=default"
+            "id={id} addr={address} laddr={own_address} {names} age={age} idle={idle} flags={flags} db=0 \
+             sub={sub} psub={psub} ssub={ssub} multi={multi} watch={watch} cmd={command} user=default"
         );
+    }
+
+    /// Whether it has any subscription.
+    pub fn is_subscriber(&self) -> bool {
+        self.subscriptions() != [0; 3]
+    }
+
+    fn subscriptions(&self) -> [usize; 3] {
+        let subscriber = self.subscriber.borrow();
+        subscriber.as_ref().map_or([0; 3], Subscriber::counts)
     }
 
     fn is_meant(&self, selection: &Selection<'_>, own: &Client) -> bool {
         let is = |address: SocketAddr, wanted: Option<&[u8]>| {
             wanted.is_none_or(|wanted| address.to_string().as_bytes() == wanted)
         };
-        selection.is_normal
+        let is_its_kind = match self.is_subscriber() {
+            true => selection.is_subscriber,
+            false => selection.is_normal,
+        };
+        is_its_kind
             && selection.has_id(self.id)
             && is(self.address, selection.address)
             && is(self.own_address, selection.own_address)

@@ -16,6 +16,7 @@ mod error;
 mod group;
 mod hash;
 mod keys;
+mod pubsub;
 mod read;
 mod script;
 pub mod settings;
@@ -30,8 +31,9 @@ pub use crate::operation::integer;
 pub use client::Selection;
 pub use error::CommandError;
 pub use hash::{HashRead, Shown};
+pub use pubsub::{Audience, PubSub};
 pub use read::Read;
-pub use script::Script;
+pub use script::{Call, Script, Source};
 pub use stream::{Block, Follow, Span, StreamRead};
 pub use write::{Stay, When, Write};
 
@@ -56,6 +58,8 @@ pub enum Command<'a> {
     Client(Client<'a>),
     /// Concerns scripts.
     Script(Script<'a>),
+    /// Concerns subscriptions.
+    PubSub(PubSub<'a>),
     /// `ROLE`.
     Role,
     /// `TIME`.
@@ -141,7 +145,7 @@ pub enum Session<'a> {
     SetLibrary(&'a [u8]),
     /// `CLIENT SETINFO LIB-VER`.
     SetLibraryVersion(&'a [u8]),
-    /// `CLIENT NO-EVICT`, `CLIENT NO-TOUCH`: accepted, without effect.
+    /// `CLIENT NO-EVICT`, `CLIENT NO-TOUCH`, `CONFIG SET notify-keyspace-events`: accepted, without effect.
     Ignored,
 }
 

@@ -23,9 +23,11 @@ use crate::clients::Client;
 use crate::node::Node;
 use crate::outbox::Outbox;
 use crate::port::Ticket;
+use crate::pubsub::Subscriber;
 use crate::serve::{Served, Service};
 use crate::session::{ClientSession, Next};
 use crate::stream::{self, Stream};
+use crate::transaction::Watching;
 use resp::decode::{Decoder, Limits, ProtocolError};
 use resp::encode::Encoder;
 
@@ -69,6 +71,7 @@ pub async fn run(node: Rc<Node>, stream: Stream, address: SocketAddr, ticket: Ti
         }
     };
     connection.outbox.close();
+    client.subscriber.take();
     if let Ok(()) = ended {
         stream::linger(connection.stream).await;
     }
@@ -165,6 +168,13 @@ impl Connection {
             debug!("a client was cut off by CLIENT KILL");
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
+        if self.outbox.is_closed() {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
+        if self.try_again(node, client) == Some(Pause::NoRoom) {
+            node.stall(context.waker());
+            return Poll::Pending;
+        }
         if self.poll_patience(context).is_ready() {
             debug!("cut off a client that did not give the password in time");
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
@@ -195,6 +205,11 @@ impl Connection {
             if let Poll::Ready(Err(error)) = sent {
                 return Poll::Ready(Err(error));
             }
+            client
+                .subscriber
+                .borrow()
+                .iter()
+                .for_each(Subscriber::weigh);
             let is_owed = sent.is_pending() || self.outbox.waiting() > 0 || self.blocked.is_some();
             match (self.state, pause) {
                 (State::Closing, _) if is_owed => return Poll::Pending,
@@ -227,6 +242,27 @@ impl Connection {
             self.blocked = None;
         }
         Some(progress)
+    }
+
+    /// Runs the script again that did not take place, if there is one.
+    fn try_again(&mut self, node: &Node, client: &Client) -> Option<Pause> {
+        let job = self.outbox.job()?;
+        let served = node.with_engine(|engine| {
+            let mut service = Service {
+                engine,
+                node,
+                session: &mut self.session,
+                outbox: &self.outbox,
+                client,
+                latest: "eval",
+            };
+            service.run(&job, None, &Watching::default())
+        });
+        if let Served::NoRoom = served {
+            return Some(Pause::NoRoom);
+        }
+        self.outbox.finish_job();
+        None
     }
 
     /// Who has given the password once has all the time, and keeps its place.

@@ -133,7 +133,7 @@ impl Engine {
             watch,
             storage,
             links: Links::default(),
-            pending: Pending::new(metrics.commit_time.clone()),
+            pending: Pending::new(metrics.commit_time.clone(), window_len),
             reads: Reads::default(),
             members: Members::default(),
             office: Office::default(),
@@ -440,6 +440,7 @@ impl Engine {
                 break;
             }
         }
+        pending.hub.flush();
         self.is_behind = applied == APPLY_MAX;
         Ok(())
     }

@@ -20,8 +20,8 @@
 //!
 //! ```text
 //! values and tools   backlog complaints files glob outbox protocol tls version watch endpoint protection stream timestamp port
-//! what is agreed on  operation command store answer lock transaction archive
-//! around the log     storage transport settings slots session clients
+//! what is agreed on  operation command store answer transaction archive
+//! around the log     storage transport settings slots pubsub script session clients
 //! clients of others  demo access overview backup storm
 //! the replica        info metrics replica engine paxos blocking
 //! the server         node shutdown serve connection http setup recover restore server
@@ -46,7 +46,6 @@ pub mod files;
 pub mod glob;
 pub mod http;
 pub mod info;
-pub mod lock;
 pub mod metrics;
 pub mod node;
 pub mod operation;
@@ -56,9 +55,11 @@ pub mod paxos;
 pub mod port;
 pub mod protection;
 pub mod protocol;
+pub mod pubsub;
 pub mod recover;
 pub mod replica;
 pub mod restore;
+pub mod script;
 mod serve;
 pub mod server;
 pub mod session;

@@ -3,6 +3,8 @@
 //! Everything here is on one thread, and no borrow is held across an await: so each task finds the engine
 //! free when it needs it.
 
+mod effort;
+mod expire;
 pub mod incoming;
 mod outgoing;
 
@@ -27,9 +29,9 @@ use crate::backlog::Backlog;
 use crate::blocking::Demands;
 use crate::clients::Clients;
 use crate::complaints::Complaints;
-use crate::lock::Scripts;
 use crate::protection::Password;
 use crate::replica::Replica;
+use crate::script::{Ahead, Scripts};
 use crate::settings::seed;
 use crate::storage::{Done, Storage};
 use crate::tls::Tls;
@@ -38,6 +40,7 @@ use crate::transport::lives::{LIFE_TIME, Lives};
 use crate::transport::speaking::Speaking;
 use crate::transport::{self, Link};
 use crate::version::Version;
+use effort::Effort;
 
 /// How long the loop sleeps when nothing is due.
 const IDLE_TIME: core::time::Duration = core::time::Duration::from_secs(3600);
@@ -65,7 +68,10 @@ pub struct Node {
     /// Who is connected to the port for clients.
     pub(crate) clients: Clients,
     /// The scripts that they know.
-    pub(crate) scripts: Scripts,
+    pub(crate) scripts: RefCell<Scripts>,
+    /// What these see besides the map.
+    pub(crate) ahead: RefCell<Ahead>,
+    pub(crate) effort: Effort,
     /// What they have not read yet.
     pub(crate) backlog: Backlog,
     /// What those that wait for streams are asking for.
@@ -86,6 +92,7 @@ impl Node {
         let (id, group) = (engine.identity().node, engine.group());
         // From now on a leap of the wall clock is noticed.
         engine.time();
+        engine.hub().skip_to(engine.applied());
         Rc::new(Self {
             engine: RefCell::new(engine),
             id,
@@ -100,7 +107,9 @@ impl Node {
             speaking: Speaking::default(),
             next_client: Cell::new(1),
             clients: Clients::default(),
-            scripts: Scripts::default(),
+            scripts: RefCell::default(),
+            ahead: RefCell::default(),
+            effort: Effort::default(),
             backlog: Backlog::default(),
             demands: Demands::default(),
             is_ending: watch::Sender::new(false),
@@ -188,6 +197,14 @@ impl Node {
     /// Wakes a connection when there may be room again.
     pub fn stall(&self, waker: &Waker) {
         self.stalled.borrow_mut().push(waker.clone());
+    }
+
+    fn wake_stalled(&self) {
+        let mut stalled = core::mem::take(&mut *self.stalled.borrow_mut());
+        // The first one may take all the room again, so each is the first in turn.
+        let turn = stalled.len().min(1);
+        stalled.rotate_left(turn);
+        stalled.into_iter().for_each(Waker::wake);
     }
 
     fn fail(&self, done: anyhow::Result<()>) {
@@ -351,9 +368,16 @@ impl Node {
             if let Some(failure) = self.failure.borrow_mut().take() {
                 return Err(failure);
             }
-            if has_room {
-                let stalled = core::mem::take(&mut *self.stalled.borrow_mut());
-                stalled.into_iter().for_each(Waker::wake);
+            let applied = self.look(|engine| engine.applied());
+            self.ahead.borrow_mut().settle(applied);
+            let is_exhausted = !self.effort.has_time();
+            if is_exhausted {
+                // The peers are heard and sent to before clients have the thread again.
+                yield_now().await;
+            }
+            self.effort.renew();
+            if has_room || is_exhausted {
+                self.wake_stalled();
             }
             let (is_behind, have_members_changed) = {
                 let mut engine = self.engine.borrow_mut();

@@ -37,6 +37,17 @@ struct Inner {
     held: usize,
     waker: Option<Waker>,
     is_closed: bool,
+    /// What has to be tried again before the next request is taken.
+    again: Option<Job>,
+}
+
+/// A script, or a transaction that has one.
+#[derive(Clone, Debug)]
+pub struct Job {
+    /// Its requests, one after the other.
+    pub requests: Rc<[u8]>,
+    /// Whether they stood between `MULTI` and `EXEC`.
+    pub is_transaction: bool,
 }
 
 #[derive(Debug)]
@@ -80,6 +91,25 @@ impl Asker {
     pub fn refuse(&self, text: &str) {
         self.outbox
             .fill(self.place, self.protocol, |encoder| encoder.error(text));
+    }
+
+    /// The job did not take place, as a key held something else than it saw. It is tried again, unless the client has sent more:
+    /// it must not take place after that. A transaction that watches keys has no job, and is answered with null.
+    pub fn try_again(&self, job: Option<&Job>) {
+        let Some(job) = job else {
+            let null = |encoder: &mut Encoder<'_>| encoder.null_array();
+            return self.outbox.fill(self.place, self.protocol, null);
+        };
+        let mut inner = self.outbox.0.borrow_mut();
+        let is_last = self.place.0 + 1 == inner.first + inner.slots.len() as u64;
+        inner.again = is_last.then(|| job.clone());
+        drop(inner);
+        self.outbox.fill(self.place, self.protocol, |encoder| {
+            if !is_last {
+                encoder.error("TRYAGAIN a key changed while the script was on its way");
+            }
+        });
+        self.outbox.wake();
     }
 }
 
@@ -163,6 +193,24 @@ impl Outbox {
         }
     }
 
+    /// Sends messages that answer no request, behind all replies that are owed.
+    pub fn push(&self, messages: &[u8]) {
+        if !self.is_closed() {
+            self.reply(|out| out.extend_from_slice(messages));
+            self.wake();
+        }
+    }
+
+    /// The job that has to be tried again, if there is one.
+    pub fn job(&self) -> Option<Job> {
+        self.0.borrow().again.clone()
+    }
+
+    /// It has been tried.
+    pub fn finish_job(&self) {
+        self.0.borrow_mut().again = None;
+    }
+
     /// How many replies wait for one that is not known yet, that one included.
     pub fn waiting(&self) -> usize {
         self.0.borrow().slots.len()
@@ -224,6 +272,20 @@ impl Outbox {
         out.clear();
         out.shrink_to(KEPT_BYTES_MAX);
         Poll::Ready(Ok(()))
+    }
+
+    /// Drops what is unread, and lets the connection end.
+    pub fn cut_off(&self) {
+        self.close();
+        let mut inner = self.0.borrow_mut();
+        (inner.out, inner.sent, inner.held) = (Vec::new(), 0, 0);
+        drop(inner);
+        self.wake();
+    }
+
+    /// Whether it takes no more replies.
+    pub fn is_closed(&self) -> bool {
+        self.0.borrow().is_closed
     }
 
     /// Takes no more replies: the client is gone.

@@ -29,7 +29,7 @@ mod status;
 mod transfer;
 mod turn;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::{Duration, Instant as Clock};
 
@@ -50,7 +50,7 @@ use crate::storage::{Storage, Trouble};
 use crate::store::Store;
 use crate::transport::{FRAME_BYTES_MAX, Links};
 use crate::watch::Watch;
-use batch::Gathering;
+use batch::{Batch, Gathering};
 use checkpoint::Checkpoint;
 use machine::{Machine, place};
 use members::Members;
@@ -93,6 +93,10 @@ pub struct Engine {
     /// The office in which this node has looked what the log needs to be read.
     versions_known_in: Option<Ballot>,
     gathering: Gathering,
+    /// What it has proposed in this office and not applied yet, for scripts to see.
+    proposed: VecDeque<(Slot, Batch)>,
+    /// How often writes were taken back.
+    withdrawals: u64,
     pending: Pending,
     reads: Reads<ReadTicket>,
     question: Option<ReadTicket>,
@@ -168,7 +172,9 @@ impl Engine {
             office: None,
             versions_known_in: None,
             gathering: Gathering::default(),
-            pending: Pending::new(metrics.commit_time.clone()),
+            proposed: VecDeque::new(),
+            withdrawals: 0,
+            pending: Pending::new(metrics.commit_time.clone(), window_len),
             reads: Reads::default(),
             question: None,
             drift,
@@ -250,6 +256,8 @@ impl Engine {
         let from = place(self.machine.window().end, 0);
         self.pending.withdraw(from);
         self.gathering.clear();
+        self.proposed.clear();
+        self.withdrawals += 1;
         self.members.unsay();
     }
 

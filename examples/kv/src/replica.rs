@@ -9,13 +9,15 @@ use std::rc::Rc;
 use std::time::Instant as Clock;
 
 use quorum::NodeId;
-use raft_core::{GroupId, Identity};
+use raft_core::{GroupId, Identity, LogIndex};
 
 use crate::answer::{self, Inquiry, Reply};
 use crate::command::{Raft, Read, Write};
 use crate::info::Facts;
 use crate::metrics::Metrics;
 use crate::outbox::Outbox;
+use crate::pubsub::Hub;
+use crate::script::Horizon;
 use crate::settings::Settings;
 use crate::slots::Topology;
 use crate::storage::{Done, Storage};
@@ -36,6 +38,17 @@ pub enum Taken {
     NoRoom,
 }
 
+/// Whether a node knows what its map will come to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outlook {
+    /// It leads, and can [show](Replica::show_log) the entries that are on their way.
+    Clear(Horizon),
+    /// Not yet: ask again after a turn.
+    Soon,
+    /// It does not lead.
+    Elsewhere,
+}
+
 /// One member of a group: its map, and the machine that agrees with the others on every change to it.
 pub trait Replica: Debug {
     // ----- what it is -----
@@ -54,6 +67,15 @@ pub trait Replica: Debug {
 
     /// The map, as far as this node has applied it.
     fn store(&self) -> &Store;
+
+    /// The last entry that the map contains.
+    fn applied(&self) -> LogIndex;
+
+    /// Whether it has applied what the group had agreed on when it started.
+    fn has_caught_up(&self) -> bool;
+
+    /// The subscriptions of its clients.
+    fn hub(&self) -> &Rc<Hub>;
 
     /// What is queued for the other nodes.
     fn links(&mut self) -> &mut Links;
@@ -111,6 +133,12 @@ pub trait Replica: Debug {
         outbox: &Rc<Outbox>,
         protocol: Spelling,
     ) -> Taken;
+
+    /// Whether scripts can run here now.
+    fn outlook(&mut self) -> Outlook;
+
+    /// Shows the operations behind an entry that is applied or on its way, while the outlook is clear.
+    fn show_log(&self, after: LogIndex, show: &mut dyn FnMut(LogIndex, &[u8]));
 
     /// Sets the mark at the next change of a key.
     fn watch(&mut self, key: &[u8], mark: &Mark);

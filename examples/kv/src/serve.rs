@@ -1,5 +1,8 @@
 //! Serves requests one after the other: each is answered at once, or as soon as the engine knows the answer.
 
+mod script;
+mod subscribe;
+
 use std::rc::Rc;
 
 use crate::answer::{Inquiry, Reply};
@@ -7,16 +10,16 @@ use crate::backlog::KEPT_BYTES_MAX;
 use crate::blocking::Blocked;
 use crate::clients::Client;
 use crate::command::{
-    self, Client as ClientCommand, Command, Read, Script as ScriptCommand, Session, Transaction,
-    Write, table,
+    self, Client as ClientCommand, Command, PubSub, Read, Script as ScriptCommand, Session,
+    Transaction, Write, table,
 };
-use crate::lock;
 use crate::node::Node;
-use crate::outbox::Outbox;
+use crate::outbox::{Job, Outbox};
 use crate::replica::{Replica, Taken};
 use crate::session::{ClientSession, Consistency, Next};
 use crate::transaction::{QUEUED_BYTES_MAX, Queue, WATCHED_MAX};
 use crate::watch::wall_clock;
+use resp::Protocol;
 use resp::decode::Args;
 use resp::encode::Encoder;
 
@@ -60,6 +63,12 @@ impl Service<'_> {
         if !self.session.is_authenticated() && !matches!(command, Command::Session(_)) {
             return self.tell(ClientSession::refuse);
         }
+        if self.client.is_subscriber()
+            && self.session.protocol() == Protocol::Resp2
+            && let Some(served) = self.restrict(&command)
+        {
+            return served;
+        }
         match command {
             Command::Transaction(command) if command != Transaction::Unwatch => {
                 self.transact(command)
@@ -75,7 +84,11 @@ impl Service<'_> {
             }
             Command::Write(write) => self.write(&write),
             Command::Read(read) => self.read(&read, args),
-            Command::Script(script) => self.script(&script),
+            Command::Script(ScriptCommand::Run(call)) => self.run_script(&call, request),
+            Command::PubSub(PubSub::Subscribe(audience, names)) => self.subscribe(audience, names),
+            Command::PubSub(PubSub::Unsubscribe(audience, names)) => {
+                self.unsubscribe(audience, names)
+            }
             Command::Raft(command) => {
                 let protocol = self.session.protocol();
                 self.engine.operate(&command, self.outbox, protocol);
@@ -109,7 +122,7 @@ impl Service<'_> {
 
     fn write(&mut self, write: &Write<'_>) -> Served {
         let protocol = self.session.protocol();
-        let reply = Reply::to(write);
+        let reply = self.engine.hub().reply_to(write);
         served(self.engine.write(write, reply, self.outbox, protocol))
     }
 
@@ -142,6 +155,9 @@ impl Service<'_> {
         match command {
             Command::Session(command) => {
                 let next = self.session.answer(command, self.node.password(), out);
+                if *command == Session::Reset {
+                    self.client.subscriber.take();
+                }
                 if command.is_about_names() {
                     self.client.rename(self.session);
                 }
@@ -160,7 +176,9 @@ impl Service<'_> {
             }
             Command::ConfigGet(names) => command::settings::answer(*names, &mut encoder),
             Command::Transaction(_) => encoder.ok(),
-            Command::Write(_) | Command::Read(_) | Command::Raft(_) | Command::Script(_) => {}
+            Command::Script(command) => self.answer_script(command, &mut encoder),
+            Command::PubSub(question) => engine.hub().answer(question, &mut encoder),
+            Command::Write(_) | Command::Read(_) | Command::Raft(_) => {}
         }
         Next::Continue
     }
@@ -198,52 +216,6 @@ impl Service<'_> {
         }
     }
 
-    /// Does what a script does that releases or extends a lock. There are no others.
-    fn script(&mut self, command: &ScriptCommand<'_>) -> Served {
-        const UNKNOWN: &str = "ERR no scripts run here but those that release or extend a lock: MULTI, DELIFEQ and SET \
-             with IFEQ do what most others do";
-        let scripts = &self.node.scripts;
-        let (script, args) = match *command {
-            ScriptCommand::Run { text, args } => match lock::Script::find(text) {
-                Some(script) => {
-                    // From now on its digest will do.
-                    scripts.load(text);
-                    (script, args)
-                }
-                None => return self.tell(|encoder| encoder.error(UNKNOWN)),
-            },
-            ScriptCommand::Call { digest, args } => match scripts.find(digest) {
-                Some(script) => (script, args),
-                None => {
-                    let text = "NOSCRIPT No matching script. Please use EVAL.";
-                    return self.tell(|encoder| encoder.error(text));
-                }
-            },
-            ScriptCommand::Load(text) => {
-                return self.tell(|encoder| match scripts.load(text) {
-                    Some(digest) => encoder.bulk(digest.as_bytes()),
-                    None => encoder.error(UNKNOWN),
-                });
-            }
-            ScriptCommand::Exist(digests) => {
-                return self.tell(|encoder| {
-                    encoder.array(digests.len());
-                    let known = digests.iter().map(|digest| scripts.find(digest).is_some());
-                    known.for_each(|is_known| encoder.integer(i64::from(is_known)));
-                });
-            }
-            ScriptCommand::Flush => {
-                scripts.clear();
-                return self.tell(|encoder| encoder.ok());
-            }
-        };
-        let now = self.engine.time();
-        match script.write(args, self.engine.store(), now) {
-            Some(write) => self.write(&write),
-            None => self.tell(|encoder| encoder.error("ERR the script cannot use these arguments")),
-        }
-    }
-
     // ----- transactions -----
 
     fn transact(&mut self, command: Transaction<'_>) -> Served {
@@ -278,7 +250,10 @@ impl Service<'_> {
         let key = match command {
             Command::Write(write) => Some(write.first_key()),
             Command::Read(read) if !is_local => read.first_key().map(Some),
-            Command::Raft(_) | Command::Script(_) | Command::Session(Session::Hello { .. }) => {
+            Command::Script(ScriptCommand::Run(call)) => Some(call.keys.at(0)),
+            Command::Raft(_)
+            | Command::PubSub(PubSub::Subscribe(..) | PubSub::Unsubscribe(..))
+            | Command::Session(Session::Hello { .. }) => {
                 return self.refuse("ERR Command not allowed inside a transaction");
             }
             _ => None,
@@ -332,6 +307,17 @@ impl Service<'_> {
         let watching = &transaction.watching;
         if !watching.is_kept(self.engine.store(), now.time, term) {
             return self.tell(|encoder| encoder.null_array());
+        }
+        if queue.is_tried_out {
+            let job = Job {
+                requests: queue.requests[..].into(),
+                is_transaction: true,
+            };
+            let served = self.run(&job, None, watching);
+            if let Served::NoRoom = served {
+                self.session.transaction = transaction;
+            }
+            return served;
         }
         queue.set_times(now);
         queue.script.ask(|command, reply| {

@@ -111,6 +111,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     let node = Node::new(engine, options.password.clone(), tls, lives);
     let accepting = ports.serve(&node);
     spawn_local(Node::live_on(Rc::clone(&node)));
+    spawn_local(Node::keep_time(Rc::clone(&node)));
     // Not earlier: what takes long before may be ended like any program.
     let mut signals = Signals::new()?;
     let exits_with_stdin = options.exits_with_stdin;

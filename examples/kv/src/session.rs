@@ -65,6 +65,11 @@ impl ClientSession {
         }
     }
 
+    /// Its id.
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
     /// The version to answer in.
     pub fn protocol(&self) -> Protocol {
         self.protocol

@@ -8,7 +8,7 @@
 //! the [operation](crate::operation::Transaction).
 
 use crate::answer::Script;
-use crate::command::{Command, When};
+use crate::command::{self, Command, When, Write};
 use crate::operation::{Draft, TimePlace};
 use crate::store::{Mark, Store};
 use crate::timestamp::{Now, Timestamp};
@@ -37,8 +37,10 @@ pub struct Queue {
     pub script: Script,
     /// When keys go away, as their clients said it, and where in the draft.
     times: Vec<(TimePlace, When)>,
-    /// How many bytes the requests had.
-    len: usize,
+    /// Their requests, one after the other.
+    pub requests: Vec<u8>,
+    /// One of them is a script or a message, so all are [tried out](crate::script::Attempt) first.
+    pub is_tried_out: bool,
     /// One of them was refused, so none will take place.
     pub is_refused: bool,
 }
@@ -56,7 +58,7 @@ pub struct Watching {
 impl Transaction {
     /// How many bytes of requests wait for `EXEC`.
     pub fn queued(&self) -> usize {
-        self.queue.as_ref().map_or(0, |queue| queue.len)
+        self.queue.as_ref().map_or(0, |queue| queue.requests.len())
     }
 
     /// A command cannot take place. If it stands behind `MULTI`, the others will not either.
@@ -75,10 +77,14 @@ impl Queue {
 
     /// Adds a command, which came as this request. Says whether there is room.
     pub fn push(&mut self, command: &Command<'_>, request: &[u8]) -> bool {
-        if self.len + request.len() > QUEUED_BYTES_MAX {
+        if self.requests.len() + request.len() > QUEUED_BYTES_MAX {
             return false;
         }
-        self.len += request.len();
+        self.requests.extend_from_slice(request);
+        self.is_tried_out |= matches!(
+            command,
+            Command::Script(command::Script::Run(_)) | Command::Write(Write::Publish { .. })
+        );
         self.script.push(command, request);
         if let Command::Write(write) = command {
             let place = self.draft.add(&write.change(Now::default()));
@@ -99,6 +105,11 @@ impl Watching {
     /// How many keys there are.
     pub fn count(&self) -> usize {
         self.keys.len()
+    }
+
+    /// The keys.
+    pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.keys.iter().map(|(key, _)| &**key)
     }
 
     /// Watches one more key.

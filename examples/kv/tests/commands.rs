@@ -111,11 +111,6 @@ fn commands_answer_as_the_servers_do_that_they_are_known_from(protocol: &str) {
     assert_eq!(client.call(&["SCRIPT", "FLUSH"]), "+OK");
     let refused = client.call(&["EVALSHA", &digest, "1", "lock", "me"]);
     assert!(refused.starts_with("-NOSCRIPT "), "{refused}");
-    assert!(
-        client
-            .call(&["EVAL", "return 1", "0"])
-            .starts_with("-ERR no scripts run here")
-    );
     client.send(b"ECHO a\"b c\"\r\n");
     assert_eq!(client.answer(), "ab c");
     assert_eq!(client.call(&["TIME"]).lines().count(), 2);

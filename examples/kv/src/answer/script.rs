@@ -12,7 +12,7 @@ use crate::operation::{Change, Operation};
 use crate::store::{Observer, Outcome, Store};
 use crate::timestamp::Now;
 use resp::Protocol;
-use resp::decode::{Decoder, Limits};
+use resp::decode::{Args, Decoder, Limits};
 use resp::encode::Encoder;
 
 /// Requests that were accepted before.
@@ -152,12 +152,19 @@ impl Rest {
 }
 
 /// Understands the request that lies there; it was accepted before.
-fn understand(requests: &[u8], place: &Range<usize>, take: impl FnOnce(&Command<'_>)) {
+fn understand(requests: &[u8], place: &Range<usize>, mut take: impl FnMut(&Command<'_>)) {
     let request = requests.get(place.clone()).unwrap_or_default();
-    if let Ok(Some(request)) = Decoder::new(ACCEPTED).decode(request)
-        && let Ok(command) = command::parse(request.args)
-    {
-        take(&command);
+    accepted(request, |args| {
+        command::parse(args).iter().for_each(&mut take)
+    });
+}
+
+/// Shows the words of requests that were accepted before, one after the other.
+pub fn accepted(mut requests: &[u8], mut show: impl FnMut(Args<'_>)) {
+    let mut decoder = Decoder::new(ACCEPTED);
+    while let Ok(Some(request)) = decoder.decode(requests) {
+        show(request.args);
+        requests = requests.get(request.consumed..).unwrap_or_default();
     }
 }
 

@@ -149,6 +149,17 @@ pub(super) fn config(mut words: Words<'_>) -> Parsed<'_> {
     match word.to_ascii_uppercase().as_slice() {
         b"GET" if words.rest().is_empty() => Err(CommandError::arity_of("config", word)),
         b"GET" => Ok(Command::ConfigGet(words.rest())),
+        // Programs switch notifications on when they start. Here they always are.
+        b"SET" => match (words.next(), words.next(), words.next()) {
+            (Some(name), Some(_), None) if is(name, "notify-keyspace-events") => {
+                Ok(Command::Session(Session::Ignored))
+            }
+            (Some(name), Some(_), _) => Err(CommandError::option(
+                "Unknown option or number of arguments for CONFIG SET -",
+                name,
+            )),
+            _ => Err(CommandError::arity_of("config", word)),
+        },
         b"HELP" => Ok(Command::Describe(Describe::Help("CONFIG"))),
         _ => Err(CommandError::subcommand("CONFIG", word)),
     }

@@ -13,8 +13,10 @@ pub struct Selection<'a> {
     pub address: Option<&'a [u8]>,
     /// Connected to here.
     pub own_address: Option<&'a [u8]>,
-    /// Whether clients of the usual kind are meant: there are no others.
+    /// Whether clients without subscriptions are meant.
     pub is_normal: bool,
+    /// Whether subscribers are meant.
+    pub is_subscriber: bool,
     /// Connected for so many seconds at least.
     pub age_min: u64,
     /// All but the client that asks.
@@ -27,6 +29,7 @@ impl Selection<'_> {
         address: None,
         own_address: None,
         is_normal: true,
+        is_subscriber: true,
         age_min: 0,
         skips_self: false,
     };
@@ -35,6 +38,16 @@ impl Selection<'_> {
     pub fn has_id(&self, id: u64) -> bool {
         let is_it = |word| unsigned(word) == Ok(id);
         self.ids.is_none_or(|ids| ids.iter().any(is_it))
+    }
+
+    fn choose_kind(&mut self, kind: &[u8]) -> Result<(), CommandError> {
+        (self.is_normal, self.is_subscriber) = match kind.to_ascii_lowercase().as_slice() {
+            b"normal" => (true, false),
+            b"pubsub" => (false, true),
+            b"master" | b"replica" | b"slave" => (false, false),
+            _ => return Err(CommandError::option("Unknown client type", kind)),
+        };
+        Ok(())
     }
 }
 
@@ -85,7 +98,7 @@ fn list(mut words: Words<'_>) -> Parsed<'_> {
     if let Some(word) = words.next() {
         match word.to_ascii_lowercase().as_slice() {
             b"type" => {
-                selection.is_normal = is_normal(words.word()?)?;
+                selection.choose_kind(words.word()?)?;
                 words.end()?;
             }
             b"id" if !words.rest().is_empty() => {
@@ -122,7 +135,7 @@ fn kill<'a>(mut words: Words<'a>, arity: impl Fn() -> CommandError) -> Parsed<'a
             }
             b"addr" => selection.address = Some(value),
             b"laddr" => selection.own_address = Some(value),
-            b"type" => selection.is_normal = is_normal(value)?,
+            b"type" => selection.choose_kind(value)?,
             b"user" if value == b"default" => {}
             b"user" => return Err(CommandError::option("No such user", value)),
             b"skipme" => {
@@ -140,12 +153,4 @@ fn kill<'a>(mut words: Words<'a>, arity: impl Fn() -> CommandError) -> Parsed<'a
         }
     }
     Ok(Command::Client(Client::Kill(selection)))
-}
-
-fn is_normal(kind: &[u8]) -> Result<bool, CommandError> {
-    match kind.to_ascii_lowercase().as_slice() {
-        b"normal" => Ok(true),
-        b"master" | b"replica" | b"slave" | b"pubsub" => Ok(false),
-        _ => Err(CommandError::option("Unknown client type", kind)),
-    }
 }

@@ -1,54 +1,69 @@
-//! `EVAL`, `EVALSHA` and `SCRIPT`, as far as [locks](crate::lock) need them.
+//! `EVAL`, `EVALSHA` and `SCRIPT`.
 
-use super::{Args, Command, CommandError, Describe, Words};
+use super::{Args, Command, CommandError, Describe, Words, is};
 
 type Parsed<'a> = Result<Command<'a>, CommandError>;
 
 /// A command about scripts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Script<'a> {
-    /// `EVAL`.
-    Run {
-        /// The script.
-        text: &'a [u8],
-        /// Keys, then other arguments.
-        args: Args<'a>,
-    },
-    /// `EVALSHA`.
-    Call {
-        /// The digest of the script.
-        digest: &'a [u8],
-        /// Keys, then other arguments.
-        args: Args<'a>,
-    },
+    /// `EVAL` and its relatives.
+    Run(Call<'a>),
     /// `SCRIPT LOAD`.
     Load(&'a [u8]),
     /// `SCRIPT EXISTS`.
     Exist(Args<'a>),
     /// `SCRIPT FLUSH`.
     Flush,
+    /// `SCRIPT KILL`.
+    Kill,
 }
 
-pub(super) fn run(mut words: Words<'_>) -> Parsed<'_> {
-    let text = words.word()?;
-    let args = arguments(words)?;
-    Ok(Command::Script(Script::Run { text, args }))
+/// A script and what it is given.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Call<'a> {
+    /// The script.
+    pub source: Source<'a>,
+    /// Its `KEYS`.
+    pub keys: Args<'a>,
+    /// Its `ARGV`.
+    pub arguments: Args<'a>,
+    /// Whether it may not write.
+    pub is_read_only: bool,
 }
 
-pub(super) fn call(mut words: Words<'_>) -> Parsed<'_> {
-    let digest = words.word()?;
-    let args = arguments(words)?;
-    Ok(Command::Script(Script::Call { digest, args }))
+/// How a client names a script.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source<'a> {
+    /// By its text.
+    Text(&'a [u8]),
+    /// By the SHA-1 of that.
+    Digest(&'a [u8]),
 }
 
-/// What stands behind the number of keys.
-fn arguments(mut words: Words<'_>) -> Result<Args<'_>, CommandError> {
-    let keys = words.integer()?;
-    let args = words.rest();
-    match usize::try_from(keys) {
+pub(super) fn run<const IS_READ_ONLY: bool>(mut words: Words<'_>) -> Parsed<'_> {
+    let source = Source::Text(words.word()?);
+    call::<IS_READ_ONLY>(source, words)
+}
+
+pub(super) fn run_known<const IS_READ_ONLY: bool>(mut words: Words<'_>) -> Parsed<'_> {
+    let source = Source::Digest(words.word()?);
+    call::<IS_READ_ONLY>(source, words)
+}
+
+/// The number of keys, and what stands behind it.
+fn call<'a, const IS_READ_ONLY: bool>(source: Source<'a>, mut words: Words<'a>) -> Parsed<'a> {
+    let count = words.integer()?;
+    let rest = words.rest();
+    match usize::try_from(count) {
         Err(_) => Err(CommandError::Keys("negative")),
-        Ok(keys) if keys > args.len() => Err(CommandError::Keys("greater than number of args")),
-        Ok(_) => Ok(args),
+        Ok(count) if count > rest.len() => Err(CommandError::Keys("greater than number of args")),
+        Ok(count) => Ok(Command::Script(Script::Run(Call {
+            source,
+            keys: rest.first(count),
+            arguments: rest.skip(count),
+            is_read_only: IS_READ_ONLY,
+        }))),
     }
 }
 
@@ -60,11 +75,13 @@ pub(super) fn script(mut words: Words<'_>) -> Parsed<'_> {
         b"EXISTS" if !words.rest().is_empty() => {
             return Ok(Command::Script(Script::Exist(words.rest())));
         }
-        b"FLUSH" => {
-            // ASYNC or SYNC.
-            words.next();
-            Script::Flush
-        }
+        b"FLUSH" => match words.next() {
+            Some(mode) if !is(mode, "ASYNC") && !is(mode, "SYNC") => {
+                return Err(CommandError::Syntax);
+            }
+            _ => Script::Flush,
+        },
+        b"KILL" => Script::Kill,
         b"HELP" => return Ok(Command::Describe(Describe::Help("SCRIPT"))),
         b"EXISTS" => return Err(arity()),
         _ => return Err(CommandError::subcommand("SCRIPT", word)),

@@ -5,13 +5,14 @@ use resp::decode::Args;
 use resp::encode::Encoder;
 
 /// `redis-benchmark` prints how durable a server is, going by `save` and `appendonly`.
-const SETTINGS: [(&str, &str); 7] = [
+const SETTINGS: [(&str, &str); 8] = [
     ("appendfsync", "always"),
     ("appendonly", "yes"),
     ("cluster-enabled", "yes"),
     ("databases", "1"),
     ("maxmemory", "0"),
     ("maxmemory-policy", "noeviction"),
+    ("notify-keyspace-events", "AKE"),
     ("save", ""),
 ];
 

@@ -4,7 +4,10 @@
 //! key positions where to find the keys whose slot decides the node. So it is one table that both the
 //! parser and `COMMAND` go by; they cannot disagree.
 
-use super::{Command, CommandError, Describe, Read, Words, Write, admin, client, keys, script};
+use super::{
+    Command, CommandError, Describe, Read, Script, Words, Write, admin, client, keys, pubsub,
+    script,
+};
 use super::{group, hash, stream};
 use resp::decode::Args;
 use resp::encode::Encoder;
@@ -48,6 +51,8 @@ pub enum Group {
     Transactions,
     /// Scripts.
     Scripting,
+    /// Channels and their subscribers.
+    PubSub,
     /// The connection of a client.
     Connection,
     /// A node.
@@ -68,6 +73,7 @@ impl Group {
             Self::Generic => "generic",
             Self::Transactions => "transactions",
             Self::Scripting => "scripting",
+            Self::PubSub => "pubsub",
             Self::Connection => "connection",
             Self::Server => "server",
             Self::Cluster => "cluster",
@@ -87,6 +93,8 @@ pub enum Keys {
     Second,
     /// The first half of what follows `STREAMS`. Clients ask `COMMAND GETKEYS` for them.
     Streams,
+    /// Behind a script and their number.
+    Counted,
     /// From argument 1 to the last.
     All,
     /// From argument 1 to the last, every other one.
@@ -97,7 +105,7 @@ impl Keys {
     /// The first, the last (negative: from the end), and the step between them.
     const fn positions(self) -> (i64, i64, i64) {
         match self {
-            Self::None | Self::Streams => (0, 0, 0),
+            Self::None | Self::Streams | Self::Counted => (0, 0, 0),
             Self::Second => (2, 2, 1),
             Self::First => (1, 1, 1),
             Self::All => (1, -1, 1),
@@ -155,9 +163,10 @@ impl Specification {
             Keys::Second => behind.skip(1).take(1).collect(),
             Keys::All => behind.collect(),
             Keys::EveryOther => behind.step_by(2).collect(),
-            Keys::Streams => match self.understand(args) {
+            Keys::Streams | Keys::Counted => match self.understand(args) {
                 Ok(Command::Read(Read::Follow(follow, _))) => follow.keys.iter().collect(),
                 Ok(Command::Write(Write::ReadGroup(read, _))) => read.keys.iter().collect(),
+                Ok(Command::Script(Script::Run(call))) => call.keys.iter().collect(),
                 _ => Vec::new(),
             },
         }
@@ -169,7 +178,7 @@ impl Specification {
         encoder.array(10);
         encoder.bulk(self.name.as_bytes());
         encoder.integer(self.arity);
-        let is_movable = self.keys == Keys::Streams;
+        let is_movable = matches!(self.keys, Keys::Streams | Keys::Counted);
         encoder.set(1 + usize::from(is_movable));
         encoder.simple(self.access.flag());
         if is_movable {
@@ -216,6 +225,7 @@ commands! {
     "get" 2 String ReadOnly First "" keys::get, "Returns the value of a key.";
     "set" -3 String Write First "NX XX IFEQ IFNE GET EX PX EXAT PXAT KEEPTTL" keys::set, "Gives a key a value.";
     "incr" 2 String Write First "" keys::increment, "Adds one to the number a key holds.";
+    "evalsha" -3 Scripting Write Counted "" script::run_known::<false>, "Runs a script by its digest.";
     "multi" 1 Transactions Fast None "" admin::multi, "Begins a transaction: what follows waits for EXEC.";
     "exec" 1 Transactions Fast None "" admin::exec, "Lets the commands of a transaction take place, all or none.";
     "del" -2 Generic Write All "" keys::delete, "Removes keys.";
@@ -299,11 +309,21 @@ commands! {
     "client" -2 Connection Fast None "GETNAME ID INFO KILL LIST NO-EVICT NO-TOUCH SETINFO SETNAME" client::client, "Names the connection, lists clients, ends connections.";
     "cluster" -2 Cluster Fast None "INFO KEYSLOT MYID NODES SHARDS SLOTS" admin::cluster, "Says which node serves what.";
     "command" -1 Server Fast None "COUNT DOCS GETKEYS INFO LIST" admin::describe, "Describes commands.";
-    "config" -2 Server Admin None "GET" admin::config, "Reads settings.";
+    "config" -2 Server Admin None "GET SET" admin::config, "Reads settings.";
     "info" -1 Server Fast None "" admin::info, "Returns facts about this node.";
-    "eval" -3 Scripting Write None "" script::run, "Releases or extends a lock, by a script for that.";
-    "evalsha" -3 Scripting Write None "" script::call, "The same, by the digest of the script.";
-    "script" -2 Scripting Fast None "EXISTS FLUSH LOAD" script::script, "Knows the scripts that release and extend locks.";
+    "eval" -3 Scripting Write Counted "" script::run::<false>, "Runs a script in Lua, as one transaction.";
+    "eval_ro" -3 Scripting ReadOnly Counted "" script::run::<true>, "Runs a script that only reads.";
+    "evalsha_ro" -3 Scripting ReadOnly Counted "" script::run_known::<true>, "Runs a script that only reads, by its digest.";
+    "script" -2 Scripting Fast None "EXISTS FLUSH KILL LOAD" script::script, "Lets this node remember scripts, or forget them.";
+    "publish" 3 PubSub Write None "" pubsub::publish::<false>, "Sends a message to the subscribers of a channel, on all nodes.";
+    "subscribe" -2 PubSub Fast None "" pubsub::subscribe, "Listens to channels, or to the changes of keys.";
+    "unsubscribe" -1 PubSub Fast None "" pubsub::unsubscribe, "Stops listening to channels.";
+    "psubscribe" -2 PubSub Fast None "" pubsub::subscribe_patterns, "Listens to the channels that look like patterns.";
+    "punsubscribe" -1 PubSub Fast None "" pubsub::unsubscribe_patterns, "Stops listening to patterns.";
+    "spublish" 3 PubSub Write First "" pubsub::publish::<true>, "Sends a message to the subscribers of a sharded channel.";
+    "ssubscribe" -2 PubSub Fast All "" pubsub::subscribe_shards, "Listens to sharded channels.";
+    "sunsubscribe" -1 PubSub Fast All "" pubsub::unsubscribe_shards, "Stops listening to sharded channels.";
+    "pubsub" -2 PubSub Fast None "CHANNELS NUMPAT NUMSUB SHARDCHANNELS SHARDNUMSUB" pubsub::pubsub, "Says what the clients of this node listen to.";
     "role" 1 Server Fast None "" admin::role, "Returns whether this node is the master, and who the others are.";
     "time" 1 Server Fast None "" admin::time, "Returns the time of this node's clock.";
     "raft.node" -3 Raft Admin None "ADD REMOVE DEMOTE PROMOTE" admin::raft_node, "Adds a node to the group or removes one.";

@@ -322,13 +322,14 @@ fn every_row_of_the_table_is_found_and_describes_itself() {
 
 /// The commands as the manual has them.
 fn manual() -> String {
-    const TITLES: [(Group, &str); 10] = [
+    const TITLES: [(Group, &str); 11] = [
         (Group::String, "Strings"),
         (Group::Hash, "Hashes"),
         (Group::Stream, "Streams"),
         (Group::Generic, "Keys"),
         (Group::Transactions, "Transactions"),
-        (Group::Scripting, "Scripts of locks"),
+        (Group::Scripting, "Scripts"),
+        (Group::PubSub, "Messages"),
         (Group::Connection, "Connection"),
         (Group::Server, "Server"),
         (Group::Cluster, "Cluster"),

@@ -6,15 +6,17 @@
 //! later: then nobody can say, and the client is told that.
 
 use std::collections::VecDeque;
+use std::rc::Rc;
 use std::time::{Duration, Instant as Clock};
 
 use prometheus::Histogram;
 use prometheus::local::LocalHistogram;
 use raft_core::{EntryId, LogIndex, Term};
 
-use crate::answer::Reply;
+use crate::answer::{Reply, Told};
 use crate::operation::Operation;
 use crate::outbox::Asker;
+use crate::pubsub::Hub;
 use crate::store::Store;
 
 /// How long writes wait to hear from a new leader after this node lost the leadership.
@@ -36,6 +38,8 @@ pub(crate) struct Pending {
     commit_time: LocalHistogram,
     /// The replies of the last transaction: its memory is used again.
     replies: Vec<u8>,
+    /// The subscribers, which hear of every entry.
+    pub(crate) hub: Rc<Hub>,
 }
 
 #[derive(Debug)]
@@ -47,13 +51,14 @@ struct Waiting {
 }
 
 impl Pending {
-    pub(crate) fn new(commit_time: Histogram) -> Self {
+    pub(crate) fn new(commit_time: Histogram, window_len: usize) -> Self {
         Self {
             writes: VecDeque::new(),
             overwritten: Vec::new(),
             lost_at: None,
             commit_time: commit_time.local(),
             replies: Vec::new(),
+            hub: Hub::new(window_len),
         }
     }
 
@@ -77,12 +82,23 @@ impl Pending {
         store: &mut Store,
         now: Clock,
     ) {
-        let Some(write) = self.decide(id) else {
-            store.apply(operation);
-            return;
-        };
+        store.expect_news();
+        match self.decide(id) {
+            Some(write) => self.answer(&write, operation, store, now),
+            None => drop(store.apply(operation)),
+        }
+        self.hub.hear(id.index, store);
+    }
+
+    fn answer(
+        &mut self,
+        write: &Waiting,
+        operation: &Operation<'_>,
+        store: &mut Store,
+        now: Clock,
+    ) {
         let Asker {
-            outbox,
+            ref outbox,
             place,
             protocol,
         } = write.asker;
@@ -93,7 +109,10 @@ impl Pending {
             .apply(operation, store, protocol, &mut self.replies);
         self.commit_time
             .observe(now.saturating_duration_since(write.since).as_secs_f64());
-        outbox.fill(place, protocol, |encoder| told.encode(encoder));
+        match told {
+            Told::Again(foreseen) => write.asker.try_again(foreseen.job.as_ref()),
+            told => outbox.fill(place, protocol, |encoder| told.encode(encoder)),
+        }
     }
 
     /// The entry `id` is applied and is no write.
@@ -160,6 +179,7 @@ impl Pending {
 
     /// A snapshot has everything up to `last`; what became of single entries is not known any more.
     pub(crate) fn skip_to(&mut self, last: LogIndex) {
+        self.hub.skip_to(last);
         let is_over = |write: &Waiting| write.id.index <= last;
         while self.writes.front().is_some_and(is_over) {
             if let Some(write) = self.writes.pop_front() {
@@ -176,11 +196,13 @@ impl Pending {
 
 #[cfg(test)]
 mod tests {
-    use std::rc::Rc;
-
     use super::*;
+    use crate::answer::{Foreseen, Inquiry};
+    use crate::command::Write;
     use crate::metrics::Metrics;
-    use crate::outbox::Outbox;
+    use crate::operation::{Change, Draft};
+    use crate::outbox::{Job, Outbox};
+    use crate::timestamp::Now;
     use resp::Protocol;
 
     const PAST: Duration = UNCERTAIN_DELAY;
@@ -201,8 +223,42 @@ mod tests {
     }
 
     #[test]
+    fn a_script_whose_key_has_changed_runs_again_unless_its_client_has_sent_more() {
+        let mut draft = Draft::default();
+        draft.require(b"key", Some(7));
+        draft.add(&Change::Add { key: b"key", by: 1 });
+        let operation = Write::Transaction(draft.transaction()).operation(Now::default());
+        let foreseen = || Foreseen {
+            now: Now::default(),
+            reply: b":8\r\n".into(),
+            job: Some(Job {
+                requests: b"EVAL"[..].into(),
+                is_transaction: false,
+            }),
+        };
+        let mut store = Store::default();
+        for has_sent_more in [false, true] {
+            let mut pending = Pending::new(Metrics::new().unwrap().commit_time, 0);
+            let outbox = push(&mut pending, 1, 7);
+            pending.writes[0].reply = Reply::Foreseen(Rc::new(foreseen()));
+            if has_sent_more {
+                outbox.reserve(0);
+            }
+            let id = pending.writes[0].id;
+            pending.apply(id, &operation, &mut store, Clock::now());
+            assert!(store.is_empty());
+            assert_eq!(outbox.job().is_none(), has_sent_more);
+            let error = "-TRYAGAIN a key changed while the script was on its way\r\n";
+            let told = if has_sent_more { error.len() } else { 0 };
+            assert_eq!(outbox.load().unread, told);
+        }
+        let read = Inquiry::Foreseen(Rc::new((draft, foreseen())));
+        assert!(read.outdated(&store).is_some());
+    }
+
+    #[test]
     fn a_node_that_leads_again_gives_up_the_writes_of_its_earlier_office_alone() {
-        let mut pending = Pending::new(Metrics::new().unwrap().commit_time);
+        let mut pending = Pending::new(Metrics::new().unwrap().commit_time, 0);
         let earlier = push(&mut pending, 1, 7);
         let start = Clock::now();
         pending.settle(Some(Term::new(1)), start);

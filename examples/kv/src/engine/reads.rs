@@ -224,6 +224,9 @@ impl<T: PartialEq> Reads<T> {
 
 impl Waiting {
     fn answer(self, store: &Store) {
+        if let Some(foreseen) = self.question.outdated(store) {
+            return self.asker.try_again(foreseen.job.as_ref());
+        }
         let Asker {
             outbox,
             place,

@@ -4,15 +4,18 @@ use std::rc::Rc;
 use std::time::Instant as Clock;
 
 use quorum::NodeId;
-use raft_core::{GroupId, Identity};
+use raft_core::{EntryKind, GroupId, Identity, LogIndex};
 
 use super::Engine;
+use super::readiness::Readiness;
 use crate::answer::{Inquiry, Reply};
 use crate::command::{Raft, Write};
 use crate::info::Facts;
 use crate::metrics::Metrics;
 use crate::outbox::Outbox;
-use crate::replica::{Replica, Taken};
+use crate::pubsub::Hub;
+use crate::replica::{Outlook, Replica, Taken};
+use crate::script::Horizon;
 use crate::settings::Settings;
 use crate::slots::Topology;
 use crate::storage::{Done, Storage};
@@ -40,6 +43,18 @@ impl Replica for Engine {
 
     fn store(&self) -> &Store {
         &self.store
+    }
+
+    fn applied(&self) -> LogIndex {
+        self.raft.delivered()
+    }
+
+    fn has_caught_up(&self) -> bool {
+        self.readiness == Readiness::CaughtUp
+    }
+
+    fn hub(&self) -> &Rc<Hub> {
+        &self.pending.hub
     }
 
     fn links(&mut self) -> &mut Links {
@@ -76,6 +91,30 @@ impl Replica for Engine {
         protocol: Protocol,
     ) -> Taken {
         self.read(question, key, outbox, protocol)
+    }
+
+    fn outlook(&mut self) -> Outlook {
+        if self.office.is_vacant(&self.raft) {
+            return Outlook::Soon;
+        }
+        if !self.raft.is_leader() {
+            return Outlook::Elsewhere;
+        }
+        Outlook::Clear(Horizon {
+            office: self.term_number(),
+            applied: self.applied(),
+            end: self.raft.last().index,
+        })
+    }
+
+    fn show_log(&self, after: LogIndex, show: &mut dyn FnMut(LogIndex, &[u8])) {
+        let mut index = after.next();
+        while let Some(entry) = self.raft.entry(index) {
+            if entry.kind == EntryKind::Command {
+                show(index, entry.payload);
+            }
+            index = index.next();
+        }
     }
 
     fn watch(&mut self, key: &[u8], mark: &Mark) {

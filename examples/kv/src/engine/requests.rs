@@ -29,7 +29,7 @@ impl Engine {
             refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
             return Taken::Yes;
         }
-        let operation = write.operation(self.time());
+        let operation = write.operation(reply.time().unwrap_or_else(|| self.time()));
         if self.raft.is_leader()
             && let Some(objection) = self.objection(operation.change.version())
         {

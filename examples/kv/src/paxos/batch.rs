@@ -129,6 +129,11 @@ impl Gathering {
         self.count == 0
     }
 
+    /// The writes so far.
+    pub(super) fn operations(&self) -> Operations<'_> {
+        Operations(&self.bytes)
+    }
+
     /// Adds a write. Returns its number in the batch, counted from 1.
     ///
     /// # Errors

@@ -4,17 +4,20 @@ use std::rc::Rc;
 use std::time::Instant as Clock;
 
 use quorum::NodeId;
-use raft_core::{GroupId, Identity};
+use raft_core::{GroupId, Identity, LogIndex};
 
 use super::Engine;
-use super::batch::{BATCH_BYTES_MAX, Unfit};
+use super::batch::{BATCH_BYTES_MAX, Operations, Unfit};
 use super::machine::{self, place};
 use crate::answer::{Inquiry, Reply};
 use crate::command::{Raft, Write};
+use crate::engine::readiness::Readiness;
 use crate::info::Facts;
 use crate::metrics::Metrics;
 use crate::outbox::{Asker, Outbox};
-use crate::replica::{Replica, Taken};
+use crate::pubsub::Hub;
+use crate::replica::{Outlook, Replica, Taken};
+use crate::script::Horizon;
 use crate::settings::Settings;
 use crate::slots::Topology;
 use crate::storage::{Done, Storage};
@@ -60,6 +63,18 @@ impl Replica for Engine {
         &self.store
     }
 
+    fn applied(&self) -> LogIndex {
+        place(self.applied, 0)
+    }
+
+    fn has_caught_up(&self) -> bool {
+        self.readiness == Readiness::CaughtUp
+    }
+
+    fn hub(&self) -> &Rc<Hub> {
+        &self.pending.hub
+    }
+
     fn links(&mut self) -> &mut Links {
         &mut self.links
     }
@@ -96,7 +111,7 @@ impl Replica for Engine {
             refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
             return Taken::Yes;
         }
-        let operation = write.operation(self.time());
+        let operation = write.operation(reply.time().unwrap_or_else(|| self.time()));
         if let Some(objection) = self.objection(operation.change.version()) {
             refuse(&objection);
             return Taken::Yes;
@@ -135,6 +150,42 @@ impl Replica for Engine {
         self.reads
             .park(position, self.term(), told, question, asker);
         Taken::Yes
+    }
+
+    fn outlook(&mut self) -> Outlook {
+        self.follow_office();
+        let end = self.machine.window().end;
+        // The slots of an earlier leader have to be applied first.
+        let first = self.proposed.front().map_or(end, |(slot, _)| *slot);
+        if self.is_vacant() || (self.office.is_some() && first > self.applied) {
+            self.stall();
+            return Outlook::Soon;
+        }
+        if self.office.is_none() {
+            return Outlook::Elsewhere;
+        }
+        Outlook::Clear(Horizon {
+            office: self.withdrawals,
+            applied: self.applied(),
+            end: place(end, self.gathering.len()),
+        })
+    }
+
+    fn show_log(&self, after: LogIndex, show: &mut dyn FnMut(LogIndex, &[u8])) {
+        let mut show_slot = |slot, operations: Operations<'_>| {
+            let places = (1..).map(|number| place(slot, number));
+            let later = places.zip(operations).filter(|(index, _)| *index > after);
+            later.for_each(|(index, operation)| show(index, operation));
+        };
+        for (slot, batch) in &self.proposed {
+            if let Some((_, operations)) = batch.read().filter(|_| place(slot.plus(1), 0) > after) {
+                show_slot(*slot, operations);
+            }
+        }
+        let end = self.machine.window().end;
+        if place(end, self.gathering.len()) > after {
+            show_slot(end, self.gathering.operations());
+        }
     }
 
     fn watch(&mut self, key: &[u8], mark: &Mark) {

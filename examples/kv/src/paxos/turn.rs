@@ -57,6 +57,7 @@ impl Engine {
         {
             applied += 1;
             self.applied = slot.plus(1);
+            self.proposed.pop_front_if(|(own, _)| *own <= slot);
             let batch = match entry {
                 Entry::Command(batch) => batch,
                 Entry::Noop => {
@@ -95,6 +96,7 @@ impl Engine {
                 self.pending.apply(id, &operation, &mut self.store, now);
             }
         }
+        self.pending.hub.flush();
         self.is_behind = applied == APPLY_MAX;
         Ok(())
     }
@@ -114,9 +116,12 @@ impl Engine {
             return;
         }
         let batch = self.gathering.seal(office);
-        if let Err(refused) = self.machine.propose(batch) {
-            self.is_stopping |= matches!(refused, ProposeError::Stopping(_));
-            self.withdraw();
+        match self.machine.propose(batch.clone()) {
+            Ok(slot) => self.proposed.push_back((slot, batch)),
+            Err(refused) => {
+                self.is_stopping |= matches!(refused, ProposeError::Stopping(_));
+                self.withdraw();
+            }
         }
     }
 

@@ -335,9 +335,19 @@ impl Client {
 
     /// The same, in the words that `show` has for it.
     pub fn answer_as(&mut self, show: fn(&reply::Reply<'_>) -> String) -> String {
+        self.take_answer(&|reply, _| show(reply))
+    }
+
+    /// The same as it came, with a blank for each line end.
+    pub fn raw_answer(&mut self) -> String {
+        let text = self.take_answer(&|_, bytes| String::from_utf8_lossy(bytes).into_owned());
+        text.trim_end_matches("\r\n").replace("\r\n", " ")
+    }
+
+    fn take_answer(&mut self, show: &dyn Fn(&reply::Reply<'_>, &[u8]) -> String) -> String {
         loop {
             if let Some((reply, len)) = reply::parse(&self.arrived).unwrap() {
-                let text = show(&reply);
+                let text = show(&reply, &self.arrived[..len]);
                 self.arrived.drain(..len);
                 return text;
             }

@@ -1,0 +1,75 @@
+//! `SUBSCRIBE`, `PUBLISH` and their relatives.
+
+use super::{Args, Command, CommandError, Describe, Words, Write};
+
+type Parsed<'a> = Result<Command<'a>, CommandError>;
+
+/// The three kinds of subscription.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Audience {
+    /// `SUBSCRIBE`.
+    Channel,
+    /// `PSUBSCRIBE`.
+    Pattern,
+    /// `SSUBSCRIBE`.
+    Shard,
+}
+
+/// A command about subscriptions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PubSub<'a> {
+    /// Subscribes to these.
+    Subscribe(Audience, Args<'a>),
+    /// Ends these subscriptions, or all of the kind if none is named.
+    Unsubscribe(Audience, Args<'a>),
+    /// `PUBSUB CHANNELS`, `PUBSUB SHARDCHANNELS`: those that have subscribers and look like a pattern.
+    Channels(Audience, &'a [u8]),
+    /// `PUBSUB NUMSUB`, `PUBSUB SHARDNUMSUB`.
+    Count(Audience, Args<'a>),
+    /// `PUBSUB NUMPAT`.
+    CountPatterns,
+}
+
+macro_rules! subscriptions {
+    ($($name:ident $verb:ident $audience:ident;)*) => {$(
+        pub(super) fn $name(words: Words<'_>) -> Parsed<'_> {
+            Ok(Command::PubSub(PubSub::$verb(Audience::$audience, words.rest())))
+        }
+    )*};
+}
+
+subscriptions! {
+    subscribe Subscribe Channel;
+    subscribe_patterns Subscribe Pattern;
+    subscribe_shards Subscribe Shard;
+    unsubscribe Unsubscribe Channel;
+    unsubscribe_patterns Unsubscribe Pattern;
+    unsubscribe_shards Unsubscribe Shard;
+}
+
+pub(super) fn publish<const IS_SHARDED: bool>(mut words: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Write(Write::Publish {
+        channel: words.word()?,
+        message: words.word()?,
+        is_sharded: IS_SHARDED,
+    }))
+}
+
+pub(super) fn pubsub(mut words: Words<'_>) -> Parsed<'_> {
+    let word = words.word()?;
+    let name = word.to_ascii_uppercase();
+    let (audience, verb) = match name.strip_prefix(b"SHARD") {
+        Some(verb) => (Audience::Shard, verb),
+        None => (Audience::Channel, &name[..]),
+    };
+    let command = match (audience, verb) {
+        (_, b"CHANNELS") => PubSub::Channels(audience, words.next().unwrap_or(b"*")),
+        (_, b"NUMSUB") => return Ok(Command::PubSub(PubSub::Count(audience, words.rest()))),
+        (Audience::Channel, b"NUMPAT") => PubSub::CountPatterns,
+        (Audience::Channel, b"HELP") => return Ok(Command::Describe(Describe::Help("PUBSUB"))),
+        _ => return Err(CommandError::subcommand("PUBSUB", word)),
+    };
+    let ended = words.end();
+    ended.map_err(|_| CommandError::arity_of("pubsub", word))?;
+    Ok(Command::PubSub(command))
+}

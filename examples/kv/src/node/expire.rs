@@ -1,0 +1,59 @@
+//! Removes expired keys from an idle group, so that watchers hear of it.
+//!
+//! Replicas remove what has expired when they apply an entry with a later stamp. If no client writes one, the leader writes an entry
+//! that changes nothing. Every release reads it.
+
+use core::time::Duration;
+use std::rc::Rc;
+
+use resp::Protocol;
+use tokio::time::sleep;
+
+use super::Node;
+use crate::answer::Reply;
+use crate::command::Write;
+use crate::operation::Strings;
+use crate::outbox::Outbox;
+use crate::replica::Replica;
+use crate::store::SWEEP_MAX;
+
+/// How often the leader looks for keys that have expired.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// The most entries that it writes for them at a time.
+const ENTRIES_MAX: usize = 256;
+
+impl Node {
+    /// Lets keys expire, and postponed requests be tried again, as long as the node runs.
+    pub async fn keep_time(self: Rc<Self>) {
+        let mut outbox = Rc::<Outbox>::default();
+        loop {
+            sleep(INTERVAL).await;
+            if self.effort.take_postponed() {
+                self.wake_stalled();
+            }
+            let count = self.look(entries_needed);
+            // Those of the last time may still be on their way.
+            if count == 0 || outbox.waiting() > 0 || *self.is_ending.borrow() {
+                continue;
+            }
+            outbox = Rc::default();
+            let nothing = Write::Delete(Strings::from(&[][..]));
+            self.with_engine(|engine| {
+                for _ in 0..count {
+                    engine.write(&nothing, Reply::Outcome, &outbox, Protocol::Resp2);
+                }
+            });
+        }
+    }
+}
+
+fn entries_needed(engine: &dyn Replica) -> usize {
+    if !engine.leads() {
+        return 0;
+    }
+    let now = engine.time().time;
+    let expired = engine.store().expiries().take_while(|at| *at <= now);
+    let count = expired.take(ENTRIES_MAX * SWEEP_MAX).count();
+    count.div_ceil(SWEEP_MAX)
+}

@@ -1,0 +1,301 @@
+//! Publish and subscribe, and notifications of changed keys.
+//!
+//! A published message is an entry of the log. Each node tells its own subscribers about the entries that it applies. So all
+//! subscribers hear the same in the same order, nothing that is not committed, and those of a follower cost the leader nothing.
+//!
+//! A watcher subscribes to `__changes@PLACE__:KEY`. It hears each change of the key after that [`Place`], with the place of the change.
+//! After a broken connection it names the last place that it heard, at any node. It gets what it missed from the history of that
+//! node, or is told that the history does not reach so far.
+
+mod history;
+mod name;
+mod subscriber;
+mod topic;
+
+use core::cell::RefCell;
+use core::ops::Range;
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use raft_core::LogIndex;
+use resp::encode::{Encoder, push_decimal};
+
+use crate::answer::Reply;
+use crate::command::{Audience, PubSub, Write};
+use crate::glob;
+use crate::store::{Item, Store};
+pub use history::Place;
+use history::{History, Record};
+pub use name::Name;
+use name::{KEYEVENT, KEYSPACE, Table};
+pub use subscriber::{SUBSCRIBED_BYTES_MAX, Subscriber};
+pub use topic::UNREAD_BYTES_MAX;
+use topic::{Batch, Listener, Topic};
+
+/// The history takes this share of the memory that the log may take. A change needs much less room than its entry.
+const HISTORY_SHARE: usize = 8;
+
+/// The subscriptions of one node.
+#[derive(Debug)]
+pub struct Hub(RefCell<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    tables: Tables,
+    history: History,
+    batch: Batch,
+    /// Room for the text of a message.
+    text: Vec<u8>,
+}
+
+/// Things by their names.
+type Named<T> = HashMap<Box<[u8]>, T>;
+
+/// For each table, the topics by their targets and then by their names: watchers of one key may name different places.
+#[derive(Debug, Default)]
+struct Tables([Named<Named<Rc<Topic>>>; Table::COUNT]);
+
+impl Hub {
+    /// The hub of a node whose log may take so many bytes.
+    pub fn new(window_len: usize) -> Rc<Self> {
+        Rc::new(Self(RefCell::new(Inner {
+            tables: Tables::default(),
+            history: History::new(window_len / HISTORY_SHARE),
+            batch: Batch::default(),
+            text: Vec::new(),
+        })))
+    }
+
+    /// An entry was applied to the map, whose [news](Store::news) say what it did.
+    pub fn hear(&self, entry: LogIndex, store: &Store) {
+        let inner = &mut *self.0.borrow_mut();
+        for item in store.news() {
+            match item {
+                Item::Changed { key, event } => {
+                    let record = inner.history.push(entry, event, Some(key));
+                    inner.tell_watchers(&record);
+                    inner.notify(key, event.as_bytes());
+                }
+                Item::Cleared => {
+                    let record = inner.history.push(entry, "flushall", None);
+                    inner.tell_watchers(&record);
+                }
+                Item::Published {
+                    channel,
+                    message,
+                    is_sharded,
+                } => {
+                    let topics = inner.tables.find(published(is_sharded), Some(channel));
+                    topics.for_each(|topic| inner.batch.add(topic, Some(channel), message));
+                }
+            }
+        }
+    }
+
+    /// A snapshot has replaced the map, up to this entry. Watchers are told that they missed something. Other subscribers are cut
+    /// off, as that is how clients of Redis learn it.
+    pub fn skip_to(&self, last: LogIndex) {
+        let inner = &mut *self.0.borrow_mut();
+        let place = Place::behind(last);
+        inner.history.restart(place);
+        inner.tell_watchers(&notice(place, "missed"));
+        inner.batch.flush();
+        let plain = [Table::NoticeChannels, Table::Channels, Table::Shards];
+        let patterns = [Table::NoticePatterns, Table::Patterns];
+        for topic in inner
+            .tables
+            .find([plain.as_slice(), &patterns].concat().as_slice(), None)
+        {
+            let listeners = topic.listeners.borrow();
+            listeners.values().for_each(|it| it.outbox.cut_off());
+        }
+    }
+
+    /// Hands on what was heard. It has to be called before clients are served again.
+    pub fn flush(&self) {
+        self.0.borrow_mut().batch.flush();
+    }
+
+    /// What the client of a write hears. For a message that is how many subscribers it has on this node.
+    pub fn reply_to(&self, write: &Write<'_>) -> Reply {
+        let Write::Publish {
+            channel,
+            is_sharded,
+            ..
+        } = *write
+        else {
+            return Reply::to(write);
+        };
+        let inner = self.0.borrow();
+        let topics = inner.tables.find(published(is_sharded), Some(channel));
+        Reply::Count(topics.map(|topic| topic.listeners.borrow().len()).sum())
+    }
+
+    /// Answers `PUBSUB` for this node.
+    pub fn answer(&self, question: &PubSub<'_>, encoder: &mut Encoder<'_>) {
+        let tables = &self.0.borrow().tables;
+        match *question {
+            PubSub::Channels(audience, pattern) => {
+                let topics = tables.find(Table::of(audience), None);
+                let topics = topics.filter(|topic| glob::matches(pattern, &topic.name));
+                let topics: Vec<_> = topics.collect();
+                encoder.array(topics.len());
+                topics.iter().for_each(|topic| encoder.bulk(&topic.name));
+            }
+            PubSub::Count(audience, names) => {
+                encoder.array(2 * names.len());
+                for name in names.iter() {
+                    let topic = Name::new(audience, name).and_then(|name| tables.topic(&name));
+                    encoder.bulk(name);
+                    encoder.count(topic.map_or(0, |topic| topic.listeners.borrow().len()));
+                }
+            }
+            PubSub::CountPatterns => {
+                encoder.count(tables.find(Table::of(Audience::Pattern), None).count());
+            }
+            // These are for a subscriber.
+            PubSub::Subscribe(..) | PubSub::Unsubscribe(..) => {}
+        }
+    }
+
+    fn add(&self, name: &Name<'_>, id: u64, listener: &Rc<Listener>) {
+        let table = &mut self.0.borrow_mut().tables.0[name.table as usize];
+        let topics = table.entry(name.target.into()).or_default();
+        let topic = topics.entry(name.text.into());
+        let topic = topic.or_insert_with(|| Topic::new(name));
+        topic.listeners.borrow_mut().insert(id, Rc::clone(listener));
+    }
+
+    fn remove(&self, audience: Audience, name: &[u8], id: u64) -> Option<()> {
+        let name = Name::new(audience, name)?;
+        let table = &mut self.0.borrow_mut().tables.0[name.table as usize];
+        let topics = table.get_mut(name.target)?;
+        let mut listeners = topics.get(name.text)?.listeners.borrow_mut();
+        listeners.remove(&id);
+        let is_unheard = listeners.is_empty();
+        drop(listeners);
+        if is_unheard {
+            topics.remove(name.text);
+        }
+        if topics.is_empty() {
+            table.remove(name.target);
+        }
+        Some(())
+    }
+
+    /// Tells one watcher the changes between two places and then `current`, or `missed` if they are not known here.
+    fn catch_up(&self, name: &Name<'_>, places: Range<Place>, listener: &Rc<Listener>) {
+        if !name.table.has_watchers() {
+            return;
+        }
+        let Inner {
+            history,
+            batch,
+            text,
+            ..
+        } = &mut *self.0.borrow_mut();
+        let topic = Topic::new(name);
+        topic.listeners.borrow_mut().insert(0, Rc::clone(listener));
+        let is_meant = |key: &[u8]| match name.table.has_patterns() {
+            true => glob::matches(name.target, key),
+            false => name.target == key,
+        };
+        let known = history.after(places.start);
+        let known = known.filter(|_| places.start <= places.end);
+        let last = notice(places.end, known.as_ref().map_or("missed", |_| "current"));
+        for record in known.into_iter().flatten().chain([last]) {
+            if record.key.is_none_or(is_meant) {
+                batch.add(&topic, record.key, describe(&record, text));
+            }
+        }
+        batch.flush();
+    }
+}
+
+impl Inner {
+    fn tell_watchers(&mut self, record: &Record<'_>) {
+        const TABLES: &[Table] = &[Table::Keys, Table::KeyPatterns];
+        if self.tables.is_empty(TABLES) {
+            return;
+        }
+        let text = describe(record, &mut self.text);
+        for topic in self.tables.find(TABLES, record.key) {
+            self.batch.add(topic, record.key, text);
+        }
+    }
+
+    /// Tells of a change as Redis does.
+    fn notify(&mut self, key: &[u8], event: &[u8]) {
+        const TABLES: &[Table] = &[Table::NoticeChannels, Table::NoticePatterns];
+        if self.tables.is_empty(TABLES) {
+            return;
+        }
+        for (prefix, subject, message) in [(KEYSPACE, key, event), (KEYEVENT, event, key)] {
+            self.text.clear();
+            self.text.extend(prefix.iter().chain(subject));
+            for topic in self.tables.find(TABLES, Some(&self.text)) {
+                self.batch.add(topic, Some(&self.text), message);
+            }
+        }
+    }
+}
+
+impl Tables {
+    fn is_empty(&self, tables: &[Table]) -> bool {
+        let mut tables = tables.iter();
+        tables.all(|table| self.0[*table as usize].is_empty())
+    }
+
+    fn topic(&self, name: &Name<'_>) -> Option<&Rc<Topic>> {
+        self.0[name.table as usize].get(name.target)?.get(name.text)
+    }
+
+    /// The topics of some tables that hear of a target; all of them without one.
+    fn find<'a>(
+        &'a self,
+        tables: &'a [Table],
+        target: Option<&'a [u8]>,
+    ) -> impl Iterator<Item = &'a Rc<Topic>> {
+        let found = tables.iter().flat_map(move |table| {
+            let all = &self.0[*table as usize];
+            let exact = target.filter(|_| !table.has_patterns());
+            let tried = exact.is_none().then_some(all).into_iter().flatten();
+            let tried = tried.filter(move |(pattern, _)| {
+                target.is_none_or(|target| glob::matches(pattern, target))
+            });
+            let exact = exact.and_then(|target| all.get(target));
+            exact.into_iter().chain(tried.map(|(_, topics)| topics))
+        });
+        found.flat_map(HashMap::values)
+    }
+}
+
+/// The tables that hear a published message. Watchers hear none, so no client can make up a change.
+fn published(is_sharded: bool) -> &'static [Table] {
+    match is_sharded {
+        true => &[Table::Shards],
+        false => &[
+            Table::Channels,
+            Table::NoticeChannels,
+            Table::Patterns,
+            Table::NoticePatterns,
+        ],
+    }
+}
+
+/// Something that a watcher hears whatever its key is.
+fn notice(place: Place, event: &'static str) -> Record<'static> {
+    let key = None;
+    Record { place, event, key }
+}
+
+/// The message of a watcher: the place, a blank, the event.
+fn describe<'a>(record: &Record<'_>, text: &'a mut Vec<u8>) -> &'a [u8] {
+    text.clear();
+    push_decimal(text, record.place.index.cast_signed());
+    text.push(b'-');
+    push_decimal(text, record.place.number.cast_signed());
+    text.push(b' ');
+    text.extend(record.event.as_bytes());
+    text
+}

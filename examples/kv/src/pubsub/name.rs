@@ -1,0 +1,81 @@
+//! What the name of a channel or a pattern asks for.
+
+use super::Place;
+use crate::command::Audience;
+
+/// The channels on which Redis tells what happens to a key, and to which keys something happens.
+pub(super) const KEYSPACE: &[u8] = b"__keyspace@0__:";
+pub(super) const KEYEVENT: &[u8] = b"__keyevent@0__:";
+
+/// The tables in which subscriptions are looked up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Table {
+    Channels,
+    Patterns,
+    Shards,
+    /// Those that begin with `__key`. Only these hear notifications, so that `PSUBSCRIBE *` hears what it hears from a Redis without
+    /// any.
+    NoticeChannels,
+    NoticePatterns,
+    /// `__changes@PLACE__:KEY`, by their keys.
+    Keys,
+    KeyPatterns,
+}
+
+impl Table {
+    pub(super) const COUNT: usize = 7;
+
+    /// Those that have the subscriptions of a kind.
+    pub(super) fn of(audience: Audience) -> &'static [Self] {
+        match audience {
+            Audience::Channel => &[Self::Channels, Self::NoticeChannels, Self::Keys],
+            Audience::Pattern => &[Self::Patterns, Self::NoticePatterns, Self::KeyPatterns],
+            Audience::Shard => &[Self::Shards],
+        }
+    }
+
+    pub(super) fn has_patterns(self) -> bool {
+        Self::of(Audience::Pattern).contains(&self)
+    }
+
+    pub(super) fn has_watchers(self) -> bool {
+        matches!(self, Self::Keys | Self::KeyPatterns)
+    }
+}
+
+/// A name that is understood.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Name<'a> {
+    pub(super) table: Table,
+    /// All of it.
+    pub(super) text: &'a [u8],
+    /// Its end, by which it is looked up: the key of a watcher, otherwise all of it.
+    pub(super) target: &'a [u8],
+    /// The place after which a watcher wants to hear everything, unless it begins now.
+    pub after: Option<Place>,
+}
+
+impl<'a> Name<'a> {
+    /// Understands a name; none if it is that of a watcher and has no place.
+    pub fn new(audience: Audience, text: &'a [u8]) -> Option<Self> {
+        let (mut target, mut after) = (text, None);
+        let table = match (Table::of(audience), text.strip_prefix(b"__changes@")) {
+            ([_, _, watchers], Some(rest)) => {
+                let (place, rest) = rest.split_at(memchr::memmem::find(rest, b"__:")?);
+                target = rest.get(3..)?;
+                if !place.eq_ignore_ascii_case(b"now") {
+                    after = Some(Place::parse(place)?);
+                }
+                *watchers
+            }
+            ([_, notices, _], None) if text.starts_with(b"__key") => *notices,
+            (tables, _) => *tables.first()?,
+        };
+        Some(Self {
+            table,
+            text,
+            target,
+            after,
+        })
+    }
+}

@@ -1,0 +1,126 @@
+//! The subscribers of one name, and how messages reach many of them at little cost.
+
+use core::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use resp::Protocol;
+use resp::encode::Encoder;
+use tracing::debug;
+
+use super::name::{Name, Table};
+use crate::backlog::Share;
+use crate::outbox::Outbox;
+
+/// A subscriber with more unread bytes than this is cut off, as in Redis.
+pub const UNREAD_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// What is unread beyond this takes of the room that all clients share. A subscriber that finds none is cut off.
+const OWN_BYTES_MAX: usize = 32 * 1024;
+/// Messages are handed on when so many bytes have come together.
+const BATCH_BYTES_MAX: usize = 16 * 1024;
+
+/// A connection that hears messages.
+#[derive(Debug)]
+pub(super) struct Listener {
+    pub(super) outbox: Rc<Outbox>,
+    pub(super) protocol: Cell<Protocol>,
+    pub(super) share: RefCell<Share>,
+}
+
+impl Listener {
+    /// Counts what it has not read and so many bytes more. Says whether there is room for that.
+    pub(super) fn weigh(&self, more: usize) -> bool {
+        let load = self.outbox.load();
+        let unread = load.held + load.unread + more;
+        let surplus = unread.saturating_sub(OWN_BYTES_MAX);
+        let has_room = self.share.borrow_mut().set(surplus) || surplus == 0;
+        has_room && unread <= UNREAD_BYTES_MAX
+    }
+
+    fn hear(&self, messages: &[u8]) {
+        if self.weigh(messages.len()) {
+            return self.outbox.push(messages);
+        }
+        debug!("cut off a subscriber that does not read its messages");
+        self.outbox.cut_off();
+        self.weigh(0);
+    }
+}
+
+/// A channel or a pattern, and its subscribers by their ids.
+#[derive(Debug)]
+pub(super) struct Topic {
+    pub(super) name: Box<[u8]>,
+    table: Table,
+    /// How much of the name stands before the key of a watcher.
+    prefix_len: usize,
+    pub(super) listeners: RefCell<HashMap<u64, Rc<Listener>>>,
+}
+
+impl Topic {
+    pub(super) fn new(name: &Name<'_>) -> Rc<Self> {
+        Rc::new(Self {
+            name: name.text.into(),
+            table: name.table,
+            prefix_len: name.text.len() - name.target.len(),
+            listeners: RefCell::default(),
+        })
+    }
+}
+
+/// Messages that follow each other on one topic. Each subscriber gets them in one piece.
+#[derive(Debug, Default)]
+pub(super) struct Batch {
+    topic: Option<Rc<Topic>>,
+    resp2: Vec<u8>,
+    /// Where each begins. RESP3 differs only in these bytes.
+    starts: Vec<usize>,
+    resp3: Vec<u8>,
+    channel: Vec<u8>,
+}
+
+impl Batch {
+    /// Adds a message. `target` is the channel that it came on, or its key if the topic is one of watchers.
+    pub(super) fn add(&mut self, topic: &Rc<Topic>, target: Option<&[u8]>, message: &[u8]) {
+        let is_same = (self.topic.as_ref()).is_some_and(|known| Rc::ptr_eq(known, topic));
+        if !is_same || self.resp2.len() >= BATCH_BYTES_MAX {
+            self.flush();
+            self.topic = Some(Rc::clone(topic));
+        }
+        self.starts.push(self.resp2.len());
+        let mut encoder = Encoder::new(&mut self.resp2, Protocol::Resp2);
+        if topic.table.has_patterns() {
+            self.channel.clear();
+            self.channel.extend(&topic.name[..topic.prefix_len]);
+            self.channel.extend(target.unwrap_or_default());
+            encoder.encoded(b"*4\r\n$8\r\npmessage\r\n");
+            encoder.bulk(&topic.name);
+            encoder.bulk(&self.channel);
+        } else {
+            encoder.encoded(match topic.table == Table::Shards {
+                true => b"*3\r\n$8\r\nsmessage\r\n",
+                false => b"*3\r\n$7\r\nmessage\r\n",
+            });
+            encoder.bulk(&topic.name);
+        }
+        encoder.bulk(message);
+    }
+
+    /// Hands the messages to the subscribers.
+    pub(super) fn flush(&mut self) {
+        let Some(topic) = self.topic.take() else {
+            return;
+        };
+        self.resp3.clone_from(&self.resp2);
+        for start in self.starts.drain(..) {
+            self.resp3[start] = b'>';
+        }
+        for listener in topic.listeners.borrow().values() {
+            listener.hear(match listener.protocol.get() {
+                Protocol::Resp2 => &self.resp2,
+                Protocol::Resp3 => &self.resp3,
+            });
+        }
+        self.resp2.clear();
+    }
+}

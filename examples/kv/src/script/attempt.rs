@@ -1,0 +1,183 @@
+//! Commands that are tried out together, and the transaction that makes them take place.
+
+use std::collections::HashSet;
+
+use raft_core::LogIndex;
+use resp::Protocol;
+use resp::encode::Encoder;
+use resp::reply::{self, Reply as Parsed};
+
+use super::Ahead;
+use crate::answer::{self, Reply};
+use crate::command::{Read, Write};
+use crate::operation::{Change, Draft, Operation};
+use crate::pubsub::Hub;
+use crate::store::Store;
+use crate::timestamp::Now;
+
+/// One try of a script, or of a transaction that has one.
+#[derive(Debug)]
+pub struct Attempt<'a> {
+    store: &'a Store,
+    ahead: &'a mut Ahead,
+    hub: &'a Hub,
+    now: Now,
+    draft: Draft,
+    /// The keys that the draft has a condition for.
+    used: HashSet<Box<[u8]>>,
+    has_looked: bool,
+    has_written: bool,
+    /// It has removed every key, so what they held does not matter any more.
+    has_cleared: bool,
+}
+
+impl<'a> Attempt<'a> {
+    /// An attempt on a map and on what lies ahead of it. Time stands still at `now`, or at the latest stamp of the log.
+    pub fn new(store: &'a Store, ahead: &'a mut Ahead, hub: &'a Hub, mut now: Now) -> Self {
+        now.time = ahead.tick(now.time.max(store.clock()));
+        Self {
+            store,
+            ahead,
+            hub,
+            now,
+            draft: Draft::default(),
+            used: HashSet::new(),
+            has_looked: false,
+            has_written: false,
+            has_cleared: false,
+        }
+    }
+
+    /// When it takes place.
+    pub fn now(&self) -> Now {
+        self.now
+    }
+
+    /// Whether its replies depend on the map.
+    pub fn has_looked(&self) -> bool {
+        self.has_looked
+    }
+
+    /// Whether it has to enter the log.
+    pub fn has_written(&self) -> bool {
+        self.has_written
+    }
+
+    /// Its writes, and what the keys have to hold for its replies to be true.
+    pub fn into_draft(self) -> Draft {
+        self.draft
+    }
+
+    /// The attempt depends on a key. Says whether that will hold what it holds in the map now.
+    pub fn watch(&mut self, key: &[u8]) -> bool {
+        self.require(key);
+        self.fingerprint(key) == self.store.fingerprint(key, self.now.time)
+    }
+
+    /// Tries out a write, and tells what it comes to.
+    pub fn write(&mut self, write: &Write<'_>, encoder: &mut Encoder<'_>) {
+        let Operation { stamp, change } = write.operation(self.now);
+        change.keys(&mut |key| self.require(key));
+        self.draft.add(&change);
+        self.has_written = true;
+        self.has_cleared |= change == Change::Clear;
+        let reply = self.hub.reply_to(write);
+        let index = self.ahead.next();
+        self.ahead.try_out(index, &change, self.store, |copies| {
+            let (operation, protocol) = (Operation { stamp, change }, encoder.protocol());
+            Reply::apply(&reply, &operation, copies, protocol, &mut Vec::new()).encode(encoder);
+            true
+        });
+    }
+
+    /// Answers a read.
+    pub fn read(&mut self, read: &Read<'_>, encoder: &mut Encoder<'_>) {
+        self.has_looked = true;
+        if read.first_key().is_none() {
+            return self.survey(read, encoder);
+        }
+        let mut is_settled = true;
+        read.keys(&mut |key| {
+            self.require(key);
+            is_settled &= self.ahead.is_settled(key);
+        });
+        if is_settled {
+            return answer::read(self.store, read, self.now, encoder);
+        }
+        read.keys(&mut |key| self.ahead.copy(key, LogIndex::ZERO, self.store));
+        answer::read(self.ahead.copies(), read, self.now, encoder);
+    }
+
+    /// When the transaction takes place, a key has to hold what it held at its first use.
+    fn require(&mut self, key: &[u8]) {
+        self.has_looked = true;
+        if !self.has_cleared && !self.used.contains(key) {
+            self.used.insert(key.into());
+            let held = self.fingerprint(key);
+            self.draft.require(key, held);
+        }
+    }
+
+    fn fingerprint(&mut self, key: &[u8]) -> Option<u64> {
+        if self.ahead.is_settled(key) {
+            return self.store.fingerprint(key, self.now.time);
+        }
+        self.ahead.copy(key, LogIndex::ZERO, self.store);
+        self.ahead.copies().fingerprint(key, self.now.time)
+    }
+
+    /// Answers a read about all keys: the answer of the map, corrected by that of the copies.
+    fn survey(&mut self, read: &Read<'_>, encoder: &mut Encoder<'_>) {
+        let names = self.ahead.copy_all(self.store);
+        let (store, copies, now) = (self.store, self.ahead.copies(), self.now);
+        if self.ahead.is_cleared() {
+            return answer::read(copies, read, now, encoder);
+        }
+        if *read == Read::Size {
+            let count = |map: &Store| {
+                let there = names.iter().filter(|name| map.contains(name, now.time));
+                there.count()
+            };
+            return encoder.count(store.len() + count(copies) - count(store));
+        }
+        let Some((cursor, mut keys)) = list(store, read, now) else {
+            return answer::read(store, read, now, encoder);
+        };
+        keys.retain(|key| self.ahead.is_settled(key) || copies.contains(key, now.time));
+        // New keys come with the last page.
+        let (mut page, mut next) = (*read, Some(0).filter(|_| cursor == 0));
+        while let Some(start) = next {
+            if let Read::Scan { cursor, .. } = &mut page {
+                *cursor = start;
+            }
+            let (after, found) = list(copies, &page, now).unwrap_or_default();
+            let is_new = |key: &Vec<u8>| !store.contains(key, now.time);
+            keys.extend(found.into_iter().filter(is_new));
+            next = Some(after).filter(|after| *after != 0);
+        }
+        if let Read::Scan { .. } = read {
+            encoder.array(2);
+            encoder.bulk(cursor.to_string().as_bytes());
+        }
+        encoder.array(keys.len());
+        keys.iter().for_each(|key| encoder.bulk(key));
+    }
+}
+
+/// What a map answers to `KEYS` or `SCAN`: where to go on, and the keys.
+fn list(map: &Store, read: &Read<'_>, now: Now) -> Option<(u64, Vec<Vec<u8>>)> {
+    let mut out = Vec::new();
+    answer::read(map, read, now, &mut Encoder::new(&mut out, Protocol::Resp2));
+    let (Parsed::Array(items), _) = reply::parse(&out).ok()?? else {
+        return None;
+    };
+    let (cursor, keys) = match &items[..] {
+        [cursor, Parsed::Array(keys)] => (cursor.to_string().parse().ok()?, keys),
+        _ => (0, &items),
+    };
+    let keys = keys.iter().filter_map(|key| match key {
+        Parsed::Bulk(key) => Some(key.to_vec()),
+        _ => None,
+    });
+    Some((cursor, keys.collect()))
+}

@@ -1,0 +1,106 @@
+//! What one run of a script may take.
+
+use core::cell::Cell;
+use core::fmt;
+use core::time::Duration;
+use std::time::Instant;
+
+use rustix::time::{ClockId, clock_gettime};
+
+/// The processor time of one run. The node does nothing else meanwhile, so this is well below an election timeout.
+pub const TIME_MAX: Duration = Duration::from_millis(100);
+/// The memory of one run, and the length of its reply.
+pub const MEMORY_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// The bytes of all commands by which one run writes. They have to fit one entry of the log too.
+pub const WRITTEN_BYTES_MAX: usize = 1024 * 1024;
+
+/// The processor time is read so often. Most runs end before the first time, which saves them a system call.
+const LOOK_INTERVAL: Duration = Duration::from_millis(1);
+
+/// The bound that a script went beyond. It is the script's fault, and nothing changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Excess {
+    /// [`TIME_MAX`].
+    Time,
+    /// [`MEMORY_BYTES_MAX`].
+    Memory,
+    /// [`WRITTEN_BYTES_MAX`].
+    Writes,
+}
+
+impl fmt::Display for Excess {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let bound = match self {
+            Self::Time => format!("ran for more than {} ms", TIME_MAX.as_millis()),
+            Self::Memory => format!("needs more than {MEMORY_BYTES_MAX} bytes of memory"),
+            Self::Writes => format!("writes more than {WRITTEN_BYTES_MAX} bytes"),
+        };
+        write!(formatter, "ERR the script {bound}, and changed nothing")
+    }
+}
+
+impl core::error::Error for Excess {}
+
+/// Watches the run that is under way.
+#[derive(Debug)]
+pub(super) struct Bounds {
+    looked: Cell<Instant>,
+    /// The processor time of this thread at the first look.
+    start: Cell<Option<Duration>>,
+    excess: Cell<Option<Excess>>,
+}
+
+impl Bounds {
+    pub(super) fn new() -> Self {
+        Self {
+            looked: Cell::new(Instant::now()),
+            start: Cell::default(),
+            excess: Cell::default(),
+        }
+    }
+
+    /// A run begins.
+    pub(super) fn begin(&self) {
+        self.looked.set(Instant::now());
+        self.start.set(None);
+        self.excess.set(None);
+    }
+
+    /// The bound that the run went beyond, if any.
+    pub(super) fn excess(&self) -> Option<Excess> {
+        self.excess.get()
+    }
+
+    /// Ends the run: from now on each check fails.
+    pub(super) fn exceed(&self, excess: Excess) -> mlua::Error {
+        self.excess.set(self.excess().or(Some(excess)));
+        mlua::Error::runtime(excess)
+    }
+
+    /// Fails if the run has to end. A busy machine ends none, as only processor time counts.
+    pub(super) fn check(&self) -> mlua::Result<()> {
+        if let Some(excess) = self.excess() {
+            return Err(self.exceed(excess));
+        }
+        let now = Instant::now();
+        if now.saturating_duration_since(self.looked.get()) < LOOK_INTERVAL {
+            return Ok(());
+        }
+        self.looked.set(now);
+        let used = Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+        let start = self.start.get().unwrap_or(used);
+        self.start.set(Some(start));
+        match used.saturating_sub(start) > TIME_MAX {
+            true => Err(self.exceed(Excess::Time)),
+            false => Ok(()),
+        }
+    }
+
+    /// Fails if so many bytes are too many for something that is made outside of Lua's memory.
+    pub(super) fn fit(&self, len: usize) -> mlua::Result<()> {
+        match len > MEMORY_BYTES_MAX {
+            true => Err(self.exceed(Excess::Memory)),
+            false => Ok(()),
+        }
+    }
+}

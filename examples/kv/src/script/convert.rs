@@ -1,0 +1,187 @@
+//! Values of Lua as requests and replies, by the rules of Redis.
+
+use mlua::{Error, Lua, MultiValue, Table, Value};
+use resp::Protocol;
+use resp::encode::Encoder;
+
+use super::bounds::Bounds;
+use crate::command::integer;
+
+/// How deep the tables in a reply may nest; one may contain itself.
+const DEPTH_MAX: usize = 100;
+
+/// Puts the arguments of `redis.call` in the place of what `request` held. Returns an error reply if they are no request.
+pub(super) fn to_request(
+    words: &MultiValue,
+    bounds: &Bounds,
+    request: &mut Vec<u8>,
+) -> mlua::Result<Option<&'static str>> {
+    if words.is_empty() {
+        let text = "ERR Please specify at least one argument for this redis lib call";
+        return Ok(Some(text));
+    }
+    request.clear();
+    Encoder::new(request, Protocol::Resp2).array(words.len());
+    for word in words {
+        let mut encoder = Encoder::new(request, Protocol::Resp2);
+        match (word, number(word)) {
+            (Value::String(text), _) => encoder.bulk(&text.as_bytes()),
+            (_, Some(number)) => encoder.bulk(decimal(number, 17).as_bytes()),
+            _ => {
+                let text = "ERR Lua redis lib command arguments must be strings or integers";
+                return Ok(Some(text));
+            }
+        }
+        bounds.fit(request.len())?;
+    }
+    Ok(None)
+}
+
+/// The value of the reply at the front of `rest`, which this server has encoded.
+pub(super) fn from_reply(lua: &Lua, rest: &mut &[u8]) -> mlua::Result<Value> {
+    let end = memchr::memchr(b'\r', rest).unwrap_or_default();
+    let (tag, line) = (rest.first().copied(), rest.get(1..end).unwrap_or_default());
+    *rest = rest.get(end + 2..).unwrap_or_default();
+    let tagged = |field: &str, value| lua.create_table_from([(field, value)]).map(Value::Table);
+    let len = integer(line).and_then(|len| usize::try_from(len).ok());
+    match (tag, len) {
+        (Some(b'+'), _) => tagged("ok", Value::String(lua.create_string(line)?)),
+        (Some(b'-'), _) => tagged("err", Value::String(lua.create_string(line)?)),
+        (Some(b':'), _) => Ok(Value::Integer(integer(line).unwrap_or_default())),
+        (Some(b'_'), _) => Ok(Value::Nil),
+        (Some(b'$'), Some(len)) => {
+            let text = lua.create_string(rest.get(..len).unwrap_or_default())?;
+            *rest = rest.get(len + 2..).unwrap_or_default();
+            Ok(Value::String(text))
+        }
+        (Some(b'*'), Some(len)) => {
+            let list = lua.create_table_with_capacity(len, 0)?;
+            (1..=len).try_for_each(|index| list.raw_seti(index, from_reply(lua, rest)?))?;
+            Ok(Value::Table(list))
+        }
+        (Some(b'%'), Some(len)) => {
+            let map = lua.create_table()?;
+            for _ in 0..len {
+                map.raw_set(from_reply(lua, rest)?, from_reply(lua, rest)?)?;
+            }
+            tagged("map", Value::Table(map))
+        }
+        // No string and no array of RESP2.
+        _ => Ok(Value::Boolean(false)),
+    }
+}
+
+/// Appends the reply for what a script returns. The protocols are that of the script and that of its client.
+pub(super) fn to_reply(
+    value: &Value,
+    [own, protocol]: [Protocol; 2],
+    bounds: &Bounds,
+    out: &mut Vec<u8>,
+) -> mlua::Result<()> {
+    let mut writer = Writer {
+        has_booleans: own == Protocol::Resp3,
+        protocol,
+        bounds,
+        out,
+    };
+    writer.value(value, DEPTH_MAX)
+}
+
+struct Writer<'a> {
+    has_booleans: bool,
+    protocol: Protocol,
+    bounds: &'a Bounds,
+    out: &'a mut Vec<u8>,
+}
+
+impl Writer<'_> {
+    fn encoder(&mut self) -> Encoder<'_> {
+        Encoder::new(self.out, self.protocol)
+    }
+
+    fn value(&mut self, value: &Value, depth: usize) -> mlua::Result<()> {
+        match value {
+            Value::String(text) => self.encoder().bulk(&text.as_bytes()),
+            Value::Integer(number) => self.encoder().integer(*number),
+            // Redis cuts off the fraction.
+            Value::Number(number) => self.encoder().integer(*number as i64),
+            Value::Boolean(is) if self.has_booleans && self.protocol == Protocol::Resp3 => {
+                self.out.extend(if *is { b"#t\r\n" } else { b"#f\r\n" });
+            }
+            Value::Boolean(is) if self.has_booleans || *is => {
+                self.encoder().integer(i64::from(*is));
+            }
+            Value::Table(table) => {
+                let depth = depth.checked_sub(1);
+                let depth = depth.ok_or_else(|| Error::runtime("reached lua stack limit"))?;
+                self.bounds.check()?;
+                self.table(table, depth)?;
+            }
+            _ => self.encoder().null(),
+        }
+        self.bounds.fit(self.out.len())
+    }
+
+    fn table(&mut self, table: &Table, depth: usize) -> mlua::Result<()> {
+        if let Value::String(text) = table.raw_get("err")? {
+            self.encoder().error(&text.to_string_lossy());
+        } else if let Value::String(text) = table.raw_get("ok")? {
+            self.encoder().simple(&text.to_string_lossy());
+        } else if let Some(number) = number(&table.raw_get("double")?) {
+            self.newer(',', &decimal(number, 17));
+        } else if let Value::String(text) = table.raw_get("big_number")? {
+            self.newer('(', &text.to_string_lossy().replace(['\r', '\n'], " "));
+        } else if let Value::Table(map) = table.raw_get("map")? {
+            self.encoder().map(map.pairs::<Value, Value>().count());
+            map.for_each(|key: Value, value: Value| {
+                self.value(&key, depth)?;
+                self.value(&value, depth)
+            })?;
+        } else if let Value::Table(set) = table.raw_get("set")? {
+            self.encoder().set(set.pairs::<Value, Value>().count());
+            set.for_each(|key: Value, _: Value| self.value(&key, depth))?;
+        } else {
+            let items = || table.sequence_values::<Value>();
+            self.encoder().array(items().count());
+            items().try_for_each(|item| self.value(&item?, depth))?;
+        }
+        Ok(())
+    }
+
+    /// A number of a kind that is a string in RESP2.
+    fn newer(&mut self, tag: char, digits: &str) {
+        match self.protocol {
+            Protocol::Resp2 => self.encoder().bulk(digits.as_bytes()),
+            Protocol::Resp3 => self.out.extend(format!("{tag}{digits}\r\n").bytes()),
+        }
+    }
+}
+
+/// The number that a value is. All numbers of Lua 5.1 are floats.
+pub(super) fn number(value: &Value) -> Option<f64> {
+    match value {
+        Value::Integer(number) => Some(*number as f64),
+        Value::Number(number) => Some(*number),
+        _ => None,
+    }
+}
+
+/// A number with at most so many digits, as `%g` of C writes it.
+pub(super) fn decimal(number: f64, digits: usize) -> String {
+    if number.fract() == 0.0 && number.abs() < 1e14 {
+        return (number as i64).to_string();
+    }
+    let scientific = format!("{number:.*e}", digits - 1);
+    let Some((mantissa, exponent)) = scientific.split_once('e') else {
+        return scientific.to_lowercase();
+    };
+    let trim = |text: &str| match text.contains('.') {
+        true => text.trim_end_matches('0').trim_end_matches('.').to_owned(),
+        false => text.to_owned(),
+    };
+    let exponent: isize = exponent.parse().unwrap_or_default();
+    match (digits - 1).checked_add_signed(-exponent) {
+        Some(decimals) if exponent >= -4 => trim(&format!("{number:.decimals$}")),
+        _ => format!("{}e{exponent:+03}", trim(mantissa)),
+    }
+}

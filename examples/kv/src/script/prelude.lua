@@ -1,0 +1,181 @@
+-- Makes the world in which scripts run. Returns its globals, and the function that runs a script.
+--
+-- The time of a script is checked between its instructions. So no function may stay here that can take much longer in one call
+-- than the memory of a script explains.
+local native = ...
+local describe, locate = native.describe, native.locate
+local error, pcall, rawset, select, tonumber, type = error, pcall, rawset, select, tonumber, type
+local floor = math.floor
+
+-- This belongs to the run that is under way, as redis.call, KEYS and ARGV do.
+local seed
+
+-- Scripts share their globals and libraries, so they get views that they cannot change.
+local sealed = {}
+local function refuse()
+  error("Attempt to modify a readonly table", 2)
+end
+local function seal(library)
+  local view = setmetatable({}, { __index = library, __newindex = refuse, __metatable = false })
+  sealed[view] = true
+  return view
+end
+
+-- A table with holes can claim any length, and these functions count up to it.
+local LENGTH_MAX = 2 ^ 22
+local function check(list, position)
+  position = tonumber(position) or 0
+  if sealed[list] then
+    error("Attempt to modify a readonly table", 3)
+  elseif type(list) == "table" and #list > LENGTH_MAX or not (position >= -LENGTH_MAX and position <= LENGTH_MAX) then
+    error("position out of bounds", 3)
+  end
+end
+local function less(left, right)
+  return left < right
+end
+local insert, remove, sort, unpack, rep = table.insert, table.remove, table.sort, unpack, string.rep
+local lists = { concat = table.concat, getn = table.getn, maxn = table.maxn }
+function lists.insert(list, ...)
+  check(list, select("#", ...) > 1 and ...)
+  insert(list, ...)
+end
+function lists.remove(list, ...)
+  check(list, ...)
+  return remove(list, ...)
+end
+function lists.sort(list, order)
+  check(list)
+  order = order or less
+  sort(list, function(left, right)
+    return (order(left, right))
+  end)
+end
+
+string.dump, string.gfind = nil, nil
+string.find, string.match, string.gsub = native.find, native.match, native.gsub
+function string.gmatch(text, pattern)
+  local start = 0
+  local function found(next_start, ...)
+    start = next_start
+    return ...
+  end
+  return function()
+    if start then
+      return found(native.next_match(text, pattern, start))
+    end
+  end
+end
+function string.rep(text, count)
+  return rep(text, text == "" and 0 or count)
+end
+getmetatable("").__metatable = false
+
+-- Every run draws the same numbers, unless it gives a seed.
+function math.randomseed(number)
+  seed = floor(number) % 2147483646 + 1
+end
+function math.random(low, high)
+  seed = seed * 48271 % 2147483647
+  local share = (seed - 1) / 2147483646
+  if not low then
+    return share
+  elseif not high then
+    low, high = 1, low
+  end
+  low, high = floor(low), floor(high)
+  if low > high then
+    error("bad argument to 'random' (interval is empty)", 2)
+  end
+  return low + floor(share * (high - low + 1))
+end
+
+local redis = {
+  sha1hex = native.sha1hex, setresp = native.setresp,
+  LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
+  REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
+  REDIS_VERSION = "7.0.0", REDIS_VERSION_NUM = 0x070000,
+}
+function redis.pcall(...)
+  local is_done, reply = pcall(redis.call, ...)
+  if is_done then
+    return reply
+  end
+  return { err = describe(reply) }
+end
+local function reply_of(field, text)
+  if type(text) ~= "string" then
+    return { err = "ERR wrong number or type of arguments" }
+  end
+  return { [field] = text }
+end
+function redis.status_reply(text)
+  return reply_of("ok", text)
+end
+function redis.error_reply(text)
+  if type(text) == "string" then
+    text = text:gsub("^%-", "")
+    text = text:find(" ", 1, true) and text or "ERR " .. text
+  end
+  return reply_of("err", text)
+end
+function redis.replicate_commands()
+  return true
+end
+function redis.set_repl(targets)
+  if targets ~= redis.REPL_ALL then
+    error("all writes of a script are replicated", 2)
+  end
+end
+function redis.log() end
+
+-- describe fails again if the script went beyond a bound, so that cannot be caught.
+local function caught(handle, is_done, ...)
+  if is_done then
+    return true, ...
+  end
+  local failure = describe((...))
+  if handle then
+    return false, (select(2, caught(nil, pcall(handle, failure))))
+  end
+  return false, type(failure) == "table" and type(rawget(failure, "err")) == "string" and failure.err or failure
+end
+
+local globals = {
+  _VERSION = _VERSION, assert = assert, error = error, getmetatable = getmetatable, ipairs = ipairs, next = next, pairs = pairs,
+  rawequal = rawequal, rawget = rawget, select = select, setmetatable = setmetatable, tonumber = tonumber, tostring = tostring,
+  type = type,
+  bit = seal(native.bit), cjson = seal(native.cjson), math = seal(math), redis = seal(redis), string = seal(string),
+  table = seal(lists),
+}
+function globals.pcall(...)
+  return caught(nil, pcall(...))
+end
+-- Lua's own xpcall would run the handler while the time is not checked.
+function globals.xpcall(work, handle)
+  return caught(handle, pcall(work))
+end
+function globals.rawset(list, key, value)
+  if sealed[list] then
+    error("Attempt to modify a readonly table", 2)
+  end
+  return rawset(list, key, value)
+end
+function globals.unpack(list, first, last)
+  check(nil, first)
+  check(nil, last)
+  return unpack(list, first, last)
+end
+setmetatable(globals, {
+  __index = function(_, name)
+    error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+  end,
+})
+globals._G = seal(globals)
+
+return globals._G, function(script, call, keys, arguments)
+  redis.call, seed, globals.KEYS, globals.ARGV = call, 1234567, keys, arguments
+  local is_done, result = xpcall(script, locate)
+  redis.call, globals.KEYS, globals.ARGV = nil, false, false
+  return is_done, result
+end

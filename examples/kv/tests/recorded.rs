@@ -1,0 +1,53 @@
+//! Scripts and subscriptions are answered byte for byte as `recorded.txt` has it from redis-server 7.0.
+
+use std::process::{Command, Stdio};
+
+use crate::support::{Client, Node, free_addresses, wait_for};
+
+/// Plays the file on two connections, and returns the lines that are answered otherwise.
+fn differences(mut clients: [Client; 2]) -> String {
+    let mut found = String::new();
+    let lines = include_str!("recorded.txt").lines();
+    for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let (request, expected) = line.split_once(" => ").unwrap();
+        let (client, words) = match request.strip_prefix("2:") {
+            Some(words) => (&mut clients[1], words),
+            None => (&mut clients[0], request),
+        };
+        if words.trim() != "..." {
+            client.send(format!("{words}\r\n").as_bytes());
+        }
+        let reply = client.raw_answer();
+        let is_same = match expected.strip_suffix("...") {
+            Some(beginning) => reply.starts_with(beginning),
+            None => reply == expected,
+        };
+        if !is_same {
+            found += &format!("{line}\n  but {reply}\n");
+        }
+    }
+    found
+}
+
+#[test]
+fn replies_are_those_of_redis() {
+    let root = tempfile::tempdir().unwrap();
+    let node = Node::alone(root.path(), "raft");
+    let found = differences([node.connect(), node.connect()]);
+    assert!(found.is_empty(), "{found}");
+}
+
+#[test]
+#[ignore = "needs redis-server 7.0"]
+fn redis_answers_as_recorded() {
+    let (root, [address]) = (tempfile::tempdir().unwrap(), free_addresses());
+    let mut server = Command::new("redis-server");
+    server.args(["--bind", "127.0.0.1", "--port", &address.port().to_string()]);
+    let server = server.current_dir(&root).stdout(Stdio::null()).spawn();
+    // A node ends its process when it is dropped.
+    let mut node = Node::new(root.path(), 1);
+    node.process = Some(server.unwrap());
+    let connect = |()| wait_for("redis-server", || Client::connect(address));
+    let found = differences([(); 2].map(connect));
+    assert!(found.is_empty(), "{found}");
+}
