@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn every_command_that_changes_keys_is_asked_for() {
         let writes = COMMANDS.iter().filter(|row| row.access == Access::Write);
-        let writes = writes.filter(|row| ![Group::Hash, Group::Stream].contains(&row.group));
+        let writes = writes.filter(|row| ![Group::Hash, Group::Stream, Group::PubSub].contains(&row.group));
         for row in writes.filter(|row| !ELSEWHERE.contains(&row.name)) {
             let is_it = |line: &&str| {
                 let name = line.split(' ').next();
