@@ -132,6 +132,9 @@ pub struct Engine {
     frame: Vec<u8>,
     ready: Vec<NodeId>,
     readiness: Readiness,
+    /// Where its log ended when it started, and since when it has been ready.
+    found_end: Slot,
+    ready_since: Option<Clock>,
     clients: usize,
     metrics: Rc<Metrics>,
 }
@@ -161,6 +164,8 @@ impl Engine {
             checkpoint: Checkpoint::new(window_len, settings.id, Rc::clone(&metrics)),
             own,
             group,
+            found_end: machine.window().end,
+            ready_since: None,
             machine,
             applied: state.slot(),
             state,

@@ -6,12 +6,11 @@ use std::time::Instant as Clock;
 use quorum::NodeId;
 use raft_core::{GroupId, Identity, LogIndex};
 
-use super::Engine;
 use super::batch::{BATCH_BYTES_MAX, Operations, Unfit};
 use super::machine::{self, place};
+use super::{Engine, VACANCY_TIME_MAX};
 use crate::answer::{Inquiry, Reply};
 use crate::command::{Raft, Write};
-use crate::engine::readiness::Readiness;
 use crate::info::Facts;
 use crate::metrics::Metrics;
 use crate::outbox::{Asker, Outbox};
@@ -68,7 +67,9 @@ impl Replica for Engine {
     }
 
     fn has_caught_up(&self) -> bool {
-        self.readiness == Readiness::CaughtUp
+        // A new leader decides again what was decided before the start. It may not know of all that this node has accepted.
+        let is_over = |since: Clock| since.elapsed() > VACANCY_TIME_MAX;
+        (self.ready_since).is_some_and(|since| self.applied >= self.found_end || is_over(since))
     }
 
     fn hub(&self) -> &Rc<Hub> {

@@ -11,6 +11,7 @@ use super::batch::{self, Batch, OPERATIONS_MAX};
 use super::machine::{SLOTS, place};
 use super::state::Seats;
 use super::{APPLY_MAX, Engine, UNDECIDED_MAX};
+use crate::engine::readiness::Readiness;
 use crate::engine::reads::Proof;
 use crate::operation::Operation;
 use crate::outbox::Asker;
@@ -40,6 +41,9 @@ impl Engine {
         let (term, applied) = (self.term(), place(self.applied, 0));
         let decided = self.office.map(|_| place(self.machine.chosen(), 0));
         self.readiness.tick(term, applied, decided);
+        if self.readiness == Readiness::CaughtUp {
+            self.ready_since.get_or_insert_with(Clock::now);
+        }
         let has_room = self.gathering.is_empty() && !self.is_vacant();
         Ok(has_room && core::mem::take(&mut self.has_stalled))
     }
