@@ -1,4 +1,4 @@
-//! Client libraries that people use do their everyday work with a group of kv servers.
+//! Client libraries that people use do their everyday work with a group of kv servers, and hold their locks in a storm.
 //!
 //! What they do stands in `examples/kv/tests/clients`, a short script for each language. The libraries are installed once, below
 //! the build output. Their versions are fixed, so that a new one breaks nothing here before somebody has looked at it.
@@ -13,8 +13,14 @@ use crate::gates;
 use crate::tools::{self, Context, skip};
 
 const SCRIPTS: &str = "examples/kv/tests/clients";
-const PYTHON: &str = "redis==8.2.1";
-const NODE: [&str; 2] = ["ioredis@6.2.0", "redis@6.4.0"];
+const PYTHON: [&str; 3] = ["redis==8.2.1", "limits==5.8.0", "throttled-py==3.5.0"];
+const NODE: [&str; 5] = [
+    "ioredis@6.2.0",
+    "redis@6.4.0",
+    "redlock@4.2.0",
+    "redis-semaphore@5.8.0",
+    "rate-limiter-flexible@11.7.1",
+];
 const RUST: &str = "[package]\nname = \"everyday\"\nedition = \"2024\"\n[workspace]\n[dependencies]\n\
     redis = { version = \"=1.8.5\", default-features = false, features = [\"cluster\"] }\n\
     [profile.dev]\ndebug = false\n[[bin]]\nname = \"everyday\"\n";
@@ -38,6 +44,12 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     let features = gates::linkable_features(context)?;
     let mut cargo = context.cargo(&["test", "--features", &features, "--test", "all"]);
     cargo.args(["clients::", "--", "--ignored", "--nocapture"]);
+    let locks = format!(
+        "{python} {}\nnode {}",
+        script("locks.py"),
+        script("locks.js")
+    );
+    cargo.env("KV_LOCKS", locks);
     cargo.env("KV_CLIENTS", commands.join("\n"));
     context.stream(cargo.env("NODE_PATH", modules))
 }
@@ -45,18 +57,20 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
 /// Python with its library, in an environment of its own.
 fn python(home: &Path) -> Result<String> {
     tools::program("python3", "python3-venv")?;
-    let environment = home.join(PYTHON);
+    let environment = home.join(PYTHON.join("+"));
     let python = environment.join("bin/python");
     let install = || {
         let mut venv = Command::new("python3");
         let mut pip = Command::new(&python);
         tools::succeeds(venv.args(["-m", "venv"]).arg(&environment))
-            && tools::succeeds(pip.args(["-m", "pip", "install", PYTHON]))
+            && tools::succeeds(pip.args(["-m", "pip", "install"]).args(PYTHON))
     };
-    let has_library = || tools::succeeds(Command::new(&python).args(["-c", "import redis"]));
+    let has_library =
+        || tools::succeeds(Command::new(&python).args(["-c", "import redis, limits, throttled"]));
     if !(has_library() || install()) {
         return skip(format!(
-            "redis-py is not there; apt-get install python3-venv, and pip install {PYTHON} has to work"
+            "redis-py is not there; apt-get install python3-venv, and pip install {} has to work",
+            PYTHON.join(" ")
         ));
     }
     Ok(python.display().to_string())
@@ -70,11 +84,21 @@ fn node(home: &Path) -> Result<PathBuf> {
     let modules = folder.join("node_modules");
     let install = || {
         let mut npm = Command::new("npm");
-        npm.args(["install", "--no-audit", "--no-fund", "--prefix"]);
+        // One of the locks asks for an older ioredis, and works with this one.
+        npm.args([
+            "install",
+            "--no-audit",
+            "--no-fund",
+            "--legacy-peer-deps",
+            "--prefix",
+        ]);
         tools::succeeds(npm.arg(&folder).args(NODE))
     };
     let mut node = Command::new("node");
-    node.args(["-e", "require('ioredis'), require('redis')"]);
+    node.args([
+        "-e",
+        "require('ioredis'), require('redis'), require('redlock')",
+    ]);
     if !(tools::succeeds(node.env("NODE_PATH", &modules)) || install()) {
         return skip(format!(
             "ioredis and node-redis are not there; npm install {} has to work",

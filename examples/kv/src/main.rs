@@ -329,12 +329,8 @@ struct Storm {
     /// What happens, and what is asked for; any, unless told.
     #[arg(long)]
     seed: Option<u64>,
-    /// How many clients there are.
-    #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=1000))]
-    clients: u16,
-    /// Let single nodes answer some reads, which the check has to notice: a test of the test.
-    #[arg(long)]
-    stale_reads: bool,
+    #[command(flatten)]
+    mix: kv::storm::Mix,
 }
 
 fn main() -> ExitCode {
@@ -466,8 +462,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
                 protocol: storm.agreement.protocol,
                 time: Duration::from_secs(storm.seconds),
                 seed: storm.seed.unwrap_or_else(any_seed),
-                clients: storm.clients.into(),
-                reads_old: storm.stale_reads,
+                mix: storm.mix,
             };
             let report = tokio::runtime::Runtime::new()?.block_on(kv::storm::run(&options))?;
             println!("\n{report}");

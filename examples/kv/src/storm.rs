@@ -11,6 +11,7 @@
 
 pub mod clients;
 pub mod faults;
+mod guests;
 pub mod history;
 pub mod model;
 pub mod network;
@@ -35,6 +36,7 @@ use crate::demo::unless_interrupted;
 use crate::protocol::Protocol;
 use clients::{Clients, Tally};
 use faults::{Fault, Faults};
+use guests::Guests;
 use network::Network;
 
 /// How long the last looks may take: far longer than they do.
@@ -49,10 +51,26 @@ pub struct Options {
     pub time: Duration,
     /// What happens, and what is asked for.
     pub seed: u64,
+    /// Who takes part, and what may happen.
+    pub mix: Mix,
+}
+
+/// The clients and the faults of a storm.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Mix {
     /// How many clients there are.
-    pub clients: usize,
-    /// Lets some reads be answered by one node alone, which the check has to notice.
-    pub reads_old: bool,
+    #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub clients: u16,
+    /// Let single nodes answer some reads, which the check has to notice: a test of the test.
+    #[arg(long)]
+    pub stale_reads: bool,
+    /// Let only these happen, as in kill,cut; all, unless told.
+    #[arg(long, value_delimiter = ',')]
+    pub faults: Vec<Fault>,
+    /// A program of your own that uses the group too. It is given the addresses of the nodes, and has to exit with 0 when its
+    /// standard input is closed. May be repeated.
+    #[arg(long = "guest", value_name = "COMMAND")]
+    pub guests: Vec<String>,
 }
 
 /// What came of a storm.
@@ -86,10 +104,13 @@ async fn storm(options: &Options, group: &mut Group) -> anyhow::Result<Report> {
     group.found(options.protocol).await?;
     screen.say("three processes agree on a leader");
 
-    let clients = Arc::new(Clients::new(group.addresses(), options.reads_old));
-    let mut tasks = clients.start(options.clients, options.seed);
+    let mix = &options.mix;
+    let guests = Guests::start(&mix.guests, &group.addresses())?;
+    let clients = Arc::new(Clients::new(group.addresses(), mix.stale_reads));
+    let mut tasks = clients.start(mix.clients.into(), options.seed);
     let chance = Random::new(options.seed, Stream::Faults);
     let mut faults = Faults::new(group, network, Arc::clone(&clients), &screen, chance);
+    faults.choose(&mix.faults);
     let end = Instant::now() + options.time;
     while Instant::now() < end && clients.tally().contradiction.is_none() {
         faults.round().await?;
@@ -104,6 +125,8 @@ async fn storm(options: &Options, group: &mut Group) -> anyhow::Result<Report> {
     };
     let ended = timeout(LAST_LOOKS_TIME_MAX, last_looks).await;
     ended.context("clients are not answered after the storm")??;
+    let ended = timeout(LAST_LOOKS_TIME_MAX, guests.end()).await;
+    ended.context("a guest does not end when its standard input is closed")??;
     Ok(Report {
         options: options.clone(),
         tally: clients.tally().clone(),
@@ -125,8 +148,7 @@ impl fmt::Display for Report {
             protocol,
             time,
             seed,
-            clients,
-            ..
+            mix: Mix { clients, .. },
         } = &self.options;
         let (name, seconds) = (protocol.name(), time.as_secs());
         writeln!(

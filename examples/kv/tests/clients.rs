@@ -1,12 +1,15 @@
 //! Client libraries do their everyday work with a group, by the scripts beside this file.
 
+use std::collections::BTreeMap;
 use std::process::Command;
 
-use crate::support::{Node, for_both, leader, trio};
+use crate::support::{Node, for_both, leader, run, trio};
 
 for_both! {
     #[ignore = "cargo xtask clients"]
     libraries_do_their_everyday_work;
+    #[ignore = "cargo xtask clients"]
+    locks_of_libraries_have_one_holder_while_leaders_are_killed;
 }
 
 /// The addresses of a group, that of the leader first.
@@ -27,4 +30,63 @@ fn libraries_do_their_everyday_work(protocol: &str) {
         let status = script.args(words).args(addresses(&nodes)).status();
         assert!(status.unwrap().success(), "{command}");
     }
+}
+
+/// The scripts are in `KV_LOCKS`. `KV_LOCK_SECONDS` makes the storm longer, and `KV_LOCK_FAULTS` another one.
+fn locks_of_libraries_have_one_holder_while_leaders_are_killed(protocol: &str) {
+    let setting = |name, usual: &str| std::env::var(name).unwrap_or_else(|_| usual.into());
+    let guests = std::env::var("KV_LOCKS").expect("KV_LOCKS names them");
+    let (seconds, faults) = (
+        setting("KV_LOCK_SECONDS", "6"),
+        setting("KV_LOCK_FAULTS", "kill"),
+    );
+    let mut words = vec!["storm", "--clients", "1", "--protocol", protocol];
+    words.extend(["--seconds", &seconds, "--faults", &faults]);
+    words.extend(guests.lines().flat_map(|guest| ["--guest", guest]));
+    let output = run(&words);
+    let said = [output.stdout, output.stderr].concat();
+    let said = String::from_utf8_lossy(&said);
+    assert!(output.status.success(), "{said}");
+    let holds = holds(&said);
+    assert_eq!(holds.len(), 3, "{said}");
+    for (library, times) in &holds {
+        assert_eq!(overlap(times), None, "two holders of the lock of {library}");
+        println!(
+            "{protocol}: the lock of {library} was held {} times",
+            times.len()
+        );
+    }
+    let killed = said.matches("the leader: killed").count();
+    println!("{protocol}: {killed} leaders were killed");
+}
+
+/// From when until when a client could count on its lock, in microseconds.
+type Hold = (u64, u64);
+
+/// Reads the lines `held LIBRARY FROM UNTIL`.
+fn holds(said: &str) -> BTreeMap<&str, Vec<Hold>> {
+    let mut holds: BTreeMap<_, Vec<Hold>> = BTreeMap::new();
+    for line in said.lines() {
+        if let ["held", library, from, until] = line.split(' ').collect::<Vec<_>>()[..] {
+            let hold = (from.parse().unwrap(), until.parse().unwrap());
+            holds.entry(library).or_default().push(hold);
+        }
+    }
+    holds
+}
+
+/// Two holders at one time, if there were any. A lock that was granted after its time was never held.
+fn overlap(holds: &[Hold]) -> Option<[Hold; 2]> {
+    let mut holds = holds.to_vec();
+    holds.retain(|(from, until)| from < until);
+    holds.sort_unstable();
+    let mut pairs = holds.windows(2).map(|pair| [pair[0], pair[1]]);
+    pairs.find(|[(_, until), (from, _)]| from < until)
+}
+
+#[test]
+fn two_holders_of_one_lock_are_noticed() {
+    let holds = holds("held a 5 9\nheld a 1 5\nheld a 7 6\nheld b 8 9\nn1: killed\nheld b 1 9\n");
+    assert_eq!(overlap(&holds["a"]), None);
+    assert_eq!(overlap(&holds["b"]), Some([(1, 9), (8, 9)]));
 }

@@ -35,7 +35,7 @@ const OPERATOR_PATIENCE: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// What can happen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum Fault {
     /// Its process is killed without warning.
     Kill,
@@ -103,6 +103,8 @@ pub struct Faults<'a> {
     clients: Arc<Clients>,
     screen: &'a Screen,
     chance: Random,
+    /// What may happen.
+    possible: &'a [Fault],
     /// What is wrong with which node.
     victims: BTreeMap<usize, Fault>,
     counts: BTreeMap<Fault, usize>,
@@ -125,9 +127,17 @@ impl<'a> Faults<'a> {
             clients,
             screen,
             chance,
+            possible: FAULTS,
             victims: BTreeMap::new(),
             counts: BTreeMap::new(),
             confirmed: BTreeMap::new(),
+        }
+    }
+
+    /// Lets only these happen, if any are named.
+    pub fn choose(&mut self, faults: &'a [Fault]) {
+        if !faults.is_empty() {
+            self.possible = faults;
         }
     }
 
@@ -162,7 +172,7 @@ impl<'a> Faults<'a> {
 
     /// Lets something happen, to the leader more often than not.
     async fn strike(&mut self) -> anyhow::Result<()> {
-        let fault = self.chance.pick(FAULTS);
+        let fault = self.chance.pick(self.possible);
         let any = self.chance.index(self.group.nodes().len());
         let is_at_leader = self.chance.chance(600);
         let leading = self.group.leading().await;

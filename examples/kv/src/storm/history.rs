@@ -125,7 +125,7 @@ impl Histories {
         } else {
             1
         };
-        let wishes = (0..count).map(|_| object.names.wish(is_transaction, chance));
+        let wishes = (0..count).map(|_| object.names.wish(chance));
         let wishes = wishes.collect();
         let watched = object.names.keys()[chance.index(3)].clone();
         Some(Errand {

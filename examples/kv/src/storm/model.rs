@@ -11,6 +11,10 @@ use proof_kit::linear::Deed;
 /// What happens to a key when its time is over: `EXPIRED key time`.
 pub const EXPIRED: &str = "EXPIRED";
 
+/// A script that does what `GETSET` does, in two steps.
+pub const SWAP: &str =
+    "local old = redis.call('get', KEYS[1]) redis.call('set', KEYS[1], ARGV[1]) return old";
+
 /// Requests that change nothing.
 const IDLE: [&str; 4] = ["GET", "MGET", "EXISTS", "STRLEN"];
 
@@ -104,7 +108,9 @@ impl Map {
             ["SET", key, value, ref options @ ..] => self.set(key, value, options),
             ["SETNX", key, value] => flag(self.set(key, value, &["NX"]) == "+OK"),
             ["SETEX" | "PSETEX", key, time, value] => self.set(key, value, &["PX", time]),
-            ["GETSET", key, value] => self.set(key, value, &["GET"]),
+            ["GETSET", key, value] | ["EVAL", SWAP, "1", key, value] => {
+                self.set(key, value, &["GET"])
+            }
             ["MSET", ref pairs @ ..] => self.set_all(pairs),
             ["MSETNX", ref pairs @ ..] => {
                 let is_new = !pairs.iter().step_by(2).any(|key| self.has(key));

@@ -2,10 +2,12 @@
 
 use proof_kit::Random;
 
+use super::model::SWAP;
+
 /// `A`, `B` and `C` are different keys, `V` is a value that nobody has, `W` one that a key may have, `N` a small number, `T` a time
 /// that is over soon, in milliseconds, and `L`, `S` and `M` are times far away: in seconds from now, and in seconds and
 /// milliseconds since 1970.
-pub const REQUESTS: [&str; 55] = [
+pub const REQUESTS: [&str; 58] = [
     "GET A",
     "GET A",
     "GET A",
@@ -60,12 +62,14 @@ pub const REQUESTS: [&str; 55] = [
     "EXPIREAT A S",
     "PEXPIREAT A M",
     "PERSIST A",
-    RELEASE,
+    "EVAL RELEASE 1 A W",
+    "EVAL SWAP 1 A V",
+    "EVAL SWAP 1 A V",
+    "EVAL SWAP 1 A V",
 ];
 
-/// Releases a lock as older client libraries do.
-const RELEASE: &str = "EVAL RELEASE 1 A W";
-const SCRIPT: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
+/// Releases a lock as client libraries do.
+const RELEASE: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
 
 /// So many values are remembered, to be asked for.
 const VALUES: usize = 4;
@@ -106,14 +110,9 @@ impl Names {
         ["a", "b", "c"].map(|key| format!("{}:{key}", self.object))
     }
 
-    /// Any request, or any that may stand in a transaction.
-    pub fn wish(&mut self, is_in_transaction: bool, chance: &mut Random) -> Wish {
-        loop {
-            let line = chance.pick(&REQUESTS);
-            if !(is_in_transaction && line == RELEASE) {
-                return self.fill(line, chance);
-            }
-        }
+    /// Any request.
+    pub fn wish(&mut self, chance: &mut Random) -> Wish {
+        self.fill(chance.pick(&REQUESTS), chance)
     }
 
     fn fill(&mut self, line: &str, chance: &mut Random) -> Wish {
@@ -129,7 +128,8 @@ impl Names {
                 "A" => return keys[0].clone(),
                 "B" => return keys[1].clone(),
                 "C" => return keys[2].clone(),
-                "RELEASE" => return SCRIPT.to_owned(),
+                "RELEASE" => return RELEASE.to_owned(),
+                "SWAP" => return SWAP.to_owned(),
                 "V" => {
                     let value = self.drawn * VALUE_STEP;
                     self.values.rotate_left(1);
@@ -162,7 +162,8 @@ mod tests {
     #[test]
     fn every_command_that_changes_keys_is_asked_for() {
         let writes = COMMANDS.iter().filter(|row| row.access == Access::Write);
-        let writes = writes.filter(|row| ![Group::Hash, Group::Stream, Group::PubSub].contains(&row.group));
+        let writes =
+            writes.filter(|row| ![Group::Hash, Group::Stream, Group::PubSub].contains(&row.group));
         for row in writes.filter(|row| !ELSEWHERE.contains(&row.name)) {
             let is_it = |line: &&str| {
                 let name = line.split(' ').next();

@@ -1,9 +1,11 @@
 // What people do with ioredis and node-redis, with a group of kv: node everyday.js HOST:PORT..., the leader first.
 
 const { deepStrictEqual: same, ok } = require('node:assert')
+const { once } = require('node:events')
 const { setTimeout: sleep } = require('node:timers/promises')
 const Redis = require('ioredis')
 const { createClient, createCluster } = require('redis')
+const { RateLimiterRedis } = require('rate-limiter-flexible')
 
 const nodes = process.argv.slice(2).map((address) => {
   const [host, port] = address.split(':')
@@ -25,6 +27,15 @@ async function ioredis(client) {
   const done = await client.multi().decrby('visits', 100).get('visits').exec()
   same(done, [[null, 400], [null, '400']])
   same(await client.del('greeting', 'visits'), 2)
+  const limiter = new RateLimiterRedis({ storeClient: client, points: 20, duration: 3600 })
+  const tries = await Promise.allSettled(Array.from({ length: 50 }, () => limiter.consume('user')))
+  same(tries.filter(({ status }) => status === 'fulfilled').length, 20)
+  const follower = new Redis(nodes[1])
+  await follower.subscribe('news')
+  const heard = once(follower, 'message')
+  await client.publish('news', 'hello')
+  same(await heard, ['news', 'hello'])
+  follower.disconnect()
 }
 
 async function nodeRedis(client) {
@@ -37,6 +48,7 @@ async function nodeRedis(client) {
   same(await client.multi().decrBy('visits', 100).get('visits').exec(), [400, '400'])
   same(await client.mGet(['greeting', 'none']), ['hello', null])
   same(await client.del(['greeting', 'visits']), 2)
+  same(await client.eval('return {KEYS[1], ARGV[1]}', { keys: ['key'], arguments: ['value'] }), ['key', 'value'])
 }
 
 async function main() {

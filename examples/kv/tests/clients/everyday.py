@@ -3,7 +3,9 @@
 import sys
 import time
 
+import limits
 import redis
+import throttled
 from redis.cluster import ClusterNode, RedisCluster
 
 nodes = [address.split(":") for address in sys.argv[1:]]
@@ -71,6 +73,37 @@ def locks(client):
     same(client.exists("lock"), 0)
 
 
+def scripts(client):
+    add = client.register_script("return redis.call('hincrby', KEYS[1], ARGV[1], ARGV[2])")
+    same([add(["cart"], ["apples", 2]) for _ in range(2)], [2, 4])
+
+
+def messages(client):
+    follower = redis.Redis(nodes[1][0], int(nodes[1][1]), decode_responses=True).pubsub()
+    follower.subscribe("news", "__changes@now__:colour")
+    heard = (message["data"] for message in follower.listen() if message["type"] == "message")
+    assert next(heard).endswith(" current")
+    client.publish("news", "hello")
+    client.set("colour", "red")
+    same(next(heard), "hello")
+    assert next(heard).endswith(" set")
+    follower.close()
+
+
+def rate_limits():
+    # Each allows five a day. A day may end among the eight requests.
+    url = f"redis://{sys.argv[1]}"
+    storage, five = limits.storage.storage_from_string(url), limits.parse("5/day")
+    kinds = limits.strategies.FixedWindowRateLimiter, limits.strategies.SlidingWindowCounterRateLimiter
+    tries = [lambda kind=kind: kind(storage).hit(five, kind.__name__) for kind in kinds]
+    for kind in "fixed_window", "sliding_window", "token_bucket", "leaking_bucket", "gcra":
+        limiter = throttled.Throttled(using=kind, quota=throttled.per_day(5, burst=5), store=throttled.RedisStore(server=url))
+        tries.append(lambda limiter=limiter, kind=kind: not limiter.limit(kind).limited)
+    for is_allowed in tries:
+        day, found = time.time() // 86400, [is_allowed() for _ in range(8)]
+        assert found == [True] * 5 + [False] * 3 or time.time() // 86400 != day, found
+
+
 leader = redis.Redis(nodes[0][0], int(nodes[0][1]), decode_responses=True)
 # Any node will do: it says where the leader is.
 startup = [ClusterNode(host, int(port)) for host, port in nodes[1:]]
@@ -79,5 +112,8 @@ for client in leader, cluster:
     strings(client)
     pipelines(client)
     locks(client)
+    scripts(client)
+    messages(client)
 transactions(leader)
+rate_limits()
 print(f"redis-py {redis.__version__}")
