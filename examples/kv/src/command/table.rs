@@ -179,10 +179,15 @@ impl Specification {
         encoder.bulk(self.name.as_bytes());
         encoder.integer(self.arity);
         let is_movable = matches!(self.keys, Keys::Streams | Keys::Counted);
-        encoder.set(1 + usize::from(is_movable));
+        // By this flag clients of clusters know that a channel stands for a key.
+        let has_channels = self.group == Group::PubSub;
+        encoder.set(1 + usize::from(is_movable) + usize::from(has_channels));
         encoder.simple(self.access.flag());
         if is_movable {
             encoder.simple("movablekeys");
+        }
+        if has_channels {
+            encoder.simple("pubsub");
         }
         encoder.integer(first);
         encoder.integer(last);
