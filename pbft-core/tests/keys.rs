@@ -2,8 +2,6 @@
 
 use pbft_core::*;
 
-use crate::Replica;
-
 /// A hash of 64 bits that is good enough where nobody looks for collisions.
 pub(crate) fn hash(seed: u64, parts: &[&[u8]]) -> u64 {
     let mix = |sum: u64, word: u64| {
@@ -72,7 +70,7 @@ impl Toy {
     }
 
     pub(crate) fn frame(&self, group: Group, to: Party, message: &Message<'_>) -> Vec<u8> {
-        let mut buffer = [0; 2 * Replica::FRAME_BYTES];
+        let mut buffer = [0; 2_048];
         Frame::encode(group, self, (self.me, to), message, &mut buffer)
             .unwrap()
             .to_vec()

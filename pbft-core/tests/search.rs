@@ -1,7 +1,7 @@
 //! Every state of small worlds: four members, one slot, and a liar that says everything that could help it, to everybody.
 //!
 //! Each frame that was ever sent may arrive at any time, so the frames that only repair losses are left out. Worlds with a view
-//! change also leave out votes that come before their proposal, and commits: the judge counts those when they are sent.
+//! change also leave out votes that come before their proposal, and the last votes: the judge counts those when they are sent.
 
 use pbft_core::*;
 use proof_kit::search::small::{Bounds, Timers};
@@ -21,6 +21,8 @@ pub(crate) struct Script {
     view: View,
     has_commits: bool,
     has_early_votes: bool,
+    /// Whether prepares of the second view arrive.
+    has_late_prepares: bool,
 }
 
 type Lies = Vec<(u8, Vec<u8>)>;
@@ -31,6 +33,10 @@ impl Script {
         let keys = Toy::client(LYING_CLIENT);
         [b"attack!", b"retreat"]
             .map(|it| Some(Request::new(self.group, &keys, LYING_CLIENT, 1, it)))
+    }
+
+    fn leads(self, view: View) -> bool {
+        self.group.primary(view) == self.liar
     }
 
     fn to_all(self, message: Message<'_>) -> Lies {
@@ -50,7 +56,7 @@ impl Script {
     pub(crate) fn opening(self) -> Lies {
         let (group, keys, mut lies) = (self.group, Toy::member(self.liar), Lies::new());
         for view in 0..=self.view {
-            let leads = group.primary(view) == self.liar;
+            let leads = self.leads(view);
             for request in self.requests() {
                 lies.extend(self.to_all(match leads {
                     true => keys.pre_prepare(group, (view, 1), request, None),
@@ -64,8 +70,8 @@ impl Script {
                     }));
                 }
             }
-            // It claims nothing, or a certificate that it cannot show.
-            for claim in (0..2).filter(|_| view > 0) {
+            // It claims nothing. To an honest primary it may also claim a certificate that it cannot show.
+            for claim in (0..=u32::from(!leads)).filter(|_| view > 0) {
                 let mut claims = [[0; 4]; W];
                 claims[0] = (claim * view).to_le_bytes();
                 let change = keys.change(group, view, 0, &claims);
@@ -117,22 +123,40 @@ impl Script {
     /// Whether a frame reaches an honest member now. What is early can come again later.
     pub(crate) fn delivers(self, replica: &Replica, frame: &[u8]) -> bool {
         let frame = Frame::decode(frame).unwrap();
+        let drops = |message| {
+            let probe = Toy::member(self.liar).frame(self.group, frame.receiver(), &message);
+            replica.admit(&Frame::decode(&probe).unwrap()) == Ok(Admit::Drop)
+        };
+        // A member that has voted drops a commit for a digest that nobody has named.
         let has_voted = |view| {
-            // A member that has voted drops a commit for a digest that nobody has named.
-            let probe = Message::Commit {
+            drops(Message::Commit {
                 view,
                 sequence: 1,
                 digest: Digest([1; 32]),
-            };
-            let probe = Toy::member(self.liar).frame(self.group, frame.receiver(), &probe);
-            replica.admit(&Frame::decode(&probe).unwrap()) == Ok(Admit::Drop)
+            })
         };
         let is_wanted = match *frame.message() {
             Message::Commit { .. } if !self.has_commits => false,
+            Message::Prepare { view: 1.., .. } if !self.has_late_prepares => false,
             Message::Commit { view, .. } | Message::Prepare { view, .. } => {
                 self.has_early_votes || has_voted(view)
             }
             Message::PrePrepare { view, .. } => self.has_early_votes || !has_voted(view),
+            // The order of the pieces makes no difference, so the liar's own comes first, and the others by their signers.
+            Message::NewView(change)
+                if self.leads(change.view) && change.vote.signer != self.liar =>
+            {
+                let has = |signer| {
+                    drops(Message::NewView(ViewChange {
+                        vote: Vote {
+                            signer,
+                            ..change.vote
+                        },
+                        ..change
+                    }))
+                };
+                (change.vote.signer..4).all(|it| it == self.liar || !has(it)) && has(self.liar)
+            }
             _ => true,
         };
         is_wanted && replica.admit(&frame) == Ok(Admit::Verify)
@@ -147,6 +171,7 @@ fn script(members: u8, liar: u8, view: View) -> Script {
         view,
         has_commits: view == 0,
         has_early_votes: false,
+        has_late_prepares: false,
     }
 }
 
@@ -231,6 +256,18 @@ fn votes_that_come_before_their_proposal_split_nobody() {
         Script {
             has_early_votes: true,
             ..script(4, 0, 0)
+        },
+        swift(),
+    );
+}
+
+#[test]
+#[ignore = "a long search"]
+fn the_next_view_prepares_only_what_the_first_may_have_committed() {
+    is_sound(
+        Script {
+            has_late_prepares: true,
+            ..script(4, 0, 1)
         },
         swift(),
     );
