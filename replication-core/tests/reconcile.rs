@@ -238,6 +238,17 @@ fn equal_stores_and_one_difference_take_one_question() {
     }
 }
 
+/// Keys of the full length that share nothing, or all but their last byte.
+#[test]
+fn smallest_frame_carries_the_longest_keys() {
+    let padded = |number: u64| [&[7; KEY - 1][..], &[number as u8]].concat();
+    for key in [hashed, padded] {
+        let [here, there] = stores(250, 9, key);
+        exact::<2>(&here, &there, FRAME_MIN);
+        exact::<256>(&Vec::new(), &there, FRAME_MIN);
+    }
+}
+
 #[test]
 fn empty_store_is_filled_with_full_frames() {
     let [_, all] = stores(5_000, 5_000, hashed);
