@@ -135,6 +135,7 @@ proptest! {
     #[test]
     fn finds_exactly_the_difference([here, there] in any_stores(), frame_len in FRAME_MIN..400) {
         exact::<2>(&here, &there, frame_len);
+        exact::<12>(&here, &there, frame_len);
         exact::<256>(&there, &here, frame_len);
     }
 
@@ -247,6 +248,14 @@ fn smallest_frame_carries_the_longest_keys() {
         exact::<2>(&here, &there, FRAME_MIN);
         exact::<256>(&Vec::new(), &there, FRAME_MIN);
     }
+}
+
+#[test]
+fn full_list_of_ranges_costs_questions_and_no_difference() {
+    let [here, there] = stores(3_000, 30, counted);
+    let questions =
+        [exact::<2>, exact::<12>, exact::<256>].map(|it| it(&here, &there, 400).questions);
+    assert!(questions.is_sorted_by(|a, b| a > b), "{questions:?}");
 }
 
 #[test]

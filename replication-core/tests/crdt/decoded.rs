@@ -89,6 +89,18 @@ proptest! {
 }
 
 #[test]
+fn delta_that_leaves_out_a_removal_and_overflows_is_refused() {
+    let full: Set = read(&write(&vec![(2_u64, vec![(1_u64, 7_u8), (2, 8)])])).unwrap();
+    let apply = |removed: Vec<u64>| {
+        let (news, mut set): (Lane, _) = ((3, vec![(3, 9)]), full.clone());
+        let result = set.apply(&read(&write(&vec![(2_u64, news, removed)])).unwrap());
+        (result, set.iter().copied().collect())
+    };
+    assert_eq!(apply(vec![]), (Err(Gap), vec![7, 8]));
+    assert_eq!(apply(vec![1]), (Ok(true), vec![8, 9]));
+}
+
+#[test]
 fn entries_out_of_order_or_beyond_what_was_seen_are_refused() {
     let decode = |numbers: &[u64]| {
         let lane: Lane = (3, numbers.iter().map(|it| (*it, 0)).collect());

@@ -124,6 +124,21 @@ fn repeated_and_foreign_answers_change_nothing() {
 }
 
 #[test]
+fn answer_about_a_range_that_is_settled_is_ignored() {
+    let (mut session, mut buffer, store) = (session::<2>(), [0; 64], &Items::new()[..]);
+    let Ok(Some(Step::Ask(question))) = session.poll_step(NOW, store, &mut buffer) else {
+        panic!("no question");
+    };
+    // The empty key is missing here.
+    let mut reply = [&[0x11], &question[1..8], &[0x85]].concat();
+    for expected in [Some(Step::Differs(Key::FIRST, Side::OnlyThere)), None] {
+        session.handle_frame(&reply).unwrap();
+        assert_eq!(session.poll_step(NOW, store, &mut buffer), Ok(expected));
+        reply[4] += 1;
+    }
+}
+
+#[test]
 fn no_spin() {
     let mut waiting = Waiting::new();
     waiting.session = Session::new(Range::ALL, 1, Duration::from_micros(0));

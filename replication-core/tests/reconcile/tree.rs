@@ -12,6 +12,14 @@ fn tree(items: &Items) -> Tree<LEAVES> {
     tree
 }
 
+/// Often the key of a leaf, or a little shorter or longer.
+fn bound() -> impl Strategy<Value = Vec<u8>> {
+    let bytes = |(first, len, last): (u8, usize, u8)| {
+        [2 * first, 0, 0, 0, 0, 0, 0, last, 0][..len].to_vec()
+    };
+    (0..128_u8, 0..10_usize, 0..2_u8).prop_map(bytes)
+}
+
 proptest! {
     #[test]
     fn session_over_trees_finds_exactly_the_leaves_that_differ([here, there] in any_stores()) {
@@ -41,7 +49,7 @@ proptest! {
     #[test]
     fn inner_nodes_give_the_summary_of_any_range(
         [items, _] in any_stores(),
-        [from, until] in [(); 2].map(|()| vec(prop::sample::select(&[0, 0, 0, 0, 4, 129, 252][..]), 0..10)),
+        [from, until] in [(); 2].map(|()| bound()),
     ) {
         let tree = tree(&items);
         let (mut store, mut expected) = (&tree, Summary::EMPTY);
