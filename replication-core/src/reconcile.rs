@@ -112,7 +112,7 @@ pub enum Error<E> {
     Store(E),
     /// The store has a key of more than `KEY` bytes. Use a larger `KEY` on both sides.
     KeyTooLong,
-    /// The store gave its keys out of order, or one of them twice. Sort them by their bytes.
+    /// The store gave its keys out of order, or one of them twice. Sort them by their bytes. Only keys that are read in a row are checked.
     Unsorted,
     /// The caller's buffer is shorter than [`Session::FRAME_MIN`].
     BufferTooSmall,

@@ -83,7 +83,7 @@ impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
         Ok(())
     }
 
-    /// Drops the entries that are `meant`, as a change of `me` if there are any, and says whether there were.
+    /// Drops the entries that are meant, as a change of `me` if there are any, and says whether there were.
     pub(super) fn remove(
         &mut self,
         me: Member,

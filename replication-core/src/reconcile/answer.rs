@@ -71,8 +71,8 @@ fn split(len: usize, room: usize) -> Stop<'static> {
     Stop::After((len >> halvings) + 1)
 }
 
-/// Writes the parts of a range but the last, and returns what to say about that one. It is left open if the frame is full, or the
-/// `room` of the session.
+/// Writes the parts of a range but the last, and returns what to say about that one. It is left open if the frame is full, or if
+/// the session has no `room` for more.
 fn describe<S: Store, const KEY: usize>(
     store: &mut S,
     range: &Range<KEY>,

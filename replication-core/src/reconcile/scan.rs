@@ -108,13 +108,8 @@ pub(super) fn compare<S: Store, const KEY: usize>(
     let (Some(key), Some(value)) = (part.stop, part.digest) else {
         return Ok(Verdict::Unknown(part.summary, part.len));
     };
-    let is_missing = Summary::of(&key, value).sum == difference.sum;
-    Ok(Verdict::One(
-        key,
-        if is_missing {
-            Side::OnlyHere
-        } else {
-            Side::Both
-        },
-    ))
+    if Summary::of(&key, value).sum == difference.sum {
+        return Ok(Verdict::One(key, Side::OnlyHere));
+    }
+    Ok(Verdict::One(key, Side::Both))
 }

@@ -17,7 +17,7 @@ fn bound() -> impl Strategy<Value = Vec<u8>> {
     let bytes = |(first, len, last): (u8, usize, u8)| {
         [2 * first, 0, 0, 0, 0, 0, 0, last, 0][..len].to_vec()
     };
-    (0..128_u8, 0..10_usize, 0..2_u8).prop_map(bytes)
+    (0..128_u8, prop_oneof![0..9_usize, Just(9)], 0..2_u8).prop_map(bytes)
 }
 
 proptest! {
