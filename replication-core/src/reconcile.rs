@@ -11,7 +11,7 @@
 //! range and sends the summaries of the parts, or lists the keys if they are few `[Meyer23]`. Summaries are computed from the
 //! caller's own [`Store`] when they are needed, so nothing is kept between two exchanges.
 //!
-//! The asking side runs a [`Session`], which reports each key that differs once, in order. The other side calls [`answer`] and has
+//! The asking side runs a [`Session`], which reports each key that differs once, in order. The other side calls [`answer()`] and has
 //! no state. The caller moves the values: it sends or fetches each key that is reported.
 //!
 //! ```

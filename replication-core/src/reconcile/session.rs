@@ -68,7 +68,7 @@ enum State {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Step<'a, const KEY: usize> {
-    /// Send this frame to the peer, which gives it to [`answer`](super::answer).
+    /// Send this frame to the peer, which gives it to [`answer`](super::answer()).
     Ask(&'a [u8]),
     /// The stores differ in this key. It is after all keys that were reported before.
     Differs(Key<KEY>, Side),
