@@ -78,12 +78,13 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     scratch.lock(context)?;
     let crates = ["clocks", "hashring", "resilience-core", "coordination-core"];
     let [clocks, hashring, resilience, coordination] = crates.map(|name| context.root.join(name));
-    let replication = context.root.join("replication-core");
+    let [quorum, replication] = ["quorum", "replication-core"].map(|name| context.root.join(name));
     scratch.write(
         "Cargo.toml",
         &format!(
             "{MANIFEST}[dependencies]\nhashring.path = {hashring:?}\nresilience-core.path = {resilience:?}\n\
              coordination-core = {{ path = {coordination:?}, features = [\"lock\", \"paxos\"] }}\n\
+             quorum.path = {quorum:?}\n\
              replication-core = {{ path = {replication:?}, features = [\"crdt\", \"reconcile\", \"quorum_register\", \"chain\", \"causal\"] }}\n\
              clocks = {{ path = {clocks:?}, features = [{}] }}\n",
             r#""lamport", "vector", "version", "itc", "sync""#
