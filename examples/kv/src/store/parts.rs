@@ -3,6 +3,9 @@
 //! A key always lies in the same part, as long as the process runs. So `SCAN` goes through one part after the other, with any pause
 //! between them, and finds each key that is there all the time exactly once. And where a large table would stop everything while
 //! it grows, here only one part grows at a time.
+//!
+//! The first part gets twice as many keys as the last one. Equal parts would all double at the same number of keys, and then be more
+//! than half empty. These double one after the other, and each can use the memory that another one has left.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
@@ -56,7 +59,11 @@ impl Default for Parts {
 /// Within a part, the lowest and the highest bits of the hash say where a key lies.
 #[inline]
 fn part_of(hash: u64) -> usize {
-    usize::try_from(hash >> 32).unwrap_or(0) % PARTS
+    const ONE: u64 = 1 << 16;
+    // For x from 0 to 1, the slope of (2x + x²) / 3 doubles.
+    let x = (hash >> 32) % ONE;
+    let part = PARTS as u64 * (2 * ONE * x + x * x) / (3 * ONE * ONE);
+    usize::try_from(part).unwrap_or(0)
 }
 
 impl Parts {
@@ -143,5 +150,17 @@ impl IntoIterator for Parts {
 
     fn into_iter(self) -> Self::IntoIter {
         self.parts.into_iter().flatten()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_part_is_twice_as_likely_as_the_last_and_no_key_is_beyond() {
+        let mut shares = [0; PARTS];
+        (0..1 << 16).for_each(|bits: u64| shares[part_of(bits << 32)] += 1);
+        assert_eq!((shares[0], shares[PARTS - 1]), (96, 48));
     }
 }
