@@ -8,9 +8,9 @@ mod stream_info;
 
 use std::rc::Rc;
 
-use crate::command::{self, Command, Read, Write};
+use crate::command::{self, Command, Read};
 use crate::glob;
-use crate::operation::{Change, Draft, Operation};
+use crate::operation::{Draft, Operation};
 use crate::store::{Hash, Lifetime, Outcome, Store, VALUE_BYTES_MAX, Value, WrongType};
 use crate::timestamp::{Now, Timestamp};
 use resp::Protocol;
@@ -35,8 +35,6 @@ pub enum Reply {
     /// What it came to.
     #[default]
     Outcome,
-    /// What its key held before.
-    Before,
     /// One reply to each command of a transaction.
     Each(Script),
     /// This number.
@@ -57,18 +55,10 @@ pub enum Told<'a> {
 }
 
 impl Reply {
-    /// That to a command of its own.
-    pub fn to(write: &Write<'_>) -> Self {
-        match write {
-            Write::Take(_) | Write::GetAndExpire { .. } => Self::Before,
-            _ => Self::Outcome,
-        }
-    }
-
     /// How many bytes it keeps until then.
     pub fn size(&self) -> usize {
         match self {
-            Self::Outcome | Self::Before | Self::Count(_) => 0,
+            Self::Outcome | Self::Count(_) => 0,
             Self::Foreseen(foreseen) => foreseen.size(),
             Self::Each(script) => script.size(),
         }
@@ -92,11 +82,6 @@ impl Reply {
     ) -> Told<'a> {
         match self {
             Self::Outcome => Told::Outcome(store.apply(operation)),
-            Self::Before => {
-                let before = before(store, &operation.change, operation.stamp);
-                store.apply(operation);
-                Told::Outcome(before)
-            }
             Self::Each(script) => {
                 let is_done = script.apply(operation, store, protocol, replies);
                 Told::Each(is_done.then_some(replies))
@@ -170,17 +155,6 @@ impl Inquiry {
             Self::Foreseen(both) => encoder.encoded(&both.1.reply),
             Self::Following(following) => following.answer(store, now.time, encoder),
         }
-    }
-}
-
-/// What the key of a change holds before that takes place.
-fn before(store: &Store, change: &Change<'_>, now: Timestamp) -> Outcome {
-    match change
-        .first_key()
-        .map_or(Ok(None), |key| store.string(key, now))
-    {
-        Ok(value) => Outcome::Value(value.map(Box::from)),
-        Err(WrongType) => Outcome::WrongType,
     }
 }
 
@@ -321,7 +295,7 @@ fn lifetime(lifetime: Lifetime, encoder: &mut Encoder<'_>, unit: impl Fn(u64) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operation::Expiry;
+    use crate::operation::{Change, Expiry};
 
     fn store() -> Store {
         let mut store = Store::default();

@@ -55,7 +55,9 @@ enum Request {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// The request is to be made.
+    /// The request is to be made for the first time. Before that is answered, the time cannot be over.
+    New,
+    /// It is to be made again.
     Due,
     /// It is on its way.
     Asked,
@@ -107,7 +109,7 @@ impl Blocked {
             protocol: session.protocol(),
             deadline,
             alarm: Box::pin(sleep(first_look)),
-            phase: Phase::Due,
+            phase: Phase::New,
             answers: Rc::default(),
             mark: None,
             demand: None,
@@ -131,14 +133,16 @@ impl Blocked {
         let reply = loop {
             let phase = self.phase;
             match phase {
-                Phase::Due if self.ask(engine) == Taken::Yes => self.phase = Phase::Asked,
+                Phase::New | Phase::Due if self.ask(engine) == Taken::Yes => {
+                    self.phase = Phase::Asked
+                }
                 Phase::Asked => match self.take_answer(context) {
                     None => return Progress::Asked,
                     Some(answer) if answer != null => break answer,
                     Some(_) => (self.phase, self.demand) = (Phase::Waiting, None),
                 },
                 Phase::Due | Phase::Waiting if self.is_over(context) => break null,
-                Phase::Due => return Progress::NoRoom,
+                Phase::New | Phase::Due => return Progress::NoRoom,
                 Phase::Waiting if self.is_worth_asking(engine, context.waker()) => {
                     self.phase = Phase::Due
                 }

@@ -237,7 +237,12 @@ impl Connection {
         if self.state == State::Closing {
             blocked.give_up();
         }
-        let progress = node.with_engine(|engine| blocked.poll(engine, &self.outbox, context));
+        let progress = match node.with_engine(|engine| blocked.poll(engine, &self.outbox, context))
+        {
+            // As any request that finds no room by then, it gets no reply.
+            Progress::NoRoom if self.state == State::Closing => Progress::Done,
+            progress => progress,
+        };
         if progress == Progress::Done {
             self.blocked = None;
         }

@@ -124,7 +124,7 @@ impl Hub {
             ..
         } = *write
         else {
-            return Reply::to(write);
+            return Reply::Outcome;
         };
         let inner = self.0.borrow();
         let topics = inner.tables.find(published(is_sharded), Some(channel));

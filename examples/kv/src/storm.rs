@@ -10,6 +10,7 @@
 //! similar storm, never the same.
 
 pub mod clients;
+pub mod collections;
 pub mod faults;
 mod guests;
 pub mod history;

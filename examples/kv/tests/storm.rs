@@ -23,6 +23,14 @@ fn a_read_that_is_old_is_found(protocol: &str) {
         .split_once("No order of these requests explains their answers:")
         .unwrap_or_else(|| panic!("{said}{errors}"));
     // `MGET` too.
-    let is_read = ["GET ", "EXISTS ", "STRLEN "].map(|name| shown.contains(name));
+    let is_read = [
+        "GET ",
+        "EXISTS ",
+        "STRLEN ",
+        "HGETALL ",
+        "XRANGE ",
+        "XPENDING ",
+    ]
+    .map(|name| shown.contains(name));
     assert!(is_read.contains(&true), "{shown}");
 }

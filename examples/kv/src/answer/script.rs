@@ -6,7 +6,7 @@
 use core::ops::Range;
 use std::sync::Arc;
 
-use super::{Reply, before, read, write};
+use super::{read, write};
 use crate::command::{self, Command};
 use crate::operation::{Change, Operation};
 use crate::store::{Observer, Outcome, Store};
@@ -44,8 +44,6 @@ struct Rest {
 enum Step {
     /// By what the next change comes to.
     Change,
-    /// By what the key of the next change holds before.
-    Before,
     /// By what the map holds; the request is the one that lies there.
     Read(Range<usize>),
     /// By what this node knows; the request is the one that lies there.
@@ -57,16 +55,13 @@ enum Step {
 impl Script {
     /// Adds a command, which came as this request.
     pub fn push(&mut self, command: &Command<'_>, request: &[u8]) {
-        let is_change =
-            matches!(command, Command::Write(write) if matches!(Reply::to(write), Reply::Outcome));
-        if is_change && self.rest.is_none() {
+        if matches!(command, Command::Write(_)) && self.rest.is_none() {
             self.changes += 1;
             return;
         }
         let rest = Arc::make_mut(self.rest.get_or_insert_default());
         let step = match command {
-            Command::Write(_) if is_change => Step::Change,
-            Command::Write(_) => Step::Before,
+            Command::Write(_) => Step::Change,
             Command::Read(_) => Step::Read(rest.keep(request)),
             _ => Step::Ask(rest.keep(request)),
         };
@@ -177,8 +172,6 @@ struct Teller<'a> {
     now: Now,
     protocol: Protocol,
     replies: &'a mut Vec<u8>,
-    /// What the key of the change that takes place held before, if that is the answer.
-    held: Option<Outcome>,
 }
 
 impl<'a> Teller<'a> {
@@ -192,20 +185,18 @@ impl<'a> Teller<'a> {
             now,
             protocol,
             replies,
-            held: None,
         }
     }
 
-    /// Answers what stands before the next change. Says whether that is answered by what its key holds before.
-    fn go_on(&mut self, store: &Store) -> bool {
+    /// Answers what stands before the next change.
+    fn go_on(&mut self, store: &Store) {
         if let Some(left) = self.changes.checked_sub(1) {
             self.changes = left;
-            return false;
+            return;
         }
         for step in self.steps.by_ref() {
             match step {
-                Step::Change => return false,
-                Step::Before => return true,
+                Step::Change => return,
                 Step::Known(reply) => self.replies.extend_from_slice(reply),
                 // It was asked before.
                 Step::Ask(_) => {}
@@ -219,18 +210,15 @@ impl<'a> Teller<'a> {
                 }
             }
         }
-        false
     }
 }
 
 impl Observer for Teller<'_> {
-    fn before(&mut self, store: &Store, change: &Change<'_>) {
-        let is_told = self.go_on(store);
-        self.held = is_told.then(|| before(store, change, self.now.time));
+    fn before(&mut self, store: &Store, _: &Change<'_>) {
+        self.go_on(store);
     }
 
     fn after(&mut self, outcome: &Outcome) {
-        let outcome = self.held.as_ref().unwrap_or(outcome);
         write(outcome, &mut Encoder::new(self.replies, self.protocol));
     }
 }

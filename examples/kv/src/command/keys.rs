@@ -184,8 +184,8 @@ pub(super) fn append(mut words: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(Write::Append { key, value }))
 }
 
-pub(super) fn take(words: Words<'_>) -> Parsed<'_> {
-    Ok(Command::Write(Write::Take(words.rest().into())))
+pub(super) fn take(mut words: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Write(Write::Take(words.word()?)))
 }
 
 pub(super) fn get_and_expire(mut words: Words<'_>) -> Parsed<'_> {

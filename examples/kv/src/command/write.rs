@@ -43,8 +43,8 @@ pub enum Write<'a> {
         /// With what to compare its value.
         comparison: Comparison<'a>,
     },
-    /// `GETDEL`, with its only key.
-    Take(Strings<'a>),
+    /// `GETDEL`.
+    Take(&'a [u8]),
     /// `GETEX` with an option.
     GetAndExpire {
         /// The key.
@@ -158,9 +158,7 @@ impl<'a> Write<'a> {
             Self::SetManyNew(strings) => Change::SetManyNew(strings),
             Self::Append { key, value } => Change::Append { key, value },
             Self::Delete(keys) => Change::Delete(keys),
-            Self::Take(keys) => Change::Take {
-                key: keys.iter().next().unwrap_or_default(),
-            },
+            Self::Take(key) => Change::Take { key },
             Self::DeleteIf { key, comparison } => Change::DeleteIf { key, comparison },
             Self::GetAndExpire { key, at } => {
                 let at = at.map(|at| at.since(now));
@@ -211,11 +209,13 @@ impl<'a> Write<'a> {
             Self::Set { key, .. } | Self::Add { key, .. } => Some(key),
             Self::Append { key, .. } | Self::DeleteIf { key, .. } => Some(key),
             Self::Expire { key, .. } | Self::GetAndExpire { key, .. } => Some(key),
-            Self::Persist(key) | Self::Hash(key, _) | Self::Stream(key, _) => Some(key),
+            Self::Take(key) | Self::Persist(key) | Self::Hash(key, _) | Self::Stream(key, _) => {
+                Some(key)
+            }
             Self::ReadGroup(read, _) => read.keys.iter().next(),
             Self::Publish { channel, .. } => Some(channel),
             Self::SetMany(strings) | Self::SetManyNew(strings) => strings.iter().next(),
-            Self::Delete(strings) | Self::Take(strings) => strings.iter().next(),
+            Self::Delete(strings) => strings.iter().next(),
             Self::Clear | Self::Transaction(_) => None,
             #[cfg(feature = "trial")]
             Self::Trial => None,

@@ -13,6 +13,7 @@ use resp::reply::Reply;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::collections::look;
 use super::history::{Done, Errand, Histories};
 use super::model::{Request, Together};
 use super::requests::Wish;
@@ -215,7 +216,7 @@ impl Clients {
     async fn watch(&self, object: u64, key: &str, connection: &mut Connection) -> Option<Request> {
         let call = self.now();
         connection.push([b"WATCH", key.as_bytes()].into_iter());
-        connection.push([b"GET", key.as_bytes()].into_iter());
+        connection.push(look(key).into_iter().map(str::as_bytes));
         let answers = async {
             connection.send().await?;
             let watched = connection.receive(Outcome::of_one).await?;
@@ -226,7 +227,7 @@ impl Clients {
             return None;
         };
         let request = Request {
-            words: ["GET", key].map(str::to_owned).into(),
+            words: look(key).into_iter().map(str::to_owned).collect(),
             answer: seen.pop(),
         };
         let deed = Together(vec![request.clone()]);
@@ -341,7 +342,7 @@ impl Outcome {
             ["MOVED", _, address] => Self::Elsewhere(address.parse().ok()),
             ["UNCERTAIN", ..] => Self::Unknown,
             // What a request is told that does not fit what the key holds.
-            ["ERR", ..] => Self::Done(vec![reply.to_string()]),
+            ["ERR" | "NOGROUP" | "BUSYGROUP", ..] => Self::Done(vec![reply.to_string()]),
             _ => Self::Elsewhere(None),
         }
     }

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use proof_kit::Random;
 use proof_kit::linear::Timed;
 
+use super::collections::look;
 use super::model::{EXPIRED, Request, Together, is_read};
 use super::requests::{Names, Wish};
 
@@ -202,10 +203,20 @@ fn farewell(object: u64, names: &Names) -> Errand {
         words: [name.to_owned()].into_iter().chain(names.keys()).collect(),
         lifetime: None,
     };
+    let mut wishes = Vec::from(["MGET", "DEL"].map(wish));
+    if names.has_collections() {
+        let [hash, stream, _] = names.keys();
+        let looks = [look(&hash), look(&stream), vec!["XPENDING", &stream, "g"]];
+        let looks = looks.map(|words| Wish {
+            words: words.into_iter().map(str::to_owned).collect(),
+            lifetime: None,
+        });
+        wishes.splice(..1, looks);
+    }
     Errand {
         object,
         watched: None,
-        wishes: ["MGET", "DEL"].map(wish).into(),
+        wishes,
         is_last: true,
     }
 }

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 
 use proof_kit::linear::Deed;
 
+use super::collections::Collections;
+
 /// What happens to a key when its time is over: `EXPIRED key time`.
 pub const EXPIRED: &str = "EXPIRED";
 
@@ -16,7 +18,9 @@ pub const SWAP: &str =
     "local old = redis.call('get', KEYS[1]) redis.call('set', KEYS[1], ARGV[1]) return old";
 
 /// Requests that change nothing.
-const IDLE: [&str; 4] = ["GET", "MGET", "EXISTS", "STRLEN"];
+const IDLE: [&str; 7] = [
+    "GET", "MGET", "EXISTS", "STRLEN", "HGETALL", "XRANGE", "XPENDING",
+];
 
 /// Whether a request changes nothing.
 pub fn is_read(words: &[String]) -> bool {
@@ -85,7 +89,7 @@ impl Deed for Together {
 
 /// What the keys hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Map(BTreeMap<String, Entry>);
+pub struct Map(BTreeMap<String, Entry>, Collections);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Entry {
@@ -97,6 +101,9 @@ struct Entry {
 impl Map {
     /// Carries out a request, and returns the answer in words.
     pub fn answer(&mut self, words: &[&str]) -> String {
+        if let Some(answer) = self.1.answer(words) {
+            return answer;
+        }
         match *words {
             ["GET", key] => self.value(key),
             ["MGET", ref keys @ ..] => {
@@ -127,7 +134,9 @@ impl Map {
             ["INCRBY", key, by] => self.add(key, by.parse().ok()),
             ["DECRBY", key, by] => self.add(key, by.parse().ok().and_then(i64::checked_neg)),
             ["DEL" | "UNLINK", ref keys @ ..] => {
-                let gone = keys.iter().filter(|key| self.0.remove(**key).is_some());
+                let gone = keys
+                    .iter()
+                    .filter(|key| self.0.remove(**key).is_some() || self.1.remove(key));
                 count(gone.count())
             }
             ["GETDEL", key] => {
@@ -176,7 +185,7 @@ impl Map {
                 flag(is_over && self.0.remove(key).is_some())
             }
             ["FLUSHALL"] => {
-                self.0.clear();
+                *self = Self::default();
                 "+OK".into()
             }
             _ => format!("the model does not know {words:?}"),
@@ -264,11 +273,11 @@ impl Map {
     }
 }
 
-fn count(count: usize) -> String {
+pub(super) fn count(count: usize) -> String {
     format!(":{count}")
 }
 
-fn flag(is_so: bool) -> String {
+pub(super) fn flag(is_so: bool) -> String {
     count(is_so.into())
 }
 

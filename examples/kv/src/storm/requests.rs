@@ -2,6 +2,7 @@
 
 use proof_kit::Random;
 
+use super::collections::{COLLECTION_REQUESTS, SWAP_FIELD};
 use super::model::SWAP;
 
 /// `A`, `B` and `C` are different keys, `V` is a value that nobody has, `W` one that a key may have, `N` a small number, `T` a time
@@ -107,15 +108,28 @@ impl Names {
 
     /// The keys.
     pub fn keys(&self) -> [String; 3] {
-        ["a", "b", "c"].map(|key| format!("{}:{key}", self.object))
+        let names = match self.has_collections() {
+            true => ["hash", "stream", "c"],
+            false => ["a", "b", "c"],
+        };
+        names.map(|key| format!("{}:{key}", self.object))
+    }
+
+    /// Whether the object is about a hash and a stream, and not about strings.
+    pub const fn has_collections(&self) -> bool {
+        self.object % 4 == 0
     }
 
     /// Any request.
     pub fn wish(&mut self, chance: &mut Random) -> Wish {
-        self.fill(chance.pick(&REQUESTS), chance)
+        match self.has_collections() {
+            true => self.fill(chance.pick(&COLLECTION_REQUESTS), chance),
+            false => self.fill(chance.pick(&REQUESTS), chance),
+        }
     }
 
     fn fill(&mut self, line: &str, chance: &mut Random) -> Wish {
+        let [hash, stream, _] = self.keys();
         let mut keys = self.keys();
         keys.rotate_left(chance.index(3));
         if chance.chance(500) {
@@ -128,6 +142,11 @@ impl Names {
                 "A" => return keys[0].clone(),
                 "B" => return keys[1].clone(),
                 "C" => return keys[2].clone(),
+                "H" => return hash.clone(),
+                "Q" => return stream.clone(),
+                "F" => return chance.pick(&["x", "y"]).to_owned(),
+                "U" => return chance.pick(&["ann", "bob"]).to_owned(),
+                "SWAP_FIELD" => return SWAP_FIELD.to_owned(),
                 "RELEASE" => return RELEASE.to_owned(),
                 "SWAP" => return SWAP.to_owned(),
                 "V" => {
@@ -162,14 +181,17 @@ mod tests {
     #[test]
     fn every_command_that_changes_keys_is_asked_for() {
         let writes = COMMANDS.iter().filter(|row| row.access == Access::Write);
-        let writes =
-            writes.filter(|row| ![Group::Hash, Group::Stream, Group::PubSub].contains(&row.group));
+        let writes = writes.filter(|row| row.group != Group::PubSub);
         for row in writes.filter(|row| !ELSEWHERE.contains(&row.name)) {
             let is_it = |line: &&str| {
                 let name = line.split(' ').next();
                 name.is_some_and(|name| name.eq_ignore_ascii_case(row.name))
             };
-            assert!(REQUESTS.iter().any(is_it), "{}", row.name);
+            assert!(
+                REQUESTS.iter().chain(&COLLECTION_REQUESTS).any(is_it),
+                "{}",
+                row.name
+            );
         }
     }
 }

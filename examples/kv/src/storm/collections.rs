@@ -1,0 +1,246 @@
+//! Hashes and streams in the storm: what clients ask of them, and what a plain model answers.
+
+use std::collections::BTreeMap;
+
+use super::model::{count, flag};
+
+/// `H` is a hash and `Q` a stream, `F` one of two fields and `U` one of two consumers; the other letters are those of
+/// [`REQUESTS`](super::requests::REQUESTS).
+pub const COLLECTION_REQUESTS: [&str; 32] = [
+    "HGETALL H",
+    "HGETALL H",
+    "HGETALL H",
+    "HSET H F V",
+    "HMSET H F V",
+    "HSETNX H F V",
+    "HDEL H F",
+    "HINCRBY H F N",
+    "HINCRBYFLOAT H F N",
+    "EVAL SWAP_FIELD 1 H F V",
+    "XRANGE Q - +",
+    "XRANGE Q - +",
+    "XPENDING Q g",
+    "XPENDING Q g",
+    "XADD Q V f v",
+    "XADD Q V f v",
+    "XADD Q V f v",
+    "XADD Q V f v",
+    "XADD Q V f v",
+    "XGROUP CREATE Q g 0 MKSTREAM",
+    "XGROUP CREATE Q g 0 MKSTREAM",
+    "XGROUP CREATE Q g 0 MKSTREAM",
+    "XREADGROUP GROUP g U COUNT 1 STREAMS Q >",
+    "XREADGROUP GROUP g U COUNT 1 STREAMS Q >",
+    "XREADGROUP GROUP g U COUNT 1 BLOCK 5 STREAMS Q >",
+    "XREADGROUP GROUP g U COUNT 1 BLOCK 5 STREAMS Q >",
+    "XACK Q g W",
+    "XCLAIM Q g U 0 W JUSTID",
+    "XAUTOCLAIM Q g U 0 - JUSTID",
+    "XDEL Q W",
+    "XTRIM Q MAXLEN 3",
+    "XSETID Q V",
+];
+
+/// A script that gives a field a value and returns the one before.
+pub const SWAP_FIELD: &str = "local old = redis.call('hget', KEYS[1], ARGV[1]) redis.call('hset', KEYS[1], ARGV[1], ARGV[2]) return old";
+
+/// The hash and the stream of one object.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Collections {
+    fields: Vec<(String, String)>,
+    stream: Option<Stream>,
+}
+
+/// An id is its first number; the second is always 0.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct Stream {
+    ids: Vec<u64>,
+    last: u64,
+    deleted: u64,
+    /// How far its group has read, once there is one.
+    read: Option<u64>,
+    /// The consumer of each pending entry.
+    pending: BTreeMap<u64, String>,
+}
+
+impl Collections {
+    /// Carries out a request and returns the answer in words, if the request is about a hash or a stream.
+    pub(super) fn answer(&mut self, words: &[&str]) -> Option<String> {
+        Some(match *words {
+            ["HGETALL", _] => lines(
+                self.fields
+                    .iter()
+                    .map(|(field, value)| format!("{field}\n{value}")),
+            ),
+            ["HSET", _, field, value] => flag(self.set(field, value).is_none()),
+            ["HMSET", _, field, value] => {
+                self.set(field, value);
+                "+OK".into()
+            }
+            ["HSETNX", _, field, value] => {
+                flag(self.get(field).is_none() && self.set(field, value).is_none())
+            }
+            ["HDEL", _, field] => count(
+                self.fields
+                    .extract_if(.., |(name, _)| name == field)
+                    .count(),
+            ),
+            ["HINCRBY", _, field, by] => format!(":{}", self.add(field, by)),
+            ["HINCRBYFLOAT", _, field, by] => self.add(field, by),
+            ["EVAL", SWAP_FIELD, "1", _, field, value] => {
+                self.set(field, value).unwrap_or_else(|| "null".into())
+            }
+            ["XSETID", ..] if self.stream.is_none() => "-ERR no such key".into(),
+            ["XADD" | "XGROUP", ..] => self.stream.get_or_insert_default().answer(words),
+            [name, ..] if name.starts_with('X') => self
+                .stream
+                .as_mut()
+                .unwrap_or(&mut Stream::default())
+                .answer(words),
+            _ => return None,
+        })
+    }
+
+    /// Removes what a key holds, and says whether that was a hash or a stream.
+    pub(super) fn remove(&mut self, key: &str) -> bool {
+        match look(key)[0] {
+            "HGETALL" => !core::mem::take(&mut self.fields).is_empty(),
+            "XRANGE" => self.stream.take().is_some(),
+            _ => false,
+        }
+    }
+
+    fn get(&self, field: &str) -> Option<&str> {
+        let found = self.fields.iter().find(|(name, _)| name == field);
+        found.map(|(_, value)| value.as_str())
+    }
+
+    /// Returns the value before.
+    fn set(&mut self, field: &str, value: &str) -> Option<String> {
+        if let Some((_, held)) = self.fields.iter_mut().find(|(name, _)| name == field) {
+            return Some(core::mem::replace(held, value.into()));
+        }
+        self.fields.push((field.into(), value.into()));
+        None
+    }
+
+    fn add(&mut self, field: &str, by: &str) -> String {
+        let sum = (self.get(field).map_or(0, number) + number(by)).to_string();
+        self.set(field, &sum);
+        sum
+    }
+}
+
+impl Stream {
+    fn answer(&mut self, words: &[&str]) -> String {
+        let missing = |key| format!("-NOGROUP No such key '{key}' or consumer group 'g'");
+        match (words, self.read) {
+            (["XRANGE", ..], _) => lines(self.ids.iter().map(|id| format!("{id}-0\nf\nv"))),
+            (["XADD", _, id, ..], _) if number(id) <= self.last => {
+                "-ERR The ID specified in XADD is equal or smaller than the target stream top item"
+                    .into()
+            }
+            (["XADD", _, id, ..], _) => {
+                self.last = number(id);
+                self.ids.push(self.last);
+                format!("{id}-0")
+            }
+            (["XDEL", _, id], _) => {
+                let was_there = self.ids.extract_if(.., |own| *own == number(id)).count();
+                self.deleted = self.deleted.max(number(id) * was_there as u64);
+                count(was_there)
+            }
+            (["XTRIM", _, _, len], _) => {
+                let surplus = self.ids.len().saturating_sub(number(len) as usize);
+                count(self.ids.drain(..surplus).count())
+            }
+            (["XSETID", _, id], _) => self.set_last(number(id)).into(),
+            (["XGROUP", ..], Some(_)) => "-BUSYGROUP Consumer Group name already exists".into(),
+            (["XGROUP", ..], None) => {
+                self.read = Some(0);
+                "+OK".into()
+            }
+            (["XACK", _, _, id], _) => flag(self.pending.remove(&number(id)).is_some()),
+            (["XREADGROUP", .., key, _], None) => {
+                format!("{} in XREADGROUP with GROUP option", missing(key))
+            }
+            (["XREADGROUP", _, _, consumer, .., key, _], Some(read)) => {
+                let Some(id) = self.ids.iter().find(|id| **id > read) else {
+                    return "null".into();
+                };
+                self.read = Some(*id);
+                self.pending.insert(*id, (*consumer).into());
+                format!("{key}\n{id}-0\nf\nv")
+            }
+            ([_, key, ..], None) => missing(key),
+            (["XPENDING", ..], _) => self.summary(),
+            (["XCLAIM", _, _, consumer, _, id, _], _) => {
+                self.claim(consumer, |own| own == number(id)).0
+            }
+            (["XAUTOCLAIM", _, _, consumer, ..], _) => {
+                let (taken, gone) = self.claim(consumer, |_| true);
+                format!("0-0\n{taken}\n{gone}")
+            }
+            _ => format!("the model does not know {words:?}"),
+        }
+    }
+
+    fn set_last(&mut self, last: u64) -> &'static str {
+        if last < self.deleted {
+            return "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id";
+        }
+        if self.ids.last().is_some_and(|newest| last < *newest) {
+            return "-ERR The ID specified in XSETID is smaller than the target stream top item";
+        }
+        self.last = last;
+        "+OK"
+    }
+
+    /// Returns the ids that were taken over, and those that are not in the stream any more.
+    fn claim(&mut self, consumer: &str, is_wanted: impl Fn(u64) -> bool) -> (String, String) {
+        let gone = self
+            .pending
+            .extract_if(.., |id, _| is_wanted(*id) && !self.ids.contains(id));
+        let gone = lines(gone.map(|(id, _)| format!("{id}-0")));
+        let wanted = self.pending.iter_mut().filter(|(id, _)| is_wanted(**id));
+        let taken = wanted.map(|(id, owner)| {
+            *owner = consumer.into();
+            format!("{id}-0")
+        });
+        (lines(taken), gone)
+    }
+
+    fn summary(&self) -> String {
+        let (Some(first), Some(last)) = (self.pending.keys().next(), self.pending.keys().last())
+        else {
+            return ":0\nnull\nnull\nnull".into();
+        };
+        let mut shares = BTreeMap::<&str, usize>::new();
+        self.pending
+            .values()
+            .for_each(|owner| *shares.entry(owner).or_default() += 1);
+        let shares = lines(
+            shares
+                .iter()
+                .map(|(owner, share)| format!("{owner}\n{share}")),
+        );
+        format!(":{}\n{first}-0\n{last}-0\n{shares}", self.pending.len())
+    }
+}
+
+/// The request that shows what a key holds. The name of a key says its type.
+pub fn look(key: &str) -> Vec<&str> {
+    match key.rsplit(':').next() {
+        Some("hash") => vec!["HGETALL", key],
+        Some("stream") => vec!["XRANGE", key, "-", "+"],
+        _ => vec!["GET", key],
+    }
+}
+
+fn number(word: &str) -> u64 {
+    word.parse().unwrap_or(0)
+}
+
+fn lines(items: impl Iterator<Item = String>) -> String {
+    items.collect::<Vec<_>>().join("\n")
+}
