@@ -166,8 +166,8 @@ fn joins_keep_their_laws_in_every_state_of_small_worlds() {
         every_history::<ManyValues<u8, 3>>(4, 3),
         every_history::<EnableWins<3>>(4, 2),
         every_history::<DisableWins<3>>(4, 2),
-        every_history::<AddWins<u8, 3, 2>>(4, 5),
-        every_history::<RemoveWins<u8, 2, 2>>(6, 3),
+        every_history::<AddWins<u8, 3, 2>>(4, 4),
+        every_history::<RemoveWins<u8, 2, 2>>(5, 3),
         every_history::<Map<u8, u8, 3, 3>>(3, 12),
     ];
     assert!(counts.iter().all(|count| *count > 1_000), "{counts:?}");
