@@ -80,7 +80,19 @@ impl<'a> Writer<'a> {
         Writer { buffer, len: 0 }
     }
 
+    /// The next `L` bytes, for the caller to fill.
     #[inline]
+    pub(crate) fn room<const L: usize>(&mut self) -> Option<&mut [u8; L]> {
+        let room = self.buffer.get_mut(self.len..)?.first_chunk_mut()?;
+        self.len += L;
+        Some(room)
+    }
+
+    #[inline]
+    pub(crate) fn array<const L: usize>(&mut self, bytes: &[u8; L]) -> Option<()> {
+        self.room().map(|room| *room = *bytes)
+    }
+
     pub(crate) fn put(&mut self, bytes: &[u8]) -> Option<()> {
         let room = self.buffer.get_mut(self.len..)?.get_mut(..bytes.len())?;
         copy(room, bytes);
@@ -99,15 +111,15 @@ impl<'a> Writer<'a> {
     }
 
     pub(crate) fn u8(&mut self, value: u8) -> Option<()> {
-        self.put(&[value])
+        self.array(&[value])
     }
 
     pub(crate) fn u16(&mut self, value: u16) -> Option<()> {
-        self.put(&value.to_le_bytes())
+        self.array(&value.to_le_bytes())
     }
 
     pub(crate) fn u64(&mut self, value: u64) -> Option<()> {
-        self.put(&value.to_le_bytes())
+        self.array(&value.to_le_bytes())
     }
 
     pub(crate) fn flag(&mut self, flag: bool) -> Option<()> {
@@ -115,7 +127,7 @@ impl<'a> Writer<'a> {
     }
 
     pub(crate) fn view(&mut self, view: View) -> Option<()> {
-        self.put(&view.to_le_bytes())
+        self.array(&view.to_le_bytes())
     }
 
     pub(crate) fn option<T>(

@@ -126,7 +126,7 @@ impl<K: Keys, const B: usize> Client<K, B> {
             }
             _ => return Err(Refusal::Stranger),
         };
-        frame.authenticate(self.group, &self.keys)?;
+        frame.authenticate(&self.group, &self.keys)?;
         let Message::Reply { number, result } = *frame.message() else {
             return Ok(None);
         };

@@ -9,8 +9,11 @@ use crate::{Duration, View};
 /// A group. Every signature and every tag covers it, so nothing that is said in one group counts in another.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Group {
-    id: u64,
+    /// The protocol, its version, the size of the group and its identifier.
+    name: [u8; 14],
     members: NonZeroU8,
+    /// Follows from `members`, and is needed for each vote.
+    quorum: u8,
 }
 
 impl Group {
@@ -24,7 +27,15 @@ impl Group {
     /// [`ConfigError::Members`] unless there are 1 to 13 members.
     pub const fn new(id: u64, members: u8) -> Result<Group, ConfigError> {
         match NonZeroU8::new(members) {
-            Some(members) if members.get() <= Self::MEMBERS_MAX => Ok(Group { id, members }),
+            Some(members) if members.get() <= Self::MEMBERS_MAX => {
+                let (n, [a, b, c, d, e, f, g, h]) = (members.get(), id.to_le_bytes());
+                let name = [b'p', b'b', b'f', b't', 1, n, a, b, c, d, e, f, g, h];
+                Ok(Group {
+                    name,
+                    members,
+                    quorum: (n + (n - 1) / 3) / 2 + 1,
+                })
+            }
             _ => Err(ConfigError::Members),
         }
     }
@@ -44,7 +55,7 @@ impl Group {
     /// How many members make a quorum: 2f + 1 of 3f + 1. Any two quorums share an honest member.
     #[must_use]
     pub const fn quorum(self) -> usize {
-        (self.members() as usize + self.liars_max()) / 2 + 1
+        self.quorum as usize
     }
 
     /// The member that orders requests in a view.
@@ -58,11 +69,8 @@ impl Group {
         Set::first(self.members())
     }
 
-    /// The protocol, its version, the size of the group and its identifier.
-    pub(crate) const fn to_bytes(self) -> [u8; 14] {
-        let [a, b, c, d, e, f, g, h] = self.id.to_le_bytes();
-        let n = self.members();
-        [b'p', b'b', b'f', b't', 1, n, a, b, c, d, e, f, g, h]
+    pub(crate) const fn name(&self) -> &[u8; 14] {
+        &self.name
     }
 }
 
@@ -102,7 +110,7 @@ impl Config {
             return Err(ConfigError::NoMember);
         }
         let is_ordered = Duration::ZERO < self.retransmit_interval
-            && self.retransmit_interval <= self.view_timeout.saturating_div(3)
+            && self.retransmit_interval.saturating_mul(3) <= self.view_timeout
             && self.view_timeout <= self.view_timeout_max;
         is_ordered.then_some(()).ok_or(ConfigError::Times)
     }

@@ -110,17 +110,29 @@ impl Statement {
         let mut bytes = [0; 63];
         let mut out = Writer::new(&mut bytes);
         // The fields add up to the length of the array.
-        out.put(&group.to_bytes());
+        out.array(group.name());
         out.u8(kind);
         out.u64(first);
         out.u64(second);
-        out.put(&digest.0);
+        out.array(&digest.0);
         bytes
     }
 
     /// Signs it.
     pub fn sign(&self, group: Group, keys: &impl Keys) -> Signature {
         keys.sign(&self.to_bytes(group))
+    }
+
+    /// Whether this member of the group has signed it.
+    pub(crate) fn is_signed(
+        &self,
+        member: u8,
+        signature: &Signature,
+        group: Group,
+        verifier: &impl Verifier,
+    ) -> bool {
+        member < group.members()
+            && verifier.verify(Party::Member(member), &self.to_bytes(group), signature)
     }
 }
 

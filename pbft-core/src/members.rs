@@ -12,12 +12,13 @@ impl Set {
         Set(!u16::MAX.unbounded_shl(count as u32))
     }
 
+    /// The number is that of a member. Others wrap around.
     pub(crate) const fn one(member: u8) -> Set {
-        Set(1u16.unbounded_shl(member as u32))
+        Set(1u16.wrapping_shl(member as u32))
     }
 
     pub(crate) const fn contains(self, member: u8) -> bool {
-        self.0 & Set::one(member).0 != 0
+        member < 16 && self.0 & Set::one(member).0 != 0
     }
 
     pub(crate) const fn without(self, other: Set) -> Set {
@@ -42,9 +43,9 @@ impl Set {
 
     /// Takes the lowest member out.
     pub(crate) fn pop(&mut self) -> Option<u8> {
-        let member = u8::try_from(self.0.trailing_zeros()).ok()?;
-        self.0 &= self.0.checked_sub(1)?;
-        Some(member)
+        let members = core::num::NonZeroU16::new(self.0)?;
+        self.0 &= members.get() - 1;
+        u8::try_from(members.trailing_zeros()).ok()
     }
 
     pub(crate) fn iter(mut self) -> impl Iterator<Item = u8> {

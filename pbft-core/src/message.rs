@@ -149,50 +149,59 @@ impl<'a> Message<'a> {
     pub fn is_signed(&self, sender: u8, group: Group, verifier: &impl Verifier) -> bool {
         let digest = Request::digest(self.request(), verifier);
         let is_signed = |request: &Request<'_>| request.is_signed(digest, group, verifier);
-        self.request().is_none_or(is_signed) && self.has_votes(sender, digest, group, verifier)
+        self.request().is_none_or(is_signed) && self.has_votes(sender, &digest, group, verifier)
     }
 
     /// The same for the signatures of members alone. The digest is that of the request.
     pub(crate) fn has_votes(
         &self,
-        signer: u8,
-        digest: Digest,
+        sender: u8,
+        digest: &Digest,
         group: Group,
         verifier: &impl Verifier,
     ) -> bool {
-        let signs = |vote: &Vote, statement| vote.proves(&statement, group, verifier);
+        let signs = |signer, signature, statement: Statement| {
+            statement.is_signed(signer, signature, group, verifier)
+        };
         let certifies = |prepared: &Prepared<'_>, sequence| {
-            let statement = Statement::Prepare(prepared.view, sequence, digest);
+            let statement = Statement::Prepare(prepared.view, sequence, *digest);
             prepared.quorum.proves(&statement, group, verifier)
         };
         match *self {
             Self::PrePrepare {
                 view,
                 sequence,
-                signature,
+                ref signature,
                 ref prepared,
                 ..
             } => {
-                let statement = Statement::Prepare(view, sequence, digest);
-                signs(&Vote { signer, signature }, statement)
-                    && prepared.as_ref().is_none_or(|it| certifies(it, sequence))
+                signs(
+                    sender,
+                    signature,
+                    Statement::Prepare(view, sequence, *digest),
+                ) && prepared.as_ref().is_none_or(|it| certifies(it, sequence))
             }
             Self::Prepare {
                 view,
                 sequence,
                 digest,
                 ref vote,
-            } => signs(vote, Statement::Prepare(view, sequence, digest)),
-            Self::Checkpoint(checkpoint, signature) => signs(
-                &Vote { signer, signature },
-                Statement::Checkpoint(checkpoint),
+            } => signs(
+                vote.signer,
+                &vote.signature,
+                Statement::Prepare(view, sequence, digest),
             ),
+            Self::Checkpoint(checkpoint, ref signature) => {
+                signs(sender, signature, Statement::Checkpoint(checkpoint))
+            }
             Self::Stable(checkpoint, quorum) => {
                 quorum.proves(&Statement::Checkpoint(checkpoint), group, verifier)
             }
-            Self::ViewChange(ref change) | Self::NewView(ref change) => {
-                signs(&change.vote, change.statement(verifier))
-            }
+            Self::ViewChange(ref change) | Self::NewView(ref change) => signs(
+                change.vote.signer,
+                &change.vote.signature,
+                change.statement(verifier),
+            ),
             Self::Certificate {
                 sequence,
                 ref prepared,

@@ -3,10 +3,10 @@
 use crate::bytes::{Reader, Writer};
 use crate::keys::domain;
 use crate::members::Set;
-use crate::{Digest, Group, Party, Sequence, Signature, Statement, Verifier, View};
+use crate::{Digest, Group, Sequence, Signature, Statement, Verifier, View};
 
 /// A vote as it is sent and kept: the signer, then the signature.
-type RawVote = [u8; 65];
+pub(crate) type RawVote = [u8; 65];
 
 /// The signature of a member under a [`Statement`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -36,8 +36,7 @@ impl Vote {
 
     /// Whether a member of the group has signed the statement.
     pub fn proves(&self, statement: &Statement, group: Group, verifier: &impl Verifier) -> bool {
-        let (signer, bytes) = (Party::Member(self.signer), statement.to_bytes(group));
-        self.signer < group.members() && verifier.verify(signer, &bytes, &self.signature)
+        statement.is_signed(self.signer, &self.signature, group, verifier)
     }
 }
 
@@ -78,7 +77,7 @@ impl<'a> Quorum<'a> {
     pub(crate) fn write(&self, out: &mut Writer<'_>) -> Option<()> {
         out.u8(u8::try_from(self.others.len() + 1).ok()?)?;
         out.put(self.others.as_flattened())?;
-        out.put(self.last)
+        out.array(self.last)
     }
 }
 
@@ -126,7 +125,7 @@ impl Checkpoint {
     pub(crate) fn write(&self, out: &mut Writer<'_>) -> Option<()> {
         out.u64(self.sequence)?;
         out.u64(self.size)?;
-        out.put(&self.digest.0)
+        out.array(&self.digest.0)
     }
 }
 
@@ -163,7 +162,7 @@ impl<'a> ViewChange<'a> {
         out.view(self.view)?;
         out.u64(self.stable)?;
         out.arrays(self.claims)?;
-        out.put(&self.vote.to_bytes())
+        out.array(&self.vote.to_bytes())
     }
 }
 
@@ -183,12 +182,9 @@ pub struct Evidence {
 impl Evidence {
     /// Whether it proves the lie.
     pub fn is_proof(&self, group: Group, verifier: &impl Verifier) -> bool {
-        let is_signed = |&(digest, signature): &(Digest, Signature)| {
-            let (signer, statement) = (
-                self.liar,
-                Statement::Prepare(self.view, self.sequence, digest),
-            );
-            Vote { signer, signature }.proves(&statement, group, verifier)
+        let is_signed = |(digest, signature): &(Digest, Signature)| {
+            Statement::Prepare(self.view, self.sequence, *digest)
+                .is_signed(self.liar, signature, group, verifier)
         };
         let [(one, _), (other, _)] = &self.votes;
         one != other && self.votes.iter().all(is_signed)
@@ -210,8 +206,8 @@ impl Evidence {
         out.view(self.view)?;
         out.u64(self.sequence)?;
         self.votes.iter().try_for_each(|(digest, signature)| {
-            out.put(&digest.0)?;
-            out.put(&signature.0)
+            out.array(&digest.0)?;
+            out.array(&signature.0)
         })
     }
 }
@@ -234,27 +230,33 @@ impl<const F: usize> Tally<F> {
         usize::from(self.len) + 1 >= group.quorum()
     }
 
-    pub(crate) fn find(&self, signer: u8) -> Option<Vote> {
-        let vote = self.votes().iter().find(|[it, ..]| *it == signer);
-        vote.map(Vote::from_bytes)
+    pub(crate) fn find(&self, signer: u8) -> Option<&RawVote> {
+        self.votes().iter().find(|[it, ..]| *it == signer)
     }
 
-    /// Counts a vote, once for each signer. Gives the certificate if the vote completes one, and then stays as it is.
-    pub(crate) fn add(&mut self, vote: &Vote, group: Group) -> Option<Certificate<F>> {
+    /// Counts a vote, once for each signer, and says whether it makes a quorum. That vote is not kept here.
+    pub(crate) fn add(&mut self, vote: &Vote, group: Group) -> bool {
         if self.find(vote.signer).is_some() {
-            return None;
+            return false;
         }
-        if self.is_full(group) {
-            let (others, last) = (*self, vote.to_bytes());
-            return Some(Certificate { others, last });
+        let is_last = self.is_full(group);
+        if !is_last {
+            self.push(&vote.to_bytes());
         }
-        self.push(vote.to_bytes());
-        None
+        is_last
     }
 
-    fn push(&mut self, vote: RawVote) {
+    /// The certificate, with the vote that has made the quorum.
+    pub(crate) const fn complete(&self, last: &Vote) -> Certificate<F> {
+        Certificate {
+            others: *self,
+            last: last.to_bytes(),
+        }
+    }
+
+    fn push(&mut self, vote: &RawVote) {
         if let Some(place) = self.votes.as_flattened_mut().get_mut(usize::from(self.len)) {
-            *place = vote;
+            *place = *vote;
             self.len += 1;
         }
     }
@@ -273,9 +275,14 @@ pub(crate) struct Certificate<const F: usize> {
 }
 
 impl<const F: usize> Certificate<F> {
+    pub(crate) const BLANK: Self = Certificate {
+        others: Tally::EMPTY,
+        last: [u8::MAX; 65],
+    };
+
     pub(crate) fn new(quorum: Quorum<'_>) -> Self {
         let (mut others, last) = (Tally::EMPTY, *quorum.last);
-        quorum.others.iter().for_each(|vote| others.push(*vote));
+        quorum.others.iter().for_each(|vote| others.push(vote));
         Certificate { others, last }
     }
 
@@ -286,11 +293,10 @@ impl<const F: usize> Certificate<F> {
         }
     }
 
-    pub(crate) fn find(&self, signer: u8) -> Option<Vote> {
-        let last = Vote::from_bytes(&self.last);
-        match last.signer == signer {
-            true => Some(last),
-            false => self.others.find(signer),
+    pub(crate) fn find(&self, signer: u8) -> Option<&RawVote> {
+        match &self.last {
+            last @ [it, ..] if *it == signer => Some(last),
+            _ => self.others.find(signer),
         }
     }
 }

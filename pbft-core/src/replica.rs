@@ -57,6 +57,8 @@ use crate::{
 pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: usize> {
     config: Config,
     keys: K,
+    /// All members but this one.
+    peers: Set,
     /// The latest time that was seen.
     now: Instant,
 
@@ -83,8 +85,8 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     reports: Table<Digest, F>,
     reporters: Set,
 
-    /// Its snapshot is stored. `None` stands for the first state.
-    stable: Option<Proven<F>>,
+    /// Its snapshot is stored.
+    stable: Proven<F>,
     /// A later checkpoint, whose snapshot is still to be saved or fetched.
     proven: Option<Proven<F>>,
     ballot: Ballot<F>,
@@ -153,6 +155,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Ok(Replica {
             config,
             keys,
+            peers: config.group.all().without(Set::one(config.me)),
             now: Instant::ZERO,
             view: 0,
             is_established: true,
@@ -167,7 +170,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             executed: 0,
             reports: Table::new(Digest::NULL),
             reporters: Set::EMPTY,
-            stable: None,
+            stable: Proven::FIRST,
             proven: None,
             ballot: Ballot::EMPTY,
             transfer: Transfer::NONE,
@@ -184,7 +187,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     fn begin(&mut self, now: Instant) {
         self.now = now;
         self.storage.mark_all();
-        self.mark_question(self.peers());
+        self.mark_question(self.peers);
         self.mark_moved();
     }
 
@@ -220,20 +223,16 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// The checkpoint at which the window begins; `None` before the first one.
     pub fn stable(&self) -> Option<Checkpoint> {
-        self.stable.as_ref().map(|stable| stable.checkpoint)
+        self.stable.later().map(|stable| stable.checkpoint)
     }
 
     fn primary(&self) -> u8 {
         self.config.group.primary(self.view)
     }
 
-    const fn peers(&self) -> Set {
-        self.config.group.all().without(Set::one(self.config.me))
-    }
-
     /// The low watermark, h.
     fn low(&self) -> Sequence {
-        self.stable.as_ref().map_or(0, |it| it.checkpoint.sequence)
+        self.stable.checkpoint.sequence
     }
 
     fn window(&self) -> core::ops::Range<Sequence> {
@@ -253,7 +252,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     fn place(&self, sequence: Sequence) -> Option<usize> {
         let place = usize::try_from(sequence % W as u64).ok();
-        place.filter(|_| self.window().contains(&sequence))
+        place.filter(|_| sequence.wrapping_sub(self.low() + 1) < W as u64)
     }
 
     fn slot(&self, sequence: Sequence) -> Option<&Slot<F, B>> {

@@ -66,7 +66,7 @@ impl<'a> Request<'a> {
         out.u16(self.client)?;
         out.u64(self.number)?;
         out.bytes(self.command)?;
-        out.put(&self.signature.0)
+        out.array(&self.signature.0)
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! The tag proves the sender, so the transport need not. `docs/WIRE.md` of the repository lists the fields.
 
+mod write;
+
 use core::fmt;
 
 use crate::bytes::{Reader, Writer};
@@ -14,6 +16,8 @@ use crate::{
 const CLIENT: u16 = 1 << 15;
 /// What a frame adds to the fields of its message: two parties, the kind and the tag.
 pub(crate) const ENVELOPE_BYTES: usize = 2 + 2 + 1 + 16;
+/// The view, the sequence number and the digest of a vote.
+const SLOT_BYTES: usize = 4 + 8 + 32;
 /// A request without its command.
 pub(crate) const REQUEST_BYTES: usize = 2 + 8 + 2 + 64;
 /// A frame with a part, without the part.
@@ -35,22 +39,35 @@ impl<'a> Frame<'a> {
     /// # Errors
     ///
     /// [`Refusal::Malformed`] if these bytes are anything else.
-    #[inline]
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Refusal> {
-        let read = || {
-            let (tagged, tag) = bytes.split_last_chunk()?;
-            let mut rest = Reader(tagged);
-            let (from, to) = (read_party(&mut rest)?, read_party(&mut rest)?);
-            let message = read_message(&mut rest)?;
-            rest.0.is_empty().then_some(Frame {
-                from,
-                to,
-                message,
-                tagged,
-                tag,
-            })
-        };
-        read().ok_or(Refusal::Malformed)
+        let mut frame = Frame::blank();
+        frame.read(bytes).ok_or(Refusal::Malformed)?;
+        Ok(frame)
+    }
+
+    #[inline]
+    pub(crate) const fn blank() -> Self {
+        Frame {
+            from: Party::Member(0),
+            to: Party::Member(0),
+            message: Message::Fetch {
+                sequence: 0,
+                offset: 0,
+            },
+            tagged: &[],
+            tag: &[0; 16],
+        }
+    }
+
+    /// Reads in place. A frame has room for the longest message, and moving it would cost more than reading a vote.
+    #[inline(never)]
+    pub(crate) fn read(&mut self, bytes: &'a [u8]) -> Option<()> {
+        (self.tagged, self.tag) = bytes.split_last_chunk()?;
+        let mut rest = Reader(self.tagged);
+        let [a, b, c, d, kind] = *rest.array()?;
+        (self.from, self.to) = (read_party([a, b])?, read_party([c, d])?);
+        read_message(kind, &mut rest, &mut self.message)?;
+        rest.0.is_empty().then_some(())
     }
 
     /// Writes a frame with the keys of its sender; `None` if it does not fit.
@@ -61,13 +78,9 @@ impl<'a> Frame<'a> {
         message: &Message<'_>,
         buffer: &'b mut [u8],
     ) -> Option<&'b [u8]> {
-        let mut out = Writer::new(buffer);
-        write_party(from, &mut out)?;
-        write_party(to, &mut out)?;
-        write_message(message, &mut out)?;
-        let tag = keys.tag(to, &[&group.to_bytes(), out.written()]);
-        out.put(&tag.0)?;
-        Some(out.finish())
+        let mut out = Writer::begin(from, to, buffer)?;
+        out.message(message)?;
+        out.seal(&group, keys, to)
     }
 
     /// The sender that it names.
@@ -89,8 +102,8 @@ impl<'a> Frame<'a> {
     }
 
     /// Checks the tag with the keys of the receiver.
-    pub(crate) fn authenticate(&self, group: Group, keys: &impl Keys) -> Result<(), Refusal> {
-        let tag = keys.tag(self.from, &[&group.to_bytes(), self.tagged]);
+    pub(crate) fn authenticate(&self, group: &Group, keys: &impl Keys) -> Result<(), Refusal> {
+        let tag = keys.tag(self.from, &[group.name(), self.tagged]);
         tag.matches(Tag(*self.tag))
             .then_some(())
             .ok_or(Refusal::WrongTag)
@@ -126,157 +139,108 @@ impl fmt::Display for Refusal {
 
 impl core::error::Error for Refusal {}
 
-fn read_party(from: &mut Reader<'_>) -> Option<Party> {
-    let number = from.u16()?;
-    match number.checked_sub(CLIENT) {
-        Some(client) => Some(Party::Client(client)),
-        None => u8::try_from(number).ok().map(Party::Member),
+/// The byte that says what a message is.
+pub(crate) mod kind {
+    pub(crate) const REQUEST: u8 = 1;
+    pub(crate) const REPLY: u8 = 2;
+    pub(crate) const PRE_PREPARE: u8 = 3;
+    pub(crate) const PREPARE: u8 = 4;
+    pub(crate) const COMMIT: u8 = 5;
+    pub(crate) const CHECKPOINT: u8 = 6;
+    pub(crate) const STABLE: u8 = 7;
+    pub(crate) const VIEW_CHANGE: u8 = 8;
+    pub(crate) const CERTIFICATE: u8 = 9;
+    pub(crate) const NEW_VIEW: u8 = 10;
+    pub(crate) const STATUS: u8 = 11;
+    pub(crate) const DECIDED: u8 = 12;
+    pub(crate) const FETCH: u8 = 13;
+    pub(crate) const PART: u8 = 14;
+    pub(crate) const EVIDENCE: u8 = 15;
+}
+
+fn read_party(bytes: [u8; 2]) -> Option<Party> {
+    match bytes {
+        [member, 0] => Some(Party::Member(member)),
+        _ => u16::from_le_bytes(bytes)
+            .checked_sub(CLIENT)
+            .map(Party::Client),
     }
 }
 
-fn write_party(party: Party, out: &mut Writer<'_>) -> Option<()> {
-    out.u16(match party {
-        Party::Member(member) => u16::from(member),
-        Party::Client(client) => client.checked_add(CLIENT)?,
-    })
-}
-
-#[inline]
-fn read_message<'a>(from: &mut Reader<'a>) -> Option<Message<'a>> {
-    Some(match from.u8()? {
-        1 => Message::Request(Request::read(from)?),
-        2 => Message::Reply {
-            number: from.u64()?,
-            result: from.bytes()?,
-        },
-        3 => Message::PrePrepare {
-            view: from.view()?,
-            sequence: from.sequence()?,
-            request: from.option(Request::read)?,
-            signature: Signature(*from.array()?),
-            prepared: from.option(Prepared::read)?,
-        },
-        4 => Message::Prepare {
-            view: from.view()?,
-            sequence: from.sequence()?,
-            digest: Digest(*from.array()?),
-            vote: Vote::from_bytes(from.array()?),
-        },
-        5 => Message::Commit {
-            view: from.view()?,
-            sequence: from.sequence()?,
-            digest: Digest(*from.array()?),
-        },
-        6 => Message::Checkpoint(Checkpoint::read(from)?, Signature(*from.array()?)),
-        7 => Message::Stable(Checkpoint::read(from)?, Quorum::read(from)?),
-        8 => Message::ViewChange(ViewChange::read(from)?),
-        9 => Message::Certificate {
-            sequence: from.sequence()?,
-            request: from.option(Request::read)?,
-            prepared: Prepared::read(from)?,
-        },
-        10 => Message::NewView(ViewChange::read(from)?),
-        11 => Message::Status(read_status(from)?),
-        12 => Message::Decided {
-            sequence: from.sequence()?,
-            request: from.option(Request::read)?,
-        },
-        13 => Message::Fetch {
-            sequence: from.sequence()?,
-            offset: from.u64()?,
-        },
-        14 => Message::Part {
-            sequence: from.sequence()?,
-            offset: from.u64()?,
-            bytes: from.bytes()?,
-        },
-        15 => Message::Evidence(Evidence::read(from)?),
+fn read_message<'a>(kind: u8, from: &mut Reader<'a>, into: &mut Message<'a>) -> Option<()> {
+    match kind {
+        kind::PREPARE | kind::COMMIT => {
+            let mut slot = Reader(from.array::<SLOT_BYTES>()?);
+            let (view, sequence, digest) = (slot.view()?, slot.sequence()?, Digest(*slot.array()?));
+            if kind == kind::COMMIT {
+                *into = Message::Commit {
+                    view,
+                    sequence,
+                    digest,
+                };
+            } else {
+                let vote = Vote::from_bytes(from.array()?);
+                *into = Message::Prepare {
+                    view,
+                    sequence,
+                    digest,
+                    vote,
+                };
+            }
+        }
+        kind::REQUEST => *into = Message::Request(Request::read(from)?),
+        kind::REPLY => {
+            *into = Message::Reply {
+                number: from.u64()?,
+                result: from.bytes()?,
+            }
+        }
+        kind::PRE_PREPARE => {
+            *into = Message::PrePrepare {
+                view: from.view()?,
+                sequence: from.sequence()?,
+                request: from.option(Request::read)?,
+                signature: Signature(*from.array()?),
+                prepared: from.option(Prepared::read)?,
+            };
+        }
+        kind::CHECKPOINT => {
+            *into = Message::Checkpoint(Checkpoint::read(from)?, Signature(*from.array()?))
+        }
+        kind::STABLE => *into = Message::Stable(Checkpoint::read(from)?, Quorum::read(from)?),
+        kind::VIEW_CHANGE => *into = Message::ViewChange(ViewChange::read(from)?),
+        kind::CERTIFICATE => {
+            *into = Message::Certificate {
+                sequence: from.sequence()?,
+                request: from.option(Request::read)?,
+                prepared: Prepared::read(from)?,
+            };
+        }
+        kind::NEW_VIEW => *into = Message::NewView(ViewChange::read(from)?),
+        kind::STATUS => *into = Message::Status(read_status(from)?),
+        kind::DECIDED => {
+            *into = Message::Decided {
+                sequence: from.sequence()?,
+                request: from.option(Request::read)?,
+            }
+        }
+        kind::FETCH => {
+            *into = Message::Fetch {
+                sequence: from.sequence()?,
+                offset: from.u64()?,
+            }
+        }
+        kind::PART => {
+            *into = Message::Part {
+                sequence: from.sequence()?,
+                offset: from.u64()?,
+                bytes: from.bytes()?,
+            }
+        }
+        kind::EVIDENCE => *into = Message::Evidence(Evidence::read(from)?),
         _ => return None,
-    })
-}
-
-const fn kind(message: &Message<'_>) -> u8 {
-    match message {
-        Message::Request(_) => 1,
-        Message::Reply { .. } => 2,
-        Message::PrePrepare { .. } => 3,
-        Message::Prepare { .. } => 4,
-        Message::Commit { .. } => 5,
-        Message::Checkpoint(..) => 6,
-        Message::Stable(..) => 7,
-        Message::ViewChange(_) => 8,
-        Message::Certificate { .. } => 9,
-        Message::NewView(_) => 10,
-        Message::Status(_) => 11,
-        Message::Decided { .. } => 12,
-        Message::Fetch { .. } => 13,
-        Message::Part { .. } => 14,
-        Message::Evidence(_) => 15,
     }
-}
-
-fn write_message(message: &Message<'_>, out: &mut Writer<'_>) -> Option<()> {
-    out.u8(kind(message))?;
-    match message {
-        Message::Request(request) => request.write(out),
-        Message::Reply { number, result } => out.u64(*number).and(out.bytes(result)),
-        Message::PrePrepare {
-            view,
-            sequence,
-            request,
-            signature,
-            prepared,
-        } => {
-            out.view(*view).and(out.u64(*sequence))?;
-            out.option(request.as_ref(), Request::write)?;
-            out.put(&signature.0)?;
-            out.option(prepared.as_ref(), Prepared::write)
-        }
-        Message::Prepare {
-            view,
-            sequence,
-            digest,
-            vote,
-        } => {
-            out.view(*view).and(out.u64(*sequence))?;
-            out.put(&digest.0).and(out.put(&vote.to_bytes()))
-        }
-        Message::Commit {
-            view,
-            sequence,
-            digest,
-        } => {
-            out.view(*view).and(out.u64(*sequence))?;
-            out.put(&digest.0)
-        }
-        Message::Checkpoint(it, signature) => it.write(out).and(out.put(&signature.0)),
-        Message::Stable(checkpoint, quorum) => checkpoint.write(out).and(quorum.write(out)),
-        Message::ViewChange(change) | Message::NewView(change) => change.write(out),
-        Message::Certificate {
-            sequence,
-            request,
-            prepared,
-        } => {
-            out.u64(*sequence)?;
-            out.option(request.as_ref(), Request::write)?;
-            prepared.write(out)
-        }
-        Message::Status(status) => write_status(status, out),
-        Message::Decided { sequence, request } => {
-            out.u64(*sequence)?;
-            out.option(request.as_ref(), Request::write)
-        }
-        Message::Fetch { sequence, offset } => out.u64(*sequence).and(out.u64(*offset)),
-        Message::Part {
-            sequence,
-            offset,
-            bytes,
-        } => {
-            out.u64(*sequence).and(out.u64(*offset))?;
-            out.bytes(bytes)
-        }
-        Message::Evidence(evidence) => evidence.write(out),
-    }
+    Some(())
 }
 
 fn read_status(from: &mut Reader<'_>) -> Option<Status> {
@@ -291,20 +255,4 @@ fn read_status(from: &mut Reader<'_>) -> Option<Status> {
         committed: from.u64()?,
         liars: from.u16()?,
     })
-}
-
-fn write_status(it: &Status, out: &mut Writer<'_>) -> Option<()> {
-    out.view(it.view)?;
-    out.flag(it.is_established)?;
-    out.flag(it.is_question)?;
-    for number in [
-        it.stable,
-        it.decided,
-        it.accepted,
-        it.prepared,
-        it.committed,
-    ] {
-        out.u64(number)?;
-    }
-    out.u16(it.liars)
 }

@@ -71,34 +71,36 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// See [`Refusal`].
     pub fn verify<'a>(&self, frame: &'a Frame<'a>) -> Result<Verified<'a>, Refusal> {
         self.check_envelope(frame)?;
-        self.check_signatures(frame)
+        let digest = Request::digest(frame.message().request(), &self.keys);
+        self.check_signatures(frame, &digest)?;
+        Ok(Verified { frame, digest })
     }
 
-    pub(super) fn check_signatures<'a>(
+    /// The digest is that of the request in the frame.
+    pub(super) fn check_signatures(
         &self,
-        frame: &'a Frame<'a>,
-    ) -> Result<Verified<'a>, Refusal> {
+        frame: &Frame<'_>,
+        digest: &Digest,
+    ) -> Result<(), Refusal> {
         let (group, message) = (self.config.group, frame.message());
-        frame.authenticate(group, &self.keys)?;
-        let digest = Request::digest(message.request(), &self.keys);
+        frame.authenticate(&self.config.group, &self.keys)?;
         let has_client = message.request().is_none_or(|request| {
             let is_repeated = matches!(message, Message::Request(_)) && self.is_done(request);
-            is_repeated || self.is_waiting(request) || request.is_signed(digest, group, &self.keys)
+            is_repeated || self.is_waiting(request) || request.is_signed(*digest, group, &self.keys)
         });
         let is_signed = has_client
             && match frame.sender() {
                 Party::Member(from) => message.has_votes(from, digest, group, &self.keys),
                 Party::Client(_) => true,
             };
-        let refusal = Refusal::WrongSignature(frame.sender());
         is_signed
-            .then_some(Verified { frame, digest })
-            .ok_or(refusal)
+            .then_some(())
+            .ok_or(Refusal::WrongSignature(frame.sender()))
     }
 
     fn check_envelope(&self, frame: &Frame<'_>) -> Result<(), Refusal> {
         let is_known = match frame.sender() {
-            Party::Member(from) => self.peers().contains(from),
+            Party::Member(from) => self.peers.contains(from),
             Party::Client(from) => usize::from(from) < C,
         };
         if !is_known || frame.receiver() != Party::Member(self.config.me) {
@@ -209,7 +211,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     fn admit_prepare(&self, slot: &Slot<F, B>, digest: &Digest, signer: u8) -> Admit {
-        if !self.peers().contains(signer) {
+        if !self.peers.contains(signer) {
             return Admit::Drop;
         }
         if slot.digest.as_ref().is_some_and(|it| it != digest) {

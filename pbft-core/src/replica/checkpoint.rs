@@ -13,8 +13,10 @@ use super::slot::Slot;
 use super::transfer::Transfer;
 use super::{Admit, Replica};
 use crate::members::Set;
-use crate::proof::{Certificate, Tally};
-use crate::{Checkpoint, Instant, Keys, Replicated, Request, Sequence, Service, Statement, Vote};
+use crate::proof::{Certificate, RawVote, Tally};
+use crate::{
+    Checkpoint, Digest, Instant, Keys, Replicated, Request, Sequence, Service, Statement, Vote,
+};
 
 /// What is to be done with the state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -33,6 +35,23 @@ pub enum Committed<'a> {
 pub(super) struct Proven<const F: usize> {
     pub(super) checkpoint: Checkpoint,
     pub(super) certificate: Certificate<F>,
+}
+
+impl<const F: usize> Proven<F> {
+    /// Stands for the first state, which all members have without a snapshot or a certificate.
+    pub(super) const FIRST: Self = Proven {
+        checkpoint: Checkpoint {
+            sequence: 0,
+            size: 0,
+            digest: Digest::NULL,
+        },
+        certificate: Certificate::BLANK,
+    };
+
+    /// Itself, unless it is the first state.
+    pub(super) fn later(&self) -> Option<&Self> {
+        (self.checkpoint.sequence > 0).then_some(self)
+    }
 }
 
 /// The votes for the next checkpoint.
@@ -79,6 +98,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// Hashes the state and votes for it, after [`Committed::Checkpoint`]. At any other time it does nothing.
+    #[inline(never)]
     pub fn checkpoint<S: Service>(&mut self, state: &Replicated<S, C, B>) {
         if self.executed != self.next_checkpoint() || self.ballot.is_own || self.transfer.is_writing
         {
@@ -90,7 +110,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
         self.ballot.is_own = true;
         self.on_checkpoint(checkpoint, &self.sign(&Statement::Checkpoint(checkpoint)));
-        self.owed.mark(Tell::Checkpoint, self.peers());
+        self.owed.mark(Tell::Checkpoint, self.peers);
         self.mark_deferred();
         self.arm_tick();
     }
@@ -130,11 +150,15 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// The latest own vote. It may have completed a certificate before it was sent.
-    pub(super) fn own_checkpoint(&self) -> Option<(Checkpoint, Vote)> {
+    pub(super) fn own_checkpoint(&self) -> Option<(&Checkpoint, &RawVote)> {
         let me = self.config.me;
-        let within = |it: &Proven<F>| Some((it.checkpoint, it.certificate.find(me)?));
-        let counted = self.ballot.checkpoint.zip(self.ballot.votes.find(me));
-        counted.or_else(|| self.proven.iter().chain(&self.stable).find_map(within))
+        let counted = self
+            .ballot
+            .checkpoint
+            .as_ref()
+            .zip(self.ballot.votes.find(me));
+        let mut proven = self.proven.iter().chain([&self.stable]);
+        counted.or_else(|| proven.find_map(|it| Some((&it.checkpoint, it.certificate.find(me)?))))
     }
 
     pub(super) fn admit_checkpoint(&self, from: u8, checkpoint: &Checkpoint) -> Admit {
@@ -158,7 +182,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     pub(super) fn on_checkpoint(&mut self, checkpoint: Checkpoint, vote: &Vote) {
         self.ballot.checkpoint = Some(checkpoint);
-        if let Some(certificate) = self.ballot.votes.add(vote, self.config.group) {
+        if self.ballot.votes.add(vote, self.config.group) {
+            let certificate = self.ballot.votes.complete(vote);
             self.proven = Some(Proven {
                 checkpoint,
                 certificate,
@@ -167,6 +192,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// The snapshot of the proven checkpoint is stored, and is the state: the window moves.
+    #[inline(never)]
     pub(super) fn become_stable(&mut self) {
         let Some(proven) = self.proven.take() else {
             return;
@@ -177,7 +203,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 *slot = Slot::EMPTY;
             }
         }
-        (self.stable, self.ballot, self.transfer) = (Some(proven), Ballot::EMPTY, Transfer::NONE);
+        self.stable = proven;
+        (self.ballot, self.transfer) = (Ballot::EMPTY, Transfer::NONE);
         (self.executed, self.decided) = (low, self.decided.max(low));
         self.reporters = Set::EMPTY;
         self.storage.mark_all();

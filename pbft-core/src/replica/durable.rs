@@ -8,7 +8,7 @@ use super::Replica;
 use super::slot::{Slot, Stance};
 use super::view::Change;
 use crate::bytes::Writer;
-use crate::{Checkpoint, Digest, Instant, Keys, Message, Sequence, View, ViewChange, Vote};
+use crate::{Checkpoint, Digest, Instant, Keys, Sequence, View};
 
 /// What the disk lacks. The head is the view, its new view and the stable checkpoint.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -132,12 +132,15 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         };
         self.advance(now);
         // The own commit counts only now, as that of any other member would.
-        for sequence in self.sequences(written) {
+        let mut slots = written & u64::MAX >> (64 - W);
+        while slots != 0 {
+            let sequence = self.sequence_at(slots.trailing_zeros());
+            slots &= slots - 1;
             if let Some(digest) = self
                 .durable_slot(sequence)
-                .and_then(|it| it.commit(self.view))
+                .and_then(|it| it.prepared(self.view).copied())
             {
-                self.on_commit(self.config.me, sequence, digest);
+                self.on_commit(self.config.me, sequence, &digest);
             }
         }
     }
@@ -147,14 +150,6 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if self.storage.end(ticket).is_some() {
             self.storage.mark_all();
         }
-    }
-
-    /// The sequence numbers of a set of slots.
-    pub(super) fn sequences(
-        &self,
-        slots: u64,
-    ) -> impl Iterator<Item = Sequence> + use<K, F, W, C, B> {
-        self.window().filter(move |it| slots & Self::bit(*it) != 0)
     }
 
     pub(super) fn durable_slot(&self, sequence: Sequence) -> Option<Durable<'_, Slot<F, B>>> {
@@ -170,47 +165,71 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 }
 
-impl<'a, const F: usize, const B: usize> Durable<'a, Slot<F, B>> {
-    /// The vote of a member for the request that this member has voted for.
-    pub(super) fn prepare(&self, signer: u8, view: View) -> Option<(Digest, Vote)> {
-        let digest = self.0.digest.filter(|_| self.0.stance == Stance::Voted)?;
-        Some((digest, self.0.vote(signer, view)?))
+/// Each function gives `None` if the slot has nothing of the kind to say.
+impl<const F: usize, const B: usize> Durable<'_, Slot<F, B>> {
+    /// The digest that this member has voted for.
+    fn voted(&self) -> Option<&Digest> {
+        self.0
+            .digest
+            .as_ref()
+            .filter(|_| self.0.stance == Stance::Voted)
     }
 
-    /// The digest to commit.
-    pub(super) fn commit(&self, view: View) -> Option<Digest> {
-        let is_prepared = self.0.stance == Stance::Voted && self.0.prepared_view() == Some(view);
-        self.0.digest.filter(|_| is_prepared)
+    /// The digest that it may commit.
+    fn prepared(&self, view: View) -> Option<&Digest> {
+        self.voted()
+            .filter(|_| self.0.prepared_view() == Some(view))
     }
 
-    pub(super) fn pre_prepare(
+    pub(super) fn write_prepare(
+        &self,
+        signer: u8,
+        slot: (View, Sequence),
+        out: &mut Writer<'_>,
+    ) -> Option<()> {
+        out.prepare(slot, self.voted()?, self.0.vote(signer, slot.0)?)
+    }
+
+    pub(super) fn write_commit(&self, slot: (View, Sequence), out: &mut Writer<'_>) -> Option<()> {
+        out.commit(slot, self.prepared(slot.0)?)
+    }
+
+    /// With the certificate, if the new view has a claim for the slot.
+    #[inline(never)]
+    pub(super) fn write_pre_prepare(
         &self,
         me: u8,
-        view: View,
-        sequence: Sequence,
+        slot: (View, Sequence),
         claim: Option<View>,
-    ) -> Option<Message<'a>> {
-        Some(Message::PrePrepare {
-            view,
-            sequence,
-            request: self.0.request.get(),
-            signature: self.prepare(me, view)?.1.signature,
-            prepared: claim.and(self.0.certificate()),
-        })
+        out: &mut Writer<'_>,
+    ) -> Option<()> {
+        let [_, signature @ ..] = self.voted().and(self.0.vote(me, slot.0))?;
+        let prepared = claim.and_then(|_| self.0.certificate());
+        out.pre_prepare(
+            slot,
+            self.0.request.get().as_ref(),
+            signature,
+            prepared.as_ref(),
+        )
     }
 
-    pub(super) fn certificate(&self, sequence: Sequence) -> Option<Message<'a>> {
-        let (request, prepared) = (self.0.request.get(), self.0.certificate()?);
-        Some(Message::Certificate {
+    pub(super) fn write_certificate(&self, sequence: Sequence, out: &mut Writer<'_>) -> Option<()> {
+        out.certificate(
             sequence,
-            request,
-            prepared,
-        })
+            self.0.request.get().as_ref(),
+            &self.0.certificate()?,
+        )
     }
 }
 
-impl<'a, const W: usize> Durable<'a, Change<W>> {
-    pub(super) const fn view_change(&self, view: View, signer: u8) -> ViewChange<'a> {
-        self.0.get(view, signer)
+impl<const W: usize> Durable<'_, Change<W>> {
+    pub(super) fn write(
+        &self,
+        kind: u8,
+        view: View,
+        signer: u8,
+        out: &mut Writer<'_>,
+    ) -> Option<()> {
+        out.change(kind, &self.0.get(view, signer))
     }
 }

@@ -32,13 +32,21 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// Convicts the signer if it has voted for another digest before, and says whether it had.
-    pub(super) fn maybe_expose(&mut self, sequence: Sequence, digest: Digest, vote: &Vote) -> bool {
+    pub(super) fn maybe_expose(
+        &mut self,
+        sequence: Sequence,
+        digest: &Digest,
+        vote: &Vote,
+    ) -> bool {
         let earlier = self.slot(sequence).and_then(|slot| {
-            let other = slot.digest.filter(|other| *other != digest)?;
-            Some((other, slot.vote(vote.signer, self.view)?.signature))
+            let other = slot.digest.filter(|other| other != digest)?;
+            Some((
+                other,
+                Vote::from_bytes(slot.vote(vote.signer, self.view)?).signature,
+            ))
         });
         if let Some(earlier) = earlier {
-            let votes = [earlier, (digest, vote.signature)];
+            let votes = [earlier, (*digest, vote.signature)];
             self.convict(&Evidence {
                 liar: vote.signer,
                 view: self.view,
@@ -54,7 +62,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             && let Some(place) = self.evidence.iter_mut().find(|it| it.is_none())
         {
             *place = Some(*evidence);
-            self.mark_evidence(self.liars().without(Set::one(evidence.liar)), self.peers());
+            self.mark_evidence(self.liars().without(Set::one(evidence.liar)), self.peers);
             self.mark_moved();
             if evidence.liar == self.primary() {
                 self.become_changing(self.view + 1);

@@ -1,7 +1,7 @@
 //! Frames and time come in.
 
 use super::{Admit, Replica, Verified};
-use crate::{Checkpoint, Frame, Instant, Keys, Message, Party, Refusal, Vote};
+use crate::{Checkpoint, Digest, Frame, Instant, Keys, Message, Party, Refusal, Request, Vote};
 
 /// What the driver has to do for a frame, because it has the state and the snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -42,14 +42,17 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         now: Instant,
         bytes: &'a [u8],
     ) -> Result<Option<Errand<'a>>, Refusal> {
-        let frame = &Frame::decode(bytes)?;
+        let mut frame = Frame::blank();
+        frame.read(bytes).ok_or(Refusal::Malformed)?;
+        let frame = &frame;
         match (self.admit(frame)?, frame.sender()) {
             (Admit::Verify, _) => {
-                let digest = self.check_signatures(frame)?.digest;
-                return Ok(self.on_frame(now, frame, digest));
+                let digest = Request::digest(frame.message().request(), &self.keys);
+                self.check_signatures(frame, &digest)?;
+                return Ok(self.on_frame(now, frame, &digest));
             }
             (Admit::Defer, Party::Member(from)) => {
-                frame.authenticate(self.config.group, &self.keys)?;
+                frame.authenticate(&self.config.group, &self.keys)?;
                 self.on_early(now, from);
             }
             (Admit::Defer | Admit::Drop, _) => {}
@@ -65,7 +68,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     ) -> Option<Errand<'a>> {
         let Verified { frame, digest } = verified;
         match (self.admit(frame).ok()?, frame.sender()) {
-            (Admit::Verify, _) => return self.on_frame(now, frame, digest),
+            (Admit::Verify, _) => return self.on_frame(now, frame, &digest),
             (Admit::Defer, Party::Member(from)) => self.on_early(now, from),
             (Admit::Defer | Admit::Drop, _) => {}
         }
@@ -106,7 +109,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         &mut self,
         now: Instant,
         frame: &Frame<'a>,
-        digest: crate::Digest,
+        digest: &Digest,
     ) -> Option<Errand<'a>> {
         self.advance(now);
         self.arm_tick();
@@ -136,17 +139,19 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             }
             Message::Prepare {
                 sequence,
-                digest,
+                ref digest,
                 ref vote,
                 ..
             } => self.on_prepare(sequence, digest, vote),
             Message::Commit {
-                sequence, digest, ..
+                sequence,
+                ref digest,
+                ..
             } => self.on_commit(from, sequence, digest),
-            Message::Checkpoint(checkpoint, signature) => {
-                self.on_checkpoint(checkpoint, &vote(signature))
+            Message::Checkpoint(ref checkpoint, signature) => {
+                self.on_checkpoint(*checkpoint, &vote(signature))
             }
-            Message::Stable(checkpoint, quorum) => self.on_stable(from, checkpoint, quorum),
+            Message::Stable(ref checkpoint, quorum) => self.on_stable(from, *checkpoint, quorum),
             Message::ViewChange(ref change) | Message::NewView(ref change) => {
                 self.on_change(change)
             }

@@ -100,7 +100,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 .clients
                 .iter()
                 .filter(|it| it.waits() && !it.is_ordered);
-            let Some(held) = unordered.min_by_key(|it| it.since).map(|it| it.request) else {
+            let Some(&Waiting { request: held, .. }) = unordered.min_by_key(|it| it.since) else {
                 return;
             };
             self.propose(sequence, held.get().as_ref());
@@ -111,17 +111,17 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.accept(
             sequence,
             request,
-            Request::digest(request, &self.keys),
+            &Request::digest(request, &self.keys),
             None,
         );
-        self.mark(sequence, Say::PrePrepare, self.peers());
+        self.mark(sequence, Say::PrePrepare, self.peers);
     }
 
     pub(super) fn on_pre_prepare(
         &mut self,
         sequence: Sequence,
         request: Option<&Request<'_>>,
-        digest: Digest,
+        digest: &Digest,
         vote: &Vote,
     ) {
         if self.maybe_expose(sequence, digest, vote) {
@@ -132,7 +132,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .is_some_and(|slot| slot.stance == Stance::Open)
         {
             self.accept(sequence, request, digest, Some(vote));
-            self.mark(sequence, Say::Prepare, self.peers());
+            self.mark(sequence, Say::Prepare, self.peers);
             self.mark_deferred();
         }
     }
@@ -142,14 +142,14 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         &mut self,
         sequence: Sequence,
         request: Option<&Request<'_>>,
-        digest: Digest,
+        digest: &Digest,
         primary: Option<&Vote>,
     ) {
         let group = self.config.group;
         let Some(slot) = self.slot_mut(sequence) else {
             return;
         };
-        let was_misled = slot.digest.is_some_and(|it| it != digest);
+        let was_misled = slot.digest.is_some_and(|it| it != *digest);
         if was_misled {
             slot.clear_votes();
         }
@@ -166,8 +166,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// Signs the own prepare for the request that the slot holds, and counts it.
-    pub(super) fn vote(&mut self, sequence: Sequence, digest: Digest) {
-        let vote = self.sign(&Statement::Prepare(self.view, sequence, digest));
+    pub(super) fn vote(&mut self, sequence: Sequence, digest: &Digest) {
+        let vote = self.sign(&Statement::Prepare(self.view, sequence, *digest));
         if let Some(slot) = self.slot_mut(sequence) {
             slot.stance = Stance::Voted;
         }
@@ -181,30 +181,28 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    pub(super) fn on_prepare(&mut self, sequence: Sequence, digest: Digest, vote: &Vote) {
+    pub(super) fn on_prepare(&mut self, sequence: Sequence, digest: &Digest, vote: &Vote) {
         if !self.maybe_expose(sequence, digest, vote) {
             self.count_prepare(sequence, digest, vote);
         }
     }
 
-    fn count_prepare(&mut self, sequence: Sequence, digest: Digest, vote: &Vote) {
+    fn count_prepare(&mut self, sequence: Sequence, digest: &Digest, vote: &Vote) {
         let (group, view) = (self.config.group, self.view);
         let Some(slot) = self.slot_mut(sequence) else {
             return;
         };
-        slot.digest = Some(digest);
-        if let Some(certificate) = slot.prepares.add(vote, group)
-            && slot.stance == Stance::Voted
-        {
-            slot.prepared = Some((view, certificate));
+        slot.digest = Some(*digest);
+        if slot.prepares.add(vote, group) && slot.stance == Stance::Voted {
+            slot.prepared = Some((view, slot.prepares.complete(vote)));
             self.storage.mark(Self::bit(sequence));
-            self.mark(sequence, Say::Commit, self.peers());
+            self.mark(sequence, Say::Commit, self.peers);
         }
     }
 
-    pub(super) fn on_commit(&mut self, from: u8, sequence: Sequence, digest: Digest) {
+    pub(super) fn on_commit(&mut self, from: u8, sequence: Sequence, digest: &Digest) {
         if let Some(slot) = self.slot_mut(sequence) {
-            slot.digest = Some(digest);
+            slot.digest = Some(*digest);
             slot.commits.insert(from);
             self.maybe_decide(sequence);
         }
@@ -215,6 +213,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let quorum = self.config.group.quorum();
         if let Some(slot) = self.slot_mut(sequence)
             && slot.stance == Stance::Voted
+            && !slot.is_decided
             && slot.commits.len() >= quorum
         {
             slot.is_decided = true;

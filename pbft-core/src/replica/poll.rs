@@ -4,8 +4,10 @@
 
 use super::Replica;
 use super::slot::Say;
+use crate::bytes::Writer;
 use crate::members::{Set, Table};
-use crate::{Frame, Keys, Message, Party, Replicated, Sequence, Service, Status};
+use crate::wire::kind;
+use crate::{Keys, Party, Replicated, Sequence, Service, Status};
 
 /// What can be owed beside slots, new views, evidence and requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -90,10 +92,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 .or_else(|| self.next_of_slots())
                 .or_else(|| self.next_request())?;
             let to = Party::Member(to);
-            let frame = self
-                .message(next)
-                .and_then(|it| self.encode(to, &it, buffer));
-            if let Some(len) = frame.map(<[u8]>::len) {
+            if let Some(len) = self
+                .encode(to, buffer, |out| self.write(next, out))
+                .map(<[u8]>::len)
+            {
                 return Some((to, buffer.get(..len)?));
             }
         }
@@ -107,21 +109,20 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         buffer: &'b mut [u8],
     ) -> Option<&'b [u8]> {
         let (number, result) = state.latest(client)?;
-        self.encode(
-            Party::Client(client),
-            &Message::Reply { number, result },
-            buffer,
-        )
+        self.encode(Party::Client(client), buffer, |out| {
+            out.reply(number, result)
+        })
     }
 
     pub(super) fn encode<'b>(
         &self,
         to: Party,
-        message: &Message<'_>,
         buffer: &'b mut [u8],
+        message: impl FnOnce(&mut Writer<'b>) -> Option<()>,
     ) -> Option<&'b [u8]> {
-        let parties = (Party::Member(self.config.me), to);
-        Frame::encode(self.config.group, &self.keys, parties, message, buffer)
+        let mut out = Writer::begin(Party::Member(self.config.me), to, buffer)?;
+        message(&mut out)?;
+        out.seal(&self.config.group, &self.keys, to)
     }
 
     pub(super) fn mark(&mut self, sequence: Sequence, say: Say, to: Set) {
@@ -144,10 +145,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     fn next_news(&mut self) -> Option<(u8, Next)> {
+        let is_due = self.owed.has_news && self.storage.is_head_durable();
+        is_due.then(|| self.take_news())?
+    }
+
+    #[inline(never)]
+    fn take_news(&mut self) -> Option<(u8, Next)> {
         let owed = &mut self.owed;
-        if !owed.has_news || !self.storage.is_head_durable() {
-            return None;
-        }
         for (tell, to) in Tell::ALL.into_iter().zip(&mut owed.tell) {
             if let Some(to) = to.pop() {
                 return Some((to, Next::Tell(tell)));
@@ -189,73 +193,65 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         next
     }
 
-    fn message(&self, next: Next) -> Option<Message<'_>> {
+    /// `None` if the message has become pointless.
+    fn write(&self, next: Next, out: &mut Writer<'_>) -> Option<()> {
         match next {
-            Next::Slot(sequence, say) => self.slot_message(sequence, say),
-            Next::Tell(tell) => self.news(tell),
+            Next::Slot(sequence, say) => self.write_slot(sequence, say, out),
+            Next::Tell(tell) => self.write_news(tell, out),
             Next::NewView(member) => {
-                let change = self.durable_change(member)?;
-                Some(Message::NewView(change.view_change(self.view, member)))
+                self.durable_change(member)?
+                    .write(kind::NEW_VIEW, self.view, member, out)
             }
-            Next::Evidence(index) => self.evidence.get(index)?.map(Message::Evidence),
-            Next::Request(index) => self.clients.get(index)?.request.get().map(Message::Request),
+            Next::Evidence(index) => out.evidence(self.evidence.get(index)?.as_ref()?),
+            Next::Request(index) => out.request(&self.clients.get(index)?.request.get()?),
         }
     }
 
-    fn news(&self, tell: Tell) -> Option<Message<'_>> {
+    #[inline(never)]
+    fn write_news(&self, tell: Tell, out: &mut Writer<'_>) -> Option<()> {
         let me = self.config.me;
-        Some(match tell {
-            Tell::Question => Message::Status(Status {
-                is_question: true,
+        match tell {
+            Tell::Question | Tell::Status => out.status(&Status {
+                is_question: tell == Tell::Question,
                 ..self.status()
             }),
-            Tell::Status => Message::Status(self.status()),
             Tell::ViewChange => {
-                Message::ViewChange(self.durable_change(me)?.view_change(self.view, me))
+                self.durable_change(me)?
+                    .write(kind::VIEW_CHANGE, self.view, me, out)
             }
             Tell::Checkpoint => {
-                let (checkpoint, vote) = self.own_checkpoint()?;
-                Message::Checkpoint(checkpoint, vote.signature)
+                let (checkpoint, [_, signature @ ..]) = self.own_checkpoint()?;
+                out.checkpoint(checkpoint, signature)
             }
             Tell::Stable => {
-                let stable = self.stable.as_ref()?;
-                Message::Stable(stable.checkpoint, stable.certificate.quorum())
+                let stable = self.stable.later()?;
+                out.stable(&stable.checkpoint, stable.certificate.quorum())
             }
-            Tell::Fetch => Message::Fetch {
-                sequence: self.target()?.sequence,
-                offset: self.transfer.offset,
-            },
-        })
+            Tell::Fetch => out.fetch(self.target()?.sequence, self.transfer.offset),
+        }
     }
 
-    fn slot_message(&self, sequence: Sequence, say: Say) -> Option<Message<'_>> {
-        let (slot, view, me) = (self.durable_slot(sequence)?, self.view, self.config.me);
-        let prepare = |signer| {
-            let (digest, vote) = slot.prepare(signer, view)?;
-            Some(Message::Prepare {
-                view,
-                sequence,
-                digest,
-                vote,
-            })
-        };
+    fn write_slot(&self, sequence: Sequence, say: Say, out: &mut Writer<'_>) -> Option<()> {
+        let (slot, at, me) = (
+            self.durable_slot(sequence)?,
+            (self.view, sequence),
+            self.config.me,
+        );
         match say {
-            Say::PrePrepare => slot.pre_prepare(me, view, sequence, self.claim(sequence)),
-            Say::Prepare => prepare(me),
-            Say::Relay => prepare(self.primary()),
-            Say::Commit => Some(Message::Commit {
-                view,
-                sequence,
-                digest: slot.commit(view)?,
-            }),
-            Say::Certificate => slot.certificate(sequence),
+            Say::PrePrepare => slot.write_pre_prepare(me, at, self.claim(sequence), out),
+            Say::Prepare | Say::Relay => {
+                let signer = if say == Say::Relay {
+                    self.primary()
+                } else {
+                    me
+                };
+                slot.write_prepare(signer, at, out)
+            }
+            Say::Commit => slot.write_commit(at, out),
+            Say::Certificate => slot.write_certificate(sequence, out),
             Say::Decided => {
-                let request = self
-                    .slot(sequence)
-                    .filter(|it| it.is_decided)?
-                    .request
-                    .get();
-                Some(Message::Decided { sequence, request })
+                let slot = self.slot(sequence).filter(|it| it.is_decided)?;
+                out.decided(sequence, slot.request.get().as_ref())
             }
         }
     }

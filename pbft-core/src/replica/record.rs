@@ -128,7 +128,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let mut bytes = [0; 20];
         let mut out = Writer::new(&mut bytes);
         // The fields add up to the length of the array, and `blank` has checked the capacities.
-        out.put(&self.config.group.to_bytes());
+        out.put(self.config.group.name());
         out.put(&[self.config.me, u8::try_from(W).unwrap_or(0)]);
         out.u16(u16::try_from(C).unwrap_or(0));
         out.u16(u16::try_from(B).unwrap_or(0));
@@ -139,7 +139,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         out.put(&self.owner())?;
         out.view(self.view)?;
         out.flag(self.is_established)?;
-        out.option(self.stable.as_ref(), |stable, out| {
+        out.option(self.stable.later(), |stable, out| {
             stable.checkpoint.write(out)?;
             stable.certificate.quorum().write(out)
         })?;
@@ -156,13 +156,14 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     fn read_head(&mut self, from: &mut Reader<'_>) -> Option<()> {
         (self.view, self.is_established) = (from.view()?, from.flag()?);
-        self.stable = from.option(|from| {
+        let stable = from.option(|from| {
             let checkpoint = Checkpoint::read(from)?;
             Some(Proven {
                 checkpoint,
                 certificate: Certificate::new(Quorum::read(from)?),
             })
         })?;
+        self.stable = stable.unwrap_or(Proven::FIRST);
         self.slots.fill(Slot::EMPTY);
         self.basis = Set::EMPTY;
         for _ in 0..from.u8()? {
@@ -182,7 +183,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     pub(super) fn write_slots(&self, slots: u64, out: &mut Writer<'_>) -> Option<()> {
-        for sequence in self.sequences(slots) {
+        for sequence in self.window().filter(|it| slots & Self::bit(*it) != 0) {
             let slot = self.slot(sequence)?;
             if slot.stance == Stance::Open && slot.prepared.is_none() && !slot.is_decided {
                 continue;
@@ -243,7 +244,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             if let Some(slot) = self.slot_mut(sequence).filter(|_| is_prepared) {
                 slot.digest = Some(digest);
             } else if stance == Stance::Voted {
-                self.vote(sequence, digest);
+                self.vote(sequence, &digest);
             }
         }
         self.advance_decided();

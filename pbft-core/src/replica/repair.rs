@@ -35,7 +35,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     pub(super) fn on_tick(&mut self) {
-        let peers = self.peers();
+        let peers = self.peers;
         let mut asked = if self.is_busy() {
             peers
         } else {
@@ -90,6 +90,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         status
     }
 
+    #[inline(never)]
     pub(super) fn on_status(&mut self, from: u8, status: &Status) {
         self.on_view_seen(from, status.view);
         let to = Set::one(from);
@@ -146,11 +147,11 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         from: u8,
         sequence: Sequence,
         request: Option<&Request<'_>>,
-        digest: Digest,
+        digest: &Digest,
     ) {
-        self.reports.set(from, digest);
+        self.reports.set(from, *digest);
         self.reporters.insert(from);
-        if self.reports.count(self.reporters, |it| *it == digest) <= self.config.group.liars_max() {
+        if self.reports.count(self.reporters, |it| it == digest) <= self.config.group.liars_max() {
             return;
         }
         let Some(slot) = self.slot_mut(sequence) else {
@@ -162,6 +163,6 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         slot.hold(request);
         slot.is_decided = true;
         self.advance_decided();
-        self.owed.mark(Tell::Status, self.peers());
+        self.owed.mark(Tell::Status, self.peers);
     }
 }

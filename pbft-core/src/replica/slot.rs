@@ -8,9 +8,9 @@
 //! drops a certificate on which a commit rests.
 
 use crate::members::Set;
-use crate::proof::{Certificate, Tally};
+use crate::proof::{Certificate, RawVote, Tally};
 use crate::request::Held;
-use crate::{Digest, Prepared, Request, View, Vote};
+use crate::{Digest, Prepared, Request, View};
 
 /// What this member has said about the slot in the current view.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -103,7 +103,7 @@ impl<const F: usize, const B: usize> Slot<F, B> {
     }
 
     /// The prepare of a member in the current view, for `digest`.
-    pub(super) fn vote(&self, signer: u8, view: View) -> Option<Vote> {
+    pub(super) fn vote(&self, signer: u8, view: View) -> Option<&RawVote> {
         match &self.prepared {
             Some((of, certificate)) if *of == view => certificate.find(signer),
             _ => self.prepares.find(signer),

@@ -13,9 +13,7 @@ use crate::members::Set;
 use crate::proof::Certificate;
 use crate::service::{BLOCK_BYTES, chain};
 use crate::wire::PART_BYTES;
-use crate::{
-    Checkpoint, Digest, Instant, Keys, Message, Party, Quorum, Replicated, Sequence, Service,
-};
+use crate::{Checkpoint, Digest, Instant, Keys, Party, Quorum, Replicated, Sequence, Service};
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Transfer {
@@ -72,7 +70,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.advance(now);
         self.take_sessions(state);
         self.become_stable();
-        self.mark_question(self.peers());
+        self.mark_question(self.peers);
         Ok(())
     }
 
@@ -94,16 +92,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         bytes: &[u8],
         buffer: &'b mut [u8],
     ) -> Option<&'b [u8]> {
-        let sequence = self.low();
-        self.encode(
-            Party::Member(to),
-            &Message::Part {
-                sequence,
-                offset,
-                bytes,
-            },
-            buffer,
-        )
+        self.encode(Party::Member(to), buffer, |out| {
+            out.part(self.low(), offset, bytes)
+        })
     }
 
     pub(super) fn take_sessions<S: Service>(&mut self, state: &Replicated<S, C, B>) {
@@ -219,8 +210,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     fn next_source(&mut self) {
-        let mut later = self.peers().without(Set::first(self.transfer.source + 1));
-        let source = later.pop().or(self.peers().pop()).unwrap_or(0);
+        let mut later = self.peers.without(Set::first(self.transfer.source + 1));
+        let source = later.pop().or(self.peers.iter().next()).unwrap_or(0);
         self.transfer = Transfer {
             source,
             since: self.now,

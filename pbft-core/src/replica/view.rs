@@ -119,7 +119,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.views.set(from, view);
         let has_honest = |view: &View| self.reached(*view) > self.config.group.liars_max();
         let views = self
-            .peers()
+            .peers
             .iter()
             .filter_map(|it| self.views.get(it).copied());
         match views.filter(has_honest).max() {
@@ -130,7 +130,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// How many others have entered this view or a later one.
     fn reached(&self, view: View) -> usize {
-        self.views.count(self.peers(), |known| *known >= view)
+        self.views.count(self.peers, |known| *known >= view)
     }
 
     /// The clock of a view change starts only when a quorum is there, so a member that is alone does not run away.
@@ -163,7 +163,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.clients.iter_mut().for_each(|it| it.is_ordered = false);
         self.owed.clear_view();
         self.storage.mark_all();
-        self.mark_question(self.peers());
+        self.mark_question(self.peers);
         self.mark_moved();
         self.begin_change();
     }
@@ -256,7 +256,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.sign_change();
         self.basis = basis;
         self.become_established();
-        self.mark_new_view(self.peers());
+        self.mark_new_view(self.peers);
         let last = self.window().rfind(|it| self.claim(*it).is_some());
         for sequence in self.low() + 1..last.map_or(0, |last| last + 1) {
             let slot = self
