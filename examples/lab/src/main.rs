@@ -16,6 +16,7 @@ mod quorums;
 mod report;
 mod ring;
 mod summary;
+mod traitors;
 
 use clap::{Parser, Subcommand};
 
@@ -58,6 +59,8 @@ enum Word {
     Members(members::Arguments),
     /// Keys are spread over nodes, and nodes come, go and fail. What moves, how even are the shares, what does it take?
     Ring(ring::Arguments),
+    /// Generals must agree, and their commander lies. Why are three too few, and why does Paxos not help?
+    Traitors(traitors::Arguments),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -77,6 +80,7 @@ fn main() -> anyhow::Result<()> {
         Word::Commit(arguments) => commit::main(&arguments),
         Word::Members(arguments) => members::main(&arguments),
         Word::Ring(arguments) => ring::main(&arguments),
+        Word::Traitors(arguments) => traitors::main(&arguments),
     }
 }
 

@@ -1,0 +1,57 @@
+//! The demo as people run it. It fails by itself if a ledger differs from what the clerk was told.
+
+use std::process::{Command, Output};
+
+fn demo(arguments: &[&str]) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_treasury"));
+    command.arg("demo").args(arguments).output().unwrap()
+}
+
+/// The rows of the three honest members.
+fn rows(liar: &str, lie: &str) -> Vec<Vec<String>> {
+    let output = demo(&["--liar", liar, "--lie", lie]);
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        output.status.success(),
+        "{text}{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+    let table = text
+        .lines()
+        .skip_while(|line| !line.starts_with("member   vault"));
+    let rows: Vec<Vec<String>> = table
+        .skip(1)
+        .take(3)
+        .map(|row| row.split_whitespace().map(String::from).collect())
+        .collect();
+    assert_eq!(rows.len(), 3, "{text}");
+    for row in &rows {
+        assert!(
+            row[0] != liar && row[1..6] == ["50", "360", "370", "220", "0"],
+            "{text}"
+        );
+    }
+    rows
+}
+
+#[test]
+fn a_primary_that_lies_is_replaced_and_all_honest_ledgers_are_the_same() {
+    for lie in ["two-faced", "Thief", "silent"] {
+        assert!(rows("0", lie).iter().all(|row| row[6] != "0"), "{lie}");
+    }
+}
+
+#[test]
+fn a_backup_that_lies_changes_no_ledger() {
+    for (liar, lie) in [("1", "two-faced"), ("3", "thief")] {
+        rows(liar, lie);
+    }
+}
+
+#[test]
+fn a_liar_that_is_no_member_is_refused() {
+    let output = demo(&["--liar", "4"]);
+    assert_eq!(output.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("--liar"));
+}
