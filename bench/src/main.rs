@@ -10,6 +10,7 @@ mod contender;
 mod driven;
 mod flatness;
 mod floor;
+mod liars;
 mod looped;
 mod measure;
 mod members;
@@ -53,6 +54,8 @@ enum Suite {
     Consensus(Options),
     /// raft-driver: what an entry costs through it, beside the loop without it
     Driver(Options),
+    /// pbft-core: what an entry costs among four members, beside Raft, without the cryptography
+    Liars(Options),
     /// Logical clocks: what a stamp, a comparison and a merge cost
     Clocks(Options),
     /// Quorum systems: what counting, checking and optimising cost
@@ -106,6 +109,7 @@ fn main() -> ExitCode {
         None => run(consensus::plan, cli.options),
         Some(Suite::Consensus(options)) => run(consensus::plan, options),
         Some(Suite::Driver(options)) => run(driven::plan, options),
+        Some(Suite::Liars(options)) => run(liars::plan, options),
         Some(Suite::Clocks(options)) => run(stamps::plan, options),
         Some(Suite::Quorums(options)) => {
             run(quorums::plan, options).inspect(|()| quorums::heavy::print())

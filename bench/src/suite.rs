@@ -5,7 +5,7 @@ use std::io;
 use crate::contender::{Load, Registered, Side};
 use crate::measure::{Effort, instructions, measure};
 use crate::table::{Row, render};
-use crate::{calls, consensus, driven, members, quorums, rings, stamps};
+use crate::{calls, consensus, driven, liars, members, quorums, rings, stamps};
 
 /// Contenders that do the same work.
 pub(crate) struct Group {
@@ -74,6 +74,7 @@ pub(crate) fn find(group: &str, name: &str) -> Option<&'static Registered> {
     let mut groups = consensus::GROUPS
         .iter()
         .chain(&driven::GROUPS)
+        .chain(&liars::GROUPS)
         .chain(&stamps::GROUPS)
         .chain(&quorums::GROUPS)
         .chain(&rings::GROUPS)
