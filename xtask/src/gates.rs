@@ -132,7 +132,7 @@ pub(crate) const GATES: &[Gate] = &[
 ];
 
 /// The crates that promise `no_std`, no allocation, no panic and no unsafe code.
-pub(crate) const CORE_CRATES: [&str; 9] = [
+pub(crate) const CORE_CRATES: [&str; 10] = [
     "quorum",
     "clocks",
     "hashring",
@@ -142,6 +142,7 @@ pub(crate) const CORE_CRATES: [&str; 9] = [
     "replication-core",
     "raft-core",
     "paxos-core",
+    "pbft-core",
 ];
 
 /// What runs on boards besides.

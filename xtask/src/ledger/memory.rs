@@ -47,6 +47,8 @@ coordination-core = { path = "../coordination-core", features = ["lock", "paxos"
 replication-core = { path = "../replication-core", features = ["crdt", "reconcile", "quorum_register", "chain", "causal"] }
 raft-core = { path = "../raft-core", features = ["status"], default-features = false }
 paxos-core.path = "../paxos-core"
+pbft-core.path = "../pbft-core"
+pbft-driver.path = "../pbft-driver"
 raft-driver = { path = "../raft-driver", features = ["flash"], default-features = false }
 flashlog.path = "../flashlog"
 embedded-storage = "0.3"

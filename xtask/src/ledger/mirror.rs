@@ -18,8 +18,14 @@ use crate::tools::{Context, Scratch};
 /// What counted programs of the firmware's workspace are made of.
 const FIRMWARE_CRATES: [&str; 2] = ["board", "instructions"];
 
-/// A driver, its journal, and what their tests need: cargo looks for that too.
-const DRIVER: [&str; 4] = ["raft-driver", "flashlog", "simulator", "proof-kit"];
+/// The drivers, a journal, and what their tests need: cargo looks for that too.
+const DRIVER: [&str; 5] = [
+    "raft-driver",
+    "pbft-driver",
+    "flashlog",
+    "simulator",
+    "proof-kit",
+];
 
 /// A workspace with links to the crates, and what else is written into it.
 pub(super) struct Mirror(pub(super) Scratch);

@@ -11,6 +11,7 @@ mod coordination_core;
 mod hashring;
 mod membership_core;
 mod paxos_core;
+mod pbft_core;
 mod quorum;
 mod raft_core;
 mod raft_driver;
@@ -79,6 +80,7 @@ pub(super) fn pieces() -> impl Iterator<Item = &'static Piece> + Clone {
         hashring::PIECES,
         membership_core::PIECES,
         paxos_core::PIECES,
+        pbft_core::PIECES,
         raft_core::PIECES,
         raft_driver::PIECES,
         resilience_core::PIECES,
