@@ -188,10 +188,8 @@ impl Machine for chain::Node<u8, 4, 4> {
                 return Some(self.handle_view(now, &view).is_ok());
             }
             5 => {
-                return Some(
-                    self.recover(&take::<chain::Record<Vec<u8>, 4>>(bytes)?)
-                        .is_ok(),
-                );
+                let record: chain::Record<&[u8], 4> = postcard::from_bytes(bytes).ok()?;
+                return Some(self.recover(&record).is_ok());
             }
             6 => self.compact(take(bytes)?),
             7 => self.handle_installed(take(bytes)?),
