@@ -1,0 +1,102 @@
+//! The two stores behind one interface: three processes, and a network between them that can be cut.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::path::Path;
+
+use anyhow::bail;
+use kv::demo::client::Connection;
+use kv::demo::group::{Group, NODES};
+use kv::demo::view::View;
+use kv::protocol::Protocol;
+use kv::storm::network::{Network, Passage};
+use tokio::time::sleep;
+
+use super::cluster::Cluster;
+
+/// Two minutes of them.
+const VOTE_LOOKS_MAX: u32 = 2_400;
+
+pub(super) enum Subject {
+    Mesh(Cluster),
+    Kv(Group, Network),
+}
+
+impl Subject {
+    pub(super) async fn mesh(program: &Path) -> anyhow::Result<Self> {
+        Ok(Self::Mesh(Cluster::start(program, NODES).await?))
+    }
+
+    pub(super) async fn kv(program: &Path) -> anyhow::Result<Self> {
+        let mut group = Group::prepare(std::path::absolute(program)?)?;
+        let (network, addresses) = Network::between(&group.peer_addresses()).await?;
+        group.announce(&addresses);
+        group.found(Protocol::Raft).await?;
+        // Newcomers get their votes a little later.
+        for _ in 0..VOTE_LOOKS_MAX {
+            let leader = group.leader().await?;
+            let mut connection = Connection::open(group.addresses()[leader]).await?;
+            let status = connection
+                .call(&[b"RAFT.STATUS"], |it| it.to_string())
+                .await?;
+            let votes = status.matches(" Voter ").count() == NODES;
+            let is_told = |it: &Option<View>| it.as_ref().is_some_and(|it| it.applied >= it.commit);
+            if votes && group.views().await.iter().all(is_told) {
+                return Ok(Self::Kv(group, network));
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
+        bail!("the nodes of kv do not all get a vote")
+    }
+
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            Self::Mesh(_) => "mesh",
+            Self::Kv(..) => "kv",
+        }
+    }
+
+    /// Whether both sides of a cut write, so that a key can have several values.
+    pub(super) fn keeps_siblings(&self) -> bool {
+        matches!(self, Self::Mesh(_))
+    }
+
+    /// Cuts one node off, the leader if there is one. Returns where clients reach the two others, and that one.
+    pub(super) async fn cut(&mut self) -> anyhow::Result<[Vec<SocketAddr>; 2]> {
+        let (mut addresses, alone) = match self {
+            Self::Mesh(cluster) => {
+                cluster.cut(&[NODES - 1]);
+                (
+                    (0..NODES).map(|index| cluster.address(index)).collect(),
+                    NODES - 1,
+                )
+            }
+            Self::Kv(group, network) => {
+                let leader = group.leader().await?;
+                let id = group.nodes()[leader].id;
+                let ways = group
+                    .nodes()
+                    .iter()
+                    .flat_map(|it| [(id, it.id), (it.id, id)]);
+                network.trouble(ways, Passage::Closed);
+                (group.addresses(), leader)
+            }
+        };
+        let alone = addresses.remove(alone);
+        Ok([addresses, vec![alone]])
+    }
+
+    pub(super) fn heal(&mut self) {
+        match self {
+            Self::Mesh(cluster) => cluster.cut(&[]),
+            Self::Kv(_, network) => network.mend(),
+        }
+    }
+
+    pub(super) async fn end(self) -> anyhow::Result<()> {
+        match self {
+            Self::Mesh(_) => Ok(()),
+            Self::Kv(group, _) => group.clean_up().await,
+        }
+    }
+}

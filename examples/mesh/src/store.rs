@@ -1,0 +1,242 @@
+//! The records of a node in memory, in the order of the hashes of their keys.
+//!
+//! Buckets by the first bits of the hash make it a hash table for clients and a sorted store for `reconcile`. For each peer it keeps
+//! the summaries of 64 *segments* up to date, so that two level nodes find that out with one message and no scan.
+
+use core::convert::Infallible;
+use core::hint::black_box;
+
+use hashring::Key;
+use replication_core::reconcile::{self, Summary, digest};
+use replication_core::{Member, MemberSet};
+
+use crate::frame::Record;
+use crate::roster::{NODES_MAX, Owners};
+use crate::value::Held;
+
+/// The parts in which a store is compared and rewritten.
+pub const SEGMENTS: usize = 64;
+const BUCKETS: usize = 1 << 16;
+
+/// A record with what is derived from it.
+#[derive(Debug)]
+pub struct Entry {
+    hash: u64,
+    digest: u64,
+    /// The owners of its key. This node need not be among them.
+    pub owners: MemberSet,
+    /// The record.
+    pub frame: Box<[u8]>,
+}
+
+impl Entry {
+    fn record(&self) -> Record<'_> {
+        Record::read(&self.frame).expect("checked when it was stored")
+    }
+}
+
+/// All records of one node.
+#[derive(Debug)]
+pub struct Store {
+    buckets: Vec<Vec<Entry>>,
+    totals: Totals,
+}
+
+/// What follows from all entries together.
+#[derive(Debug)]
+struct Totals {
+    me: Member,
+    /// For each node and segment, of the keys that this node and that one own. A record counts under the hash of its key.
+    summaries: Vec<[Summary; SEGMENTS]>,
+    bytes: usize,
+    live: usize,
+}
+
+impl Totals {
+    fn new(me: Member) -> Self {
+        let summaries = vec![[Summary::EMPTY; SEGMENTS]; NODES_MAX];
+        Self {
+            me,
+            summaries,
+            bytes: 0,
+            live: 0,
+        }
+    }
+
+    fn change(&mut self, entry: &Entry, by: Summary) {
+        if entry.owners.contains(self.me) {
+            for owner in entry.owners {
+                let summary = &mut self.summaries[owner.index()][segment_of(entry.hash)];
+                *summary = summary.plus(by);
+            }
+        }
+    }
+
+    fn add(&mut self, entry: &Entry) {
+        self.change(entry, Summary::of(&entry.hash.to_be_bytes(), entry.digest));
+        self.bytes += entry.frame.len();
+        self.live += usize::from(entry.record().is_live);
+    }
+
+    fn remove(&mut self, entry: &Entry) {
+        let summary = Summary::of(&entry.hash.to_be_bytes(), entry.digest);
+        self.change(entry, Summary::EMPTY.minus(summary));
+        self.bytes -= entry.frame.len();
+        self.live -= usize::from(entry.record().is_live);
+    }
+}
+
+impl Store {
+    /// The empty store of this node.
+    pub fn new(me: Member) -> Self {
+        Self {
+            buckets: (0..BUCKETS).map(|_| Vec::new()).collect(),
+            totals: Totals::new(me),
+        }
+    }
+
+    /// The records of a key, whose hash this is.
+    pub fn held(&self, hash: Key, key: &[u8]) -> Held<'_> {
+        let mut held = [None; 3];
+        let records = self.with_hash(hash.hash()).map(Entry::record);
+        for record in records.filter(|it| it.key == key) {
+            held[record.kind as usize - 1] = Some(record);
+        }
+        held
+    }
+
+    /// Fetches the records of keys that are about to be used into the processor's cache.
+    ///
+    /// A look-up waits for memory three times in a row, and that is a third of a node's time. Here many keys wait at once.
+    pub fn warm(&self, keys: impl Iterator<Item = Key>) {
+        let hashes: Vec<u64> = keys.map(Key::hash).collect();
+        let buckets = || hashes.iter().map(|hash| &self.buckets[bucket_of(*hash)]);
+        black_box(buckets().map(Vec::len).sum::<usize>());
+        black_box(buckets().flatten().fold(0, |all, it| all ^ it.hash));
+        let frames = hashes
+            .iter()
+            .flat_map(|hash| self.with_hash(*hash))
+            .map(|it| &it.frame);
+        black_box(frames.fold(0, |all, it| all ^ it[0] ^ it[it.len() - 1]));
+    }
+
+    /// Puts a record in the place of the one with its key and kind.
+    pub fn put(&mut self, hash: Key, owners: MemberSet, record: Record<'_>) {
+        let (hash, digest) = (hash.hash(), digest(record.frame));
+        let bucket = &mut self.buckets[bucket_of(hash)];
+        let is_same = |it: Record<'_>| it.kind == record.kind && it.key == record.key;
+        if let Some(entry) = bucket
+            .iter_mut()
+            .find(|it| it.hash == hash && is_same(it.record()))
+        {
+            self.totals.remove(entry);
+            match entry.frame.len() == record.frame.len() {
+                true => entry.frame.copy_from_slice(record.frame),
+                false => entry.frame = record.frame.into(),
+            }
+            entry.digest = digest;
+            return self.totals.add(entry);
+        }
+        let frame = record.frame.into();
+        let entry = Entry {
+            hash,
+            digest,
+            owners,
+            frame,
+        };
+        self.totals.add(&entry);
+        bucket.insert(bucket.partition_point(|it| it.hash < hash), entry);
+    }
+
+    /// The roster has changed.
+    pub fn place(&mut self, owners: &Owners) {
+        self.totals = Totals::new(self.totals.me);
+        for entry in self.buckets.iter_mut().flatten() {
+            entry.owners = owners.of(Key::new(entry.hash));
+            self.totals.add(entry);
+        }
+    }
+
+    /// The entries whose keys have this hash.
+    pub fn with_hash(&self, hash: u64) -> impl Iterator<Item = &Entry> {
+        self.buckets[bucket_of(hash)]
+            .iter()
+            .filter(move |it| it.hash == hash)
+    }
+
+    /// The entries of a segment.
+    pub fn segment(&self, segment: usize) -> impl Iterator<Item = &Entry> {
+        let buckets = self.buckets.chunks(BUCKETS / SEGMENTS).nth(segment);
+        buckets.into_iter().flatten().flatten()
+    }
+
+    /// For each segment, the summary of what this node and `peer` both own.
+    pub fn summaries(&self, peer: Member) -> &[Summary; SEGMENTS] {
+        &self.totals.summaries[peer.index()]
+    }
+
+    /// The keys that this node and `peer` both own, as `reconcile` reads them: hashes of 8 bytes.
+    pub fn shared(&self, peer: Member) -> Shared<'_> {
+        Shared(self, [self.totals.me, peer].into_iter().collect())
+    }
+
+    /// How many records hold something.
+    pub fn live(&self) -> usize {
+        self.totals.live
+    }
+
+    /// How many bytes all records have.
+    pub fn bytes(&self) -> usize {
+        self.totals.bytes
+    }
+}
+
+/// See [`Store::shared`].
+#[derive(Debug)]
+pub struct Shared<'a>(&'a Store, MemberSet);
+
+impl reconcile::Store for Shared<'_> {
+    type Error = Infallible;
+
+    fn items(
+        &mut self,
+        from: &[u8],
+    ) -> impl Iterator<Item = Result<(impl AsRef<[u8]>, u64), Infallible>> {
+        let (from, both) = (hash_of(from), self.1);
+        let buckets = self.0.buckets[bucket_of(from)..].iter();
+        let groups =
+            buckets.flat_map(|bucket| bucket.chunk_by(|one, other| one.hash == other.hash));
+        let shared =
+            groups.filter(move |group| group[0].hash >= from && both.is_subset(group[0].owners));
+        // Records with the same hash are compared and sent together.
+        shared.map(|group| {
+            let digest = group.iter().fold(0, |sum, it| it.digest.wrapping_add(sum));
+            Ok((group[0].hash.to_be_bytes(), digest))
+        })
+    }
+}
+
+/// The least hash that begins with these bytes.
+pub fn hash_of(bytes: &[u8]) -> u64 {
+    u64::from_be_bytes(core::array::from_fn(|place| {
+        bytes.get(place).copied().unwrap_or(0)
+    }))
+}
+
+/// The hashes of a segment.
+pub fn range_of(segment: usize) -> reconcile::Range<8> {
+    let first =
+        |segment: usize| reconcile::Key::new(&[u8::try_from(segment * (256 / SEGMENTS)).ok()?]);
+    reconcile::Range {
+        from: first(segment).expect("there are so many segments"),
+        until: first(segment + 1),
+    }
+}
+
+fn bucket_of(hash: u64) -> usize {
+    (hash >> (64 - BUCKETS.ilog2())) as usize
+}
+
+fn segment_of(hash: u64) -> usize {
+    bucket_of(hash) / (BUCKETS / SEGMENTS)
+}

@@ -1,0 +1,5 @@
+//! All tests of mesh, in one program.
+
+mod journal;
+mod node;
+mod processes;

@@ -1,0 +1,170 @@
+//! Nodes without sockets.
+
+use std::fs;
+use std::path::Path;
+
+use mesh::frame::{self, Bytes, Frame};
+use mesh::node::{Node, Outcome};
+use mesh::roster::Id;
+use mesh::value::{Answer, Operation};
+use replication_core::Instant;
+
+fn id(number: u8) -> Id {
+    Id::try_from(number).unwrap()
+}
+
+fn open(directory: &Path, number: u8) -> Node {
+    Node::open(&directory.join(number.to_string()), id(number), "nowhere:1").unwrap()
+}
+
+fn perform(node: &mut Node, key: &str, operation: Operation<'_>) -> Answer {
+    match node.perform(key.as_bytes(), operation) {
+        Outcome::Here(answer) => answer,
+        Outcome::Forwarded(_) => panic!("every node owns every key"),
+    }
+}
+
+fn connect(from: &mut Node, to: &mut Node) {
+    let hello = to.hello(None);
+    from.handle_hello(frame::take(&mut &hello[..]).unwrap().unwrap())
+        .unwrap();
+    from.handle_connected(Instant::ZERO, to.id);
+}
+
+/// Hands over what one node may send, and says how many records that were.
+fn carry(from: &mut Node, to: &mut Node) -> usize {
+    from.advance(Instant::ZERO);
+    from.release();
+    let outbox = std::mem::take(&mut from.links.get_mut(&to.id).unwrap().outbox);
+    let (mut frames, mut records) = (&outbox[..], 0);
+    while let Some(frame) = frame::take(&mut frames).unwrap() {
+        records += usize::from(matches!(frame, Frame::Record(_)));
+        to.handle_frame(Instant::ZERO, from.id, frame).unwrap();
+    }
+    records
+}
+
+#[test]
+fn a_change_leaves_the_node_only_when_it_is_durable() {
+    let directory = tempfile::tempdir().unwrap();
+    let [mut one, mut two] = [1, 2].map(|number| open(directory.path(), number));
+    connect(&mut one, &mut two);
+    perform(&mut one, "key", Operation::Add(1));
+    assert!(one.is_dirty());
+    assert_eq!(carry(&mut one, &mut two), 0);
+    one.sync().unwrap();
+    assert_eq!(carry(&mut one, &mut two), 1);
+}
+
+#[test]
+fn repair_sends_only_the_records_that_differ() {
+    let directory = tempfile::tempdir().unwrap();
+    let [mut one, mut two] = [1, 2].map(|number| open(directory.path(), number));
+    let level = |one: &mut Node, two: &mut Node| {
+        connect(one, two);
+        connect(two, one);
+        one.sync().and(two.sync()).unwrap();
+        let records = (0..1_000)
+            .map(|_| carry(one, two) + carry(two, one))
+            .sum::<usize>();
+        assert_eq!(
+            one.store.summaries(two.id.member()),
+            two.store.summaries(one.id.member())
+        );
+        one.disconnect(two.id);
+        two.disconnect(one.id);
+        records
+    };
+    for key in 0..2_000 {
+        perform(&mut one, &key.to_string(), Operation::Set(Bytes(b"old")));
+    }
+    assert_eq!(level(&mut one, &mut two), 2_000);
+    perform(&mut one, "7", Operation::Delete);
+    perform(&mut two, "8", Operation::Add(1));
+    perform(&mut two, "new", Operation::Add(1));
+    // Each side sends its state of a key that both have.
+    assert!((2..=3).contains(&level(&mut one, &mut two)));
+    assert_eq!(
+        perform(&mut two, "7", Operation::Exists),
+        Answer::Integer(0)
+    );
+    assert_eq!((one.store.live(), two.store.live()), (2_000, 2_000));
+}
+
+#[test]
+fn a_directory_takes_another_id_only_while_it_is_blank() {
+    let directory = tempfile::tempdir().unwrap();
+    let open = |number| Node::open(directory.path(), id(number), "nowhere:1");
+    drop(open(1).unwrap());
+    let mut node = open(9).unwrap();
+    assert_eq!(node.roster.0.len(), 1);
+    perform(&mut node, "key", Operation::Set(Bytes(b"value")));
+    node.sync().unwrap();
+    drop(node);
+    assert!(open(1).is_err());
+    let value = perform(&mut open(9).unwrap(), "key", Operation::Get);
+    assert_eq!(value, Answer::Value(Some(b"value".into())));
+}
+
+#[test]
+fn the_journal_shrinks_and_keeps_every_record() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut node = open(directory.path(), 1);
+    let hello = node.hello(None);
+    for key in 0..200 {
+        perform(&mut node, &key.to_string(), Operation::Add(key));
+    }
+    let large = vec![7; 1 << 20];
+    for _ in 0..70 {
+        perform(&mut node, "large", Operation::Set(Bytes(&large)));
+    }
+    node.sync().and(node.tidy()).unwrap();
+    drop(node);
+    let files = fs::read_dir(directory.path().join("1")).unwrap();
+    let bytes: u64 = files.map(|it| it.unwrap().metadata().unwrap().len()).sum();
+    assert!(bytes < 3 << 20, "{bytes}");
+    let mut node = open(directory.path(), 1);
+    assert_eq!((node.hello(None), node.store.live()), (hello, 200));
+    assert_eq!(
+        perform(&mut node, "large", Operation::Get),
+        Answer::Value(Some(large))
+    );
+}
+
+#[test]
+fn damaged_frames_of_a_peer_never_stop_a_node() {
+    // Without optimisation a set is copied often. This is the stack of the main thread, on which the server runs.
+    let thread = std::thread::Builder::new().stack_size(8 << 20);
+    thread.spawn(damage_frames).unwrap().join().unwrap();
+}
+
+fn damage_frames() {
+    let directory = tempfile::tempdir().unwrap();
+    let [mut one, mut two] = [1, 2].map(|number| open(directory.path(), number));
+    connect(&mut one, &mut two);
+    perform(&mut one, "t", Operation::Set(Bytes(b"text")));
+    perform(&mut one, "c", Operation::Add(-3));
+    perform(
+        &mut one,
+        "s",
+        Operation::Insert(vec![Bytes(b"a"), Bytes(b"b")]),
+    );
+    one.sync().unwrap();
+    let sent = one.links[&two.id].outbox.clone();
+    let mut refused = 0;
+    for (place, byte) in
+        (0..sent.len()).flat_map(|place| [0, 1, 2, 3, 0x7f, 0xff].map(|byte| (place, byte)))
+    {
+        let mut damaged = sent.clone();
+        damaged[place] = byte;
+        let mut frames = &damaged[..];
+        while let Ok(Some(frame)) = frame::take(&mut frames) {
+            refused += usize::from(two.handle_frame(Instant::ZERO, one.id, frame).is_err());
+        }
+    }
+    assert!(refused > 50, "{refused}");
+    two.sync().unwrap();
+    let live = two.store.live();
+    drop(two);
+    assert_eq!(open(directory.path(), 2).store.live(), live);
+}

@@ -1,0 +1,267 @@
+//! Real processes.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use kv::demo::client::Connection;
+use mesh::demo::cluster::Cluster;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_mesh");
+
+async fn start(count: usize) -> Cluster {
+    Cluster::start(Path::new(PROGRAM), count).await.unwrap()
+}
+
+/// An answer on one line.
+fn flat(answer: &str) -> String {
+    answer.replace('\n', " ")
+}
+
+/// Each line is a request, an arrow, and the answer; of an error, its beginning.
+async fn talk(cluster: &Cluster, index: usize, script: &str) {
+    for line in script.trim().lines() {
+        let (request, expected) = line.split_once("->").unwrap();
+        let (words, expected): (Vec<_>, _) =
+            (request.split_whitespace().collect(), expected.trim());
+        let answer = flat(&cluster.ask(index, &words).await.unwrap());
+        let is_error = expected.starts_with('-') && answer.starts_with(expected);
+        assert!(
+            answer == expected || is_error,
+            "node {index}: {request}: {answer}"
+        );
+    }
+}
+
+/// The same, but each answer may take a while to come true.
+async fn comes_true(cluster: &Cluster, index: usize, script: &str) {
+    for line in script.trim().lines() {
+        let (request, expected) = line.split_once("->").unwrap();
+        let words: Vec<_> = request.split_whitespace().collect();
+        cluster
+            .wait(index, &words, |it| flat(it) == expected.trim())
+            .await
+            .unwrap();
+    }
+}
+
+#[tokio::test]
+async fn commands_answer_as_in_redis() {
+    let cluster = start(1).await;
+    let script = "
+        ping -> +PONG
+        set a 1 -> +OK
+        MSet b 2 c 3 -> +OK
+        MGET a nothing c -> 1 null 3
+        INCR a -> -WRONGTYPE
+        INCRBY n 5 -> :5
+        DECRBY n 7 -> :-2
+        INCRBY n x -> -ERR value is not an integer
+        INCRBY big 9223372036854775807 -> :9223372036854775807
+        INCR big -> -ERR increment or decrement would overflow
+        GET big -> 9223372036854775807
+        SADD s x y x -> :2
+        SREM s y z -> :1
+        SISMEMBER s x -> :1
+        SCARD s -> :1
+        SMEMBERS a -> -WRONGTYPE
+        GET s -> -WRONGTYPE
+        MGET s a -> null 1
+        TYPE s -> +set
+        DBSIZE -> :6
+        DEL a n nothing -> :2
+        EXISTS a b n -> :1
+        INCR n -> :1
+        SET s text -> +OK
+        TYPE s -> +string
+        DBSIZE -> :5
+        SET a 1 NX -> -ERR mesh has no conditions
+        GET -> -ERR wrong number of arguments for 'GET'
+        MSET a -> -ERR wrong number
+        LPUSH a b -> -ERR unknown command 'LPUSH'
+        HELLO 4 -> -NOPROTO
+        MESH.REMOVE 1 -> -ERR this is the last node
+        MESH.REMOVE 2 -> -ERR there is no such node";
+    talk(&cluster, 0, script).await;
+    let (long, many) = (
+        "k".repeat(5_000),
+        (0..257).map(|it| format!("{it} ")).collect::<String>(),
+    );
+    let refusals = format!(
+        "MSET new 1 {long} 2 -> -ERR a key or a member has at most
+        SADD full {many} -> -ERR a node can add at most 256
+        EXISTS new full -> :0"
+    );
+    talk(&cluster, 0, &refusals).await;
+}
+
+#[tokio::test]
+async fn both_sides_of_a_cut_write_and_every_kind_of_value_merges() {
+    let cluster = start(3).await;
+    talk(
+        &cluster,
+        0,
+        "MSET text old gone old -> +OK\nINCRBY count 10 -> :10\nSADD set a b -> :2",
+    )
+    .await;
+    comes_true(&cluster, 2, "DBSIZE -> :4").await;
+    cluster.cut(&[2]);
+    let west = "
+        SET text west -> +OK
+        DEL gone count -> :2
+        SREM set a b -> :2
+        SET mixed word -> +OK";
+    talk(&cluster, 0, west).await;
+    let east = "
+        SET text east -> +OK
+        INCRBY count 3 -> :13
+        SADD set b c -> :1
+        INCR mixed -> :1";
+    talk(&cluster, 2, east).await;
+    cluster.cut(&[]);
+    let merged = "
+        MESH.SIBLINGS text -> west east
+        EXISTS gone -> :0
+        GET count -> 3
+        SMEMBERS set -> b c
+        MESH.SIBLINGS mixed -> word 1";
+    for index in 0..3 {
+        comes_true(&cluster, index, merged).await;
+    }
+    talk(&cluster, 1, "SET text one -> +OK").await;
+    comes_true(&cluster, 2, "MESH.SIBLINGS text -> one").await;
+}
+
+#[tokio::test]
+async fn a_node_that_is_killed_alone_keeps_all_that_it_acknowledged() {
+    let mut cluster = start(2).await;
+    cluster.cut(&[1]);
+    let mut count = 0;
+    for _ in 0..3 {
+        // It is killed while further increments are under way.
+        let mut connection = Connection::open(cluster.address(1)).await.unwrap();
+        (0..5_000).for_each(|_| connection.push([&b"INCR"[..], b"count"].into_iter()));
+        connection.send().await.unwrap();
+        count = connection
+            .receive(|it| it.to_string()[1..].parse().unwrap())
+            .await
+            .unwrap();
+        cluster.kill(1).await.unwrap();
+        while let Ok(answer) = connection.receive(|it| it.to_string()).await {
+            count = answer[1..].parse().unwrap();
+        }
+        cluster.restart(1).await.unwrap();
+        let stored: u64 = cluster
+            .ask(1, &["GET", "count"])
+            .await
+            .unwrap()
+            .parse()
+            .unwrap();
+        assert!(stored >= count, "{stored} of {count}");
+        count = stored;
+    }
+    cluster.cut(&[]);
+    comes_true(&cluster, 0, &format!("GET count -> {count}")).await;
+}
+
+#[tokio::test]
+async fn keys_have_three_copies_while_nodes_join_leave_and_are_cut_off() {
+    let mut cluster = start(3).await;
+    let keys = |prefix: &str| {
+        (0..40)
+            .map(|it| format!("{prefix}{it} "))
+            .collect::<String>()
+    };
+    let pairs = |prefix: &str| {
+        (0..40)
+            .map(|it| format!("{prefix}{it} {prefix}{it} "))
+            .collect::<String>()
+    };
+    let all = |prefix: &str| format!("MGET {0} -> {0}", keys(prefix));
+    talk(&cluster, 0, &format!("MSET {} -> +OK", pairs("early"))).await;
+    for _ in 0..2 {
+        cluster.add().await.unwrap();
+    }
+    comes_true(&cluster, 4, &all("early")).await;
+    let held: u32 = cluster.ask(4, &["DBSIZE"]).await.unwrap()[1..]
+        .parse()
+        .unwrap();
+    assert!(
+        (15..35).contains(&held),
+        "three fifths of 40 keys, and not {held}"
+    );
+
+    // Alone, it takes keys that it does not own.
+    cluster.cut(&[4]);
+    let is_alone = |nodes: &str| nodes.matches("unreachable").count() == 4;
+    cluster.wait(4, &["MESH.NODES"], is_alone).await.unwrap();
+    talk(&cluster, 4, &format!("MSET {} -> +OK", pairs("late"))).await;
+    cluster.cut(&[]);
+    talk(&cluster, 1, "MESH.REMOVE 1 -> +OK\nMESH.REMOVE 5 -> +OK").await;
+    for index in 1..4 {
+        comes_true(&cluster, index, "DBSIZE -> :80").await;
+    }
+    comes_true(&cluster, 0, &all("late")).await;
+}
+
+#[tokio::test]
+async fn a_directory_and_an_id_belong_together() {
+    let mut cluster = start(2).await;
+    let serve = |id: &str, directory: &Path, listen: &str| {
+        let mut command = Command::new(PROGRAM);
+        command.args([
+            "serve",
+            "--exit-with-stdin",
+            "--id",
+            id,
+            "--listen",
+            listen,
+            "--peer-listen",
+            "127.0.0.1:0",
+        ]);
+        let output = command
+            .arg("--dir")
+            .arg(directory)
+            .stdin(Stdio::null())
+            .output()
+            .unwrap();
+        assert!(!output.status.success());
+        String::from_utf8(output.stderr).unwrap()
+    };
+    let directory = cluster.directory(1);
+    assert!(serve("2", &directory, "127.0.0.1:0").contains("another process uses it"));
+    cluster.kill(1).await.unwrap();
+    assert!(serve("3", &directory, "127.0.0.1:0").contains("belongs to node 2"));
+    assert!(serve("17", &directory, "127.0.0.1:0").contains("from 1 to 16"));
+    assert!(serve("2", &directory, "0.0.0.0:0").contains("add --insecure"));
+    fs::remove_dir_all(directory).unwrap();
+    let refused = cluster.restart(1).await.unwrap_err().to_string();
+    assert!(refused.contains("the id 2 is taken"), "{refused}");
+}
+
+/// The half with kv runs if that program is built, as it is when the whole workspace is tested.
+#[test]
+fn the_demonstration_loses_nothing_and_shows_the_conflicts() {
+    let mut command = Command::new(PROGRAM);
+    let output = command
+        .args(["demo", "--seconds", "1"])
+        .stdin(Stdio::null())
+        .output()
+        .unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        output.status.success(),
+        "{text}\n{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    let conflicts = text
+        .lines()
+        .find_map(|it| it.strip_prefix("  keys in conflict"));
+    let conflicts: Vec<_> = conflicts.unwrap().split_whitespace().collect();
+    let has_kv = Path::new(PROGRAM).with_file_name("kv").is_file();
+    assert_eq!(conflicts, ["10", "0"][..1 + usize::from(has_kv)], "{text}");
+    assert!(
+        text.lines().all(|line| line.chars().count() <= 80),
+        "{text}"
+    );
+}
