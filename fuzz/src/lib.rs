@@ -14,6 +14,7 @@
 //! | [`service_calls`] | rules, then what becomes of calls to a service | nothing is sent too late, no timer runs for ever, what is shared says the same |
 //! | [`coordination_calls`] | what happens to locks, transactions, elections and deadlocks | what is refused changes nothing; no decision is taken back, no timer runs for ever |
 //! | [`replica_exchanges`] | changes, states and deltas of CRDTs; frames of a reconciliation | joins keep their laws; what is refused changes nothing; honest frames give exactly the difference |
+//! | [`replication_calls`] | what happens to quorum registers, a chain and a causal broadcast | what is refused changes nothing; no timer runs for ever, no machine says more than its bound |
 //! | [`session_table`] | a table, and commands of sessions | nothing is executed twice, or for another's nonce; a snapshot changes nothing, an enlarged table no answer |
 //! | [`paxos_frames`] | operations on a group that agrees on a log | nobody panics or talks without end; an honest group decides the same |
 //! | [`paxos_messages`] | messages to a synod and a register | the same, and each message has one form |
@@ -58,6 +59,7 @@ mod raft_restore;
 mod raft_values;
 mod raft_window;
 mod replica_exchanges;
+mod replication_calls;
 mod service_calls;
 mod session_table;
 mod swim_frames;
@@ -77,6 +79,7 @@ pub use raft_restore::raft_restore;
 pub use raft_values::raft_values;
 pub use raft_window::raft_window;
 pub use replica_exchanges::replica_exchanges;
+pub use replication_calls::replication_calls;
 pub use service_calls::service_calls;
 pub use session_table::session_table;
 pub use swim_frames::swim_frames;

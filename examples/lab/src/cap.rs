@@ -100,6 +100,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--seed 2: which of these numbers change, and which cannot?",
         ],
     );
+    say("\nThe same with real processes, and with conflicts kept instead of lost:");
+    say("  cargo run --release --bin mesh -- demo");
     draw(arguments, &quorum, &at_once)?;
     say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())

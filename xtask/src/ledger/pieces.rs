@@ -15,6 +15,7 @@ mod pbft_core;
 mod quorum;
 mod raft_core;
 mod raft_driver;
+mod replication_copies;
 mod replication_crdt;
 mod resilience_core;
 
@@ -86,6 +87,7 @@ pub(super) fn pieces() -> impl Iterator<Item = &'static Piece> + Clone {
         resilience_core::PIECES,
         coordination_core::PIECES,
         replication_crdt::PIECES,
+        replication_copies::PIECES,
     ];
     crates.into_iter().flatten()
 }
