@@ -60,14 +60,13 @@ impl<'a> Frame<'a> {
     }
 
     /// Reads in place. A frame has room for the longest message, and moving it would cost more than reading a vote.
-    #[inline(never)]
+    #[inline]
     pub(crate) fn read(&mut self, bytes: &'a [u8]) -> Option<()> {
         (self.tagged, self.tag) = bytes.split_last_chunk()?;
         let mut rest = Reader(self.tagged);
         let [a, b, c, d, kind] = *rest.array()?;
         (self.from, self.to) = (read_party([a, b])?, read_party([c, d])?);
-        read_message(kind, &mut rest, &mut self.message)?;
-        rest.0.is_empty().then_some(())
+        read_message(kind, rest, &mut self.message)
     }
 
     /// Writes a frame with the keys of its sender; `None` if it does not fit.
@@ -167,27 +166,36 @@ fn read_party(bytes: [u8; 2]) -> Option<Party> {
     }
 }
 
-fn read_message<'a>(kind: u8, from: &mut Reader<'a>, into: &mut Message<'a>) -> Option<()> {
+/// Most frames are votes, so they have a short way.
+#[inline]
+fn read_message<'a>(kind: u8, mut from: Reader<'a>, into: &mut Message<'a>) -> Option<()> {
+    if kind != kind::PREPARE && kind != kind::COMMIT {
+        return read_other(kind, from, into);
+    }
+    let mut slot = Reader(from.array::<SLOT_BYTES>()?);
+    let (view, sequence, digest) = (slot.view()?, slot.sequence()?, Digest(*slot.array()?));
+    if kind == kind::COMMIT {
+        *into = Message::Commit {
+            view,
+            sequence,
+            digest,
+        };
+    } else {
+        let vote = Vote::from_bytes(from.array()?);
+        *into = Message::Prepare {
+            view,
+            sequence,
+            digest,
+            vote,
+        };
+    }
+    from.0.is_empty().then_some(())
+}
+
+#[inline(never)]
+fn read_other<'a>(kind: u8, mut from: Reader<'a>, into: &mut Message<'a>) -> Option<()> {
+    let from = &mut from;
     match kind {
-        kind::PREPARE | kind::COMMIT => {
-            let mut slot = Reader(from.array::<SLOT_BYTES>()?);
-            let (view, sequence, digest) = (slot.view()?, slot.sequence()?, Digest(*slot.array()?));
-            if kind == kind::COMMIT {
-                *into = Message::Commit {
-                    view,
-                    sequence,
-                    digest,
-                };
-            } else {
-                let vote = Vote::from_bytes(from.array()?);
-                *into = Message::Prepare {
-                    view,
-                    sequence,
-                    digest,
-                    vote,
-                };
-            }
-        }
         kind::REQUEST => *into = Message::Request(Request::read(from)?),
         kind::REPLY => {
             *into = Message::Reply {
@@ -240,7 +248,7 @@ fn read_message<'a>(kind: u8, from: &mut Reader<'a>, into: &mut Message<'a>) -> 
         kind::EVIDENCE => *into = Message::Evidence(Evidence::read(from)?),
         _ => return None,
     }
-    Some(())
+    from.0.is_empty().then_some(())
 }
 
 fn read_status(from: &mut Reader<'_>) -> Option<Status> {

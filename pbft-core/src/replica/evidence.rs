@@ -6,7 +6,7 @@
 use super::Replica;
 use super::slot::Slot;
 use crate::members::Set;
-use crate::{Digest, Evidence, Keys, Sequence, Vote};
+use crate::{Digest, Evidence, Keys, Sequence, Signature, Vote};
 
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
@@ -38,25 +38,23 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         digest: &Digest,
         vote: &Vote,
     ) -> bool {
-        let earlier = self.slot(sequence).and_then(|slot| {
-            let other = slot.digest.filter(|other| other != digest)?;
-            Some((
-                other,
-                Vote::from_bytes(slot.vote(vote.signer, self.view)?).signature,
-            ))
+        let slot = self.slot(sequence);
+        let other = slot.and_then(|slot| slot.digest.as_ref().filter(|other| *other != digest));
+        let Some((other, [_, signature @ ..])) =
+            other.and_then(|other| Some((other, slot?.vote(vote.signer, self.view)?)))
+        else {
+            return false;
+        };
+        self.convict(&Evidence {
+            liar: vote.signer,
+            view: self.view,
+            sequence,
+            votes: [(*other, Signature(*signature)), (*digest, vote.signature)],
         });
-        if let Some(earlier) = earlier {
-            let votes = [earlier, (*digest, vote.signature)];
-            self.convict(&Evidence {
-                liar: vote.signer,
-                view: self.view,
-                sequence,
-                votes,
-            });
-        }
-        earlier.is_some()
+        true
     }
 
+    #[cold]
     pub(super) fn convict(&mut self, evidence: &Evidence) {
         if self.can_convict(evidence.liar)
             && let Some(place) = self.evidence.iter_mut().find(|it| it.is_none())

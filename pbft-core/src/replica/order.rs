@@ -202,7 +202,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     pub(super) fn on_commit(&mut self, from: u8, sequence: Sequence, digest: &Digest) {
         if let Some(slot) = self.slot_mut(sequence) {
-            slot.digest = Some(*digest);
+            slot.digest.get_or_insert(*digest);
             slot.commits.insert(from);
             self.maybe_decide(sequence);
         }

@@ -176,10 +176,15 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             let place = core::num::NonZeroU64::new(ready)?.trailing_zeros();
             let slot = self.slots.get_mut(place as usize)?;
             let mut owed = Say::ALL.into_iter().zip(&mut slot.owed);
-            if let Some((to, say)) = owed.find_map(|(say, to)| Some((to.pop()?, say))) {
+            let next = owed
+                .find(|(_, to)| !to.is_empty())
+                .and_then(|(say, to)| Some((to.pop()?, say)));
+            if slot.owed.iter().fold(0, |all, to| all | to.0) == 0 {
+                self.owed.slots &= !(1 << place);
+            }
+            if let Some((to, say)) = next {
                 return Some((to, Next::Slot(self.sequence_at(place), say)));
             }
-            self.owed.slots &= !(1 << place);
         }
     }
 

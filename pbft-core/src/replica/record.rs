@@ -84,14 +84,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     ///
     /// See [`RestoreError`].
     pub fn finish<S: Service>(
-        self,
+        mut self,
         now: Instant,
         state: &Replicated<S, C, B>,
     ) -> Result<Replica<K, F, W, C, B>, RestoreError> {
-        let Recovery {
-            mut replica, error, ..
-        } = self;
-        error.map_or(Ok(()), Err)?;
+        let replica = &mut self.replica;
+        self.error.map_or(Ok(()), Err)?;
         if replica
             .stable()
             .is_some_and(|it| it != state.checkpoint(it.sequence, &replica.keys))
@@ -101,7 +99,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         replica.begin(now);
         replica.take_sessions(state);
         replica.resume();
-        Ok(replica)
+        Ok(self.replica)
     }
 
     fn read_record(&mut self, from: &mut Reader<'_>) -> Result<(), RestoreError> {

@@ -90,7 +90,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         status
     }
 
-    #[inline(never)]
+    #[cold]
     pub(super) fn on_status(&mut self, from: u8, status: &Status) {
         self.on_view_seen(from, status.view);
         let to = Set::one(from);
@@ -142,6 +142,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// This is how a member follows that has missed a proposal or has left the view: f + 1 members include an honest one.
+    #[cold]
     pub(super) fn on_decided(
         &mut self,
         from: u8,

@@ -119,6 +119,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Admit::only_if(checkpoint.sequence > self.low() && !is_settled && is_wanted)
     }
 
+    #[cold]
     pub(super) fn on_stable(&mut self, from: u8, checkpoint: Checkpoint, quorum: Quorum<'_>) {
         let had_target = self.proven.is_some();
         self.proven = Some(Proven {
@@ -176,6 +177,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         is_next && has_room && self.target().is_some_and(fits)
     }
 
+    #[cold]
     pub(super) fn on_part<'a>(&mut self, bytes: &'a [u8]) -> Option<Errand<'a>> {
         let (checkpoint, offset) = (self.target()?, self.transfer.offset);
         let end = offset.saturating_add(bytes.len() as u64);

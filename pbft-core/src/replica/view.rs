@@ -203,6 +203,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// A view change has come to the primary, or from it as a piece of the new view.
+    #[cold]
     pub(super) fn on_change(&mut self, change: &ViewChange<'_>) {
         self.changes.set(change.vote.signer, Change::new(change));
         self.basis.insert(change.vote.signer);
@@ -213,6 +214,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
+    #[cold]
     pub(super) fn on_certificate(
         &mut self,
         sequence: Sequence,
