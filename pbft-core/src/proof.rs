@@ -180,6 +180,23 @@ pub struct Evidence {
 }
 
 impl Evidence {
+    /// Inlined, this makes the compiler link `memmove`, which has 1.5 KB on a Cortex-M.
+    #[inline(never)]
+    pub(crate) const fn new(
+        (view, sequence): (View, Sequence),
+        one: &Digest,
+        [_, earlier @ ..]: &RawVote,
+        other: &Digest,
+        later: &Vote,
+    ) -> Evidence {
+        Evidence {
+            liar: later.signer,
+            view,
+            sequence,
+            votes: [(*one, Signature(*earlier)), (*other, later.signature)],
+        }
+    }
+
     /// Whether it proves the lie.
     pub fn is_proof(&self, group: Group, verifier: &impl Verifier) -> bool {
         let is_signed = |(digest, signature): &(Digest, Signature)| {

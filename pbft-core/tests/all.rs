@@ -7,6 +7,7 @@ mod laws;
 mod liar;
 mod medium;
 mod member;
+mod rules;
 mod search;
 mod stage;
 mod stories;

@@ -6,7 +6,7 @@
 use super::Replica;
 use super::slot::Slot;
 use crate::members::Set;
-use crate::{Digest, Evidence, Keys, Sequence, Signature, Vote};
+use crate::{Digest, Evidence, Keys, Sequence, Vote};
 
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
@@ -38,19 +38,20 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         digest: &Digest,
         vote: &Vote,
     ) -> bool {
-        let slot = self.slot(sequence);
-        let other = slot.and_then(|slot| slot.digest.as_ref().filter(|other| *other != digest));
-        let Some((other, [_, signature @ ..])) =
-            other.and_then(|other| Some((other, slot?.vote(vote.signer, self.view)?)))
-        else {
+        let earlier = self.slot(sequence).and_then(|slot| {
+            let other = slot.digest.as_ref().filter(|other| *other != digest)?;
+            Some((other, slot.vote(vote.signer, self.view)?))
+        });
+        let Some((other, earlier)) = earlier else {
             return false;
         };
-        self.convict(&Evidence {
-            liar: vote.signer,
-            view: self.view,
-            sequence,
-            votes: [(*other, Signature(*signature)), (*digest, vote.signature)],
-        });
+        self.convict(&Evidence::new(
+            (self.view, sequence),
+            other,
+            earlier,
+            digest,
+            vote,
+        ));
         true
     }
 
