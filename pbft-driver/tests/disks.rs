@@ -1,0 +1,157 @@
+//! The disks of `raft-driver` keep a member's journal and snapshots: those that it has saved, and those that it has fetched.
+
+use std::cell::RefCell;
+
+use embedded_storage::nor_flash::{ErrorType, NorFlash, NorFlashErrorKind, ReadNorFlash};
+use pbft_core::{Config, Group, Instant, Message, Party, Request, Service};
+use pbft_driver::{Node, Output, Saved};
+use raft_driver::{Disk, Files, Flash};
+
+use self::keys::Toy;
+
+#[expect(dead_code, reason = "the tests of pbft-core use the rest")]
+#[path = "../../pbft-core/tests/keys.rs"]
+mod keys;
+
+/// All commands, one behind the other. A snapshot of ten needs several frames.
+#[derive(Default)]
+struct Tape(Vec<u8>);
+
+impl Service for Tape {
+    fn execute(&mut self, _: u16, command: &[u8], _: &mut [u8]) -> usize {
+        self.0.extend(command.repeat(100));
+        0
+    }
+
+    fn save(&self, out: &mut impl FnMut(&[u8])) {
+        out(&self.0);
+    }
+
+    fn load(read: &mut impl FnMut(&mut [u8]) -> Option<()>) -> Option<Self> {
+        let mut byte = [0];
+        Some(Tape(
+            std::iter::from_fn(|| read(&mut byte).map(|()| byte[0])).collect(),
+        ))
+    }
+}
+
+type Member<D> = Node<Tape, D, Toy, Vec<u8>, 1, 4, 1, 1>;
+
+/// Carries frames among these members until none is left.
+fn settle<D: Disk<Saved<Tape, 1, 1>>>(
+    members: &mut [Member<D>],
+    mut frames: Vec<(Party, Vec<u8>)>,
+) {
+    loop {
+        let arrived = std::mem::take(&mut frames);
+        let out = &mut |output: Output<'_>| {
+            if let Output::Send(to, frame) = output {
+                frames.push((to, frame.to_vec()));
+            }
+        };
+        for (me, member) in (0..).zip(&mut *members) {
+            for (_, frame) in arrived.iter().filter(|(to, _)| *to == Party::Member(me)) {
+                member.handle_frame(Instant::ZERO, frame, out).unwrap();
+            }
+            member.serve(Instant::ZERO, out).unwrap();
+        }
+        if frames.is_empty() {
+            return;
+        }
+    }
+}
+
+fn saves_fetches_and_restarts<D: Disk<Saved<Tape, 1, 1>>>(disk: impl Fn(u8) -> D) {
+    let (group, client) = (Group::new(1, 4).unwrap(), Toy::client(0));
+    let start = |me| {
+        let buffer = vec![0; Member::<D>::BUFFER_BYTES];
+        Member::start(
+            Config::new(group, me),
+            Toy::member(me),
+            disk(me),
+            buffer,
+            0,
+            Instant::ZERO,
+        )
+        .unwrap()
+    };
+    let mut members: Vec<_> = (0..3).map(start).collect();
+    for number in 1..=11 {
+        let (command, primary) = ([number], Party::Member(0));
+        let request = Message::Request(Request::new(group, &client, 0, number.into(), &command));
+        settle(
+            &mut members,
+            vec![(primary, client.frame(group, primary, &request))],
+        );
+    }
+    let expected: Vec<u8> = (1..=11).flat_map(|number| [number; 100]).collect();
+    members.push(start(3));
+    settle(&mut members, Vec::new());
+    assert_eq!(members[3].state().service().0, expected);
+
+    members.clear();
+    members.extend((0..4).map(start));
+    assert!(
+        members
+            .iter()
+            .all(|it| it.state().service().0 == expected[..1_000])
+    );
+    settle(&mut members, Vec::new());
+    assert!(
+        members[..3]
+            .iter()
+            .all(|it| it.state().service().0 == expected)
+    );
+}
+
+#[test]
+fn on_files() {
+    let directory = tempfile::tempdir().unwrap();
+    saves_fetches_and_restarts(|me| Files::open(directory.path().join(me.to_string())).unwrap());
+}
+
+#[test]
+fn on_flash() {
+    let chips = [(); 4].map(|()| RefCell::new(vec![0xff; 6 * Chip::ERASE_SIZE]));
+    saves_fetches_and_restarts(|me| {
+        Flash::<_, _, 1_024>::new(Chip(&chips[usize::from(me)]), [0; 2_048])
+    });
+}
+
+struct Chip<'a>(&'a RefCell<Vec<u8>>);
+
+impl ErrorType for Chip<'_> {
+    type Error = NorFlashErrorKind;
+}
+
+impl ReadNorFlash for Chip<'_> {
+    const READ_SIZE: usize = 1;
+
+    fn read(&mut self, from: u32, bytes: &mut [u8]) -> Result<(), Self::Error> {
+        bytes.copy_from_slice(&self.0.borrow()[from as usize..][..bytes.len()]);
+        Ok(())
+    }
+
+    fn capacity(&self) -> usize {
+        self.0.borrow().len()
+    }
+}
+
+impl NorFlash for Chip<'_> {
+    const WRITE_SIZE: usize = 4;
+    const ERASE_SIZE: usize = 4_096;
+
+    fn erase(&mut self, from: u32, to: u32) -> Result<(), Self::Error> {
+        self.0.borrow_mut()[from as usize..to as usize].fill(0xff);
+        Ok(())
+    }
+
+    fn write(&mut self, to: u32, bytes: &[u8]) -> Result<(), Self::Error> {
+        let cells = &mut self.0.borrow_mut()[to as usize..];
+        cells
+            .iter_mut()
+            .zip(bytes)
+            .for_each(|(cell, byte)| *cell &= byte);
+        Ok(())
+    }
+}
