@@ -19,6 +19,7 @@
 //! | [`paxos_frames`] | operations on a group that agrees on a log | nobody panics or talks without end; an honest group decides the same |
 //! | [`paxos_messages`] | messages to a synod and a register | the same, and each message has one form |
 //! | [`paxos_journal`] | a journal, then operations | it is refused or taken, and what is taken works |
+//! | [`pbft_frames`] | operations on a group of four in which one member lies, and damaged journals | the honest members agree all the same; what is refused changes nothing |
 //! | [`quorum_sets`] | voters, votes, indexes | counting on fingers says the same |
 //! | [`clock_stamps`] | stamps and versions | they are read or refused, have one form, and spoil no clock |
 //! | [`clock_values`] | operations on clocks | numbers of unlimited size say the same |
@@ -54,6 +55,7 @@ mod host;
 mod invent;
 mod kv_resp;
 mod paxos;
+mod pbft_frames;
 mod quorum_sets;
 mod raft_restore;
 mod raft_values;
@@ -74,6 +76,7 @@ pub use coordination_calls::coordination_calls;
 pub use driver_letters::driver_letters;
 pub use kv_resp::kv_resp;
 pub use paxos::{paxos_frames, paxos_journal, paxos_messages};
+pub use pbft_frames::pbft_frames;
 pub use quorum_sets::quorum_sets;
 pub use raft_restore::raft_restore;
 pub use raft_values::raft_values;
