@@ -20,11 +20,12 @@ const PACKAGES: [&str; 4] = ["rustc-web", "rust-web-src", "rust-web-llvm", "lld-
 
 /// What has to be the same everywhere, as functions without a standard library: the bytes of values, the owners of keys, the
 /// times of calls, who gets a lock, what replicas end with.
-const VECTORS: [&str; 6] = [
+const VECTORS: [&str; 7] = [
     "clocks/tests/golden/vectors.rs",
     "hashring/tests/golden/vectors.rs",
     "resilience-core/tests/golden/vectors.rs",
     "coordination-core/tests/golden/vectors.rs",
+    "pbft-core/tests/golden/vectors.rs",
     "replication-core/tests/golden/vectors.rs",
     "replication-core/tests/golden/copies.rs",
 ];
@@ -79,12 +80,13 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     let crates = ["clocks", "hashring", "resilience-core", "coordination-core"];
     let [clocks, hashring, resilience, coordination] = crates.map(|name| context.root.join(name));
     let [quorum, replication] = ["quorum", "replication-core"].map(|name| context.root.join(name));
+    let pbft = context.root.join("pbft-core");
     scratch.write(
         "Cargo.toml",
         &format!(
             "{MANIFEST}[dependencies]\nhashring.path = {hashring:?}\nresilience-core.path = {resilience:?}\n\
              coordination-core = {{ path = {coordination:?}, features = [\"lock\", \"paxos\"] }}\n\
-             quorum.path = {quorum:?}\n\
+             quorum.path = {quorum:?}\npbft-core.path = {pbft:?}\n\
              replication-core = {{ path = {replication:?}, features = [\"crdt\", \"reconcile\", \"quorum_register\", \"chain\", \"causal\"] }}\n\
              clocks = {{ path = {clocks:?}, features = [{}] }}\n",
             r#""lamport", "vector", "version", "itc", "sync""#

@@ -16,6 +16,8 @@ mod copy_vectors;
 mod group;
 #[path = "../../../../hashring/tests/golden/vectors.rs"]
 mod key_vectors;
+#[path = "../../../../pbft-core/tests/golden/vectors.rs"]
+mod liar_vectors;
 mod members;
 mod presence;
 mod register;
@@ -26,9 +28,12 @@ mod rules;
 /// What a chapter shows, and how it goes.
 type Chapter = (&'static str, fn() -> Result<(), &'static str>);
 
-const CHAPTERS: [Chapter; 10] = [
+const CHAPTERS: [Chapter; 11] = [
     ("raft-core: three nodes lose a leader and agree", group::run),
     ("paxos-core: three members count together", register::run),
+    ("pbft-core: a member exposes and replaces a liar", || {
+        hold(liar_vectors::check)
+    }),
     (
         "membership-core: three devices notice that one is silent",
         presence::run,
