@@ -127,7 +127,7 @@ impl Cluster {
         }
     }
 
-    /// Says who got a frame.
+    /// Says which members got a frame.
     fn turn(&mut self, at: usize) -> u32 {
         let (replica, state) = &mut self.members[at];
         loop {

@@ -252,21 +252,18 @@ impl Process for Member {
 
     fn handle(&mut self, now: Instant, input: Input<'_, Wish>, out: &mut Out<Fact>) {
         self.has_work = true;
-        let now = self.plan.script.map_or(now, |_| Instant::ZERO);
+        let script = self.plan.script;
+        let now = script.map_or(now, |_| Instant::ZERO);
         match (&mut self.role, input) {
             (Role::Client(..), input) => self.ask(now, input, out),
             (Role::Honest(node), Input::Written(file, is_stored)) => {
                 node.disk().handle_written(file, is_stored)
             }
             (Role::Honest(node), Input::Wish(Wish::Suspect)) => node.suspect(now),
-            (Role::Honest(node), Input::Packet(_, frame)) => {
-                if self
-                    .plan
-                    .script
-                    .is_none_or(|script| script.delivers(node.replica(), frame))
-                {
-                    self.drive(now, Some(frame), out);
-                }
+            (Role::Honest(node), Input::Packet(_, frame))
+                if script.is_none_or(|script| script.delivers(node.replica(), frame)) =>
+            {
+                self.drive(now, Some(frame), out);
             }
             (Role::Liar(liar), Input::Packet(_, frame)) => {
                 liar.hear(now, frame, &self.plan.order[..self.plan.liars])

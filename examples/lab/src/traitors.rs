@@ -132,7 +132,7 @@ fn stacked(pictures: &[String]) -> String {
     let (mut width, mut height, mut parts) = (0, 0, String::new());
     for picture in pictures {
         let size = picture
-            .split('\'')
+            .split('"')
             .skip_while(|it| !it.ends_with("viewBox="))
             .nth(1)
             .unwrap_or("");

@@ -4,7 +4,7 @@ use pbft_core::Service;
 
 /// What the vault holds at first.
 pub(crate) const FORTUNE: u32 = 1_000;
-/// Who can be paid. The clerk never pays the last one.
+/// The payees. The clerk never pays the last one.
 pub(crate) const PAYEES: [&str; 4] = ["baker", "mason", "weaver", "thief"];
 /// The results of a payment.
 pub(crate) const RELEASED: &[u8] = b"released";

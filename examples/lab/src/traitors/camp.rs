@@ -1,4 +1,4 @@
-//! Who is a traitor, who is told what, and how it ends.
+//! The traitors, the orders that they give, and how it ends.
 
 use std::ops::Range;
 

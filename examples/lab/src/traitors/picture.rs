@@ -1,4 +1,4 @@
-//! Who says what to whom: as a picture, and as text. The kit's own text is wider than a terminal for four lanes.
+//! The messages, as a picture, and as text. The kit's own text is wider than a terminal for four lanes.
 
 use proof_kit::draw::{Cause, Diagram, PENS};
 
