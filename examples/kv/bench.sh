@@ -81,7 +81,7 @@ if [ "${1:-}" = memory ]; then
     until [ "$(redis-cli -p $((base + id)) dbsize)" = 1000000 ]; do sleep 0.1; done
   done
   # A snapshot that is being written comes to its end.
-  sleep 5
+  while sleep 3 && compgen -G "$directory/n*/saving.tmp" >/dev/null; do :; done
   printf '%-20s%10s%10s%10s\n' "MiB" now ratio "at most"
   for place in 3 0 1 2; do resident "${processes[$place]}"; done |
     awk 'NR == 1 { floor = $1 } { printf "%-20s%10d%10.2f%10d\n", NR == 1 ? "redis-server" : "kv, node " NR - 1, $1, $1 / floor, $2 }'

@@ -19,7 +19,7 @@
 //! A file counts as one with those in the folder of its name. None uses what stands behind it in this list:
 //!
 //! ```text
-//! values and tools   backlog complaints files glob outbox protocol tls version watch endpoint protection stream timestamp port
+//! values and tools   allocator backlog complaints files glob outbox protocol tls version watch endpoint protection stream timestamp port
 //! what is agreed on  operation command store answer transaction archive
 //! around the log     storage transport settings slots pubsub script session clients
 //! clients of others  demo access overview backup storm
@@ -30,6 +30,7 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
+pub mod allocator;
 pub mod answer;
 pub mod archive;
 pub mod backlog;

@@ -336,6 +336,9 @@ struct Storm {
 fn main() -> ExitCode {
     proof_kit::pipe::end_with_reader();
     let arguments = Arguments::parse();
+    if matches!(arguments.command, Command::Serve { .. }) {
+        kv::allocator::fix_bounds();
+    }
     let is_colourless = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     tracing_subscriber::fmt()
         .with_env_filter(

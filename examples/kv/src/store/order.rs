@@ -5,16 +5,11 @@
 
 use super::entry::Entry;
 
-/// The list asks for at least this much memory, of which it touches only what it needs. The allocator of glibc gives such a block back
-/// to the system when it is freed. After a smaller one it would keep twice that size for good.
-const RESERVED_BYTES: usize = 33 * 1024 * 1024;
-
 const STEP: usize = size_of::<u64>();
 
 /// The entries in ascending order, each behind a number that means nothing any more.
 pub(super) fn by_key<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<(u64, &'a Entry)> {
-    let mut list = Vec::with_capacity(RESERVED_BYTES / size_of::<(u64, &Entry)>());
-    list.extend(entries.map(|entry| (0, entry)));
+    let mut list: Vec<_> = entries.map(|entry| (0, entry)).collect();
     // Parts of the list whose keys agree in so many bytes.
     let mut open = vec![(0..list.len(), 0)];
     while let Some((range, depth)) = open.pop() {

@@ -1,0 +1,32 @@
+//! Lets the allocator of glibc give large blocks back to the system.
+//!
+//! At first glibc does so with every block above 128 KiB. But when such a block is freed, it raises that bound to the block's size, and
+//! keeps up to twice as much for each thread. A server needs a few large blocks whenever it saves its map, and would hold some tens of
+//! megabytes for good. Safe Rust can fix the bound only through the environment of a program that starts.
+
+use std::env;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+const BOUNDS: [&str; 2] = ["MALLOC_MMAP_THRESHOLD_", "MALLOC_TRIM_THRESHOLD_"];
+
+/// Above the longest value and the usual record of the journal, whose memory is better used again.
+const BOUND_BYTES: usize = 2 * 1024 * 1024;
+
+/// Starts this program again in the same process, with fixed bounds, unless the environment has one. Call it before anything else
+/// is done. If that fails, the program goes on as it is.
+pub fn fix_bounds() {
+    let is_glibc = cfg!(all(target_os = "linux", target_env = "gnu"));
+    if !is_glibc || BOUNDS.iter().any(|name| env::var_os(name).is_some()) {
+        return;
+    }
+    let mut words = env::args_os();
+    if let (Ok(program), Some(name)) = (env::current_exe(), words.next()) {
+        let bounds = BOUNDS.map(|name| (name, BOUND_BYTES.to_string()));
+        let _ = Command::new(program)
+            .arg0(name)
+            .args(words)
+            .envs(bounds)
+            .exec();
+    }
+}
