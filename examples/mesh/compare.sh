@@ -44,35 +44,44 @@ await $((base + 1)) mesh.nodes level 2
 # The processor time of a store's three processes, in hundredths of a second.
 ticks() { for process in ${processes[$1]}; do cat "/proc/$process/stat"; done | awk '{ sum += $14 + $15 } END { print sum }'; }
 
-# One run. The clock stops when the last write can be read at every node, so a backlog of copies counts.
+# One run of three clients with 16 connections each. They write at the leader of kv, and at one node of mesh or at all three.
+# The clock stops when the last writes can be read at every node, so a backlog of copies counts.
 run() {
-  local store="$1" depth="$2" requests="$3" first=$base port=$((base + 1))
-  if [ "$store" = kv ]; then
-    first=$((base + 20))
-    port=$((first + $(redis-cli -p $((first + 1)) info raft | tr -d '\r' | sed -n 's/^raft_leader_id://p')))
-  fi
+  local store="$1" nodes="$2" depth="$3" each="$4" first=$base ports=() clients=() leader
+  [ "$store" = kv ] && first=$((base + 20))
+  leader="$(redis-cli -p $((base + 21)) info raft | tr -d '\r' | sed -n 's/^raft_leader_id://p')"
+  for client in 0 1 2; do
+    if [ "$store" = kv ]; then ports+=($((first + leader))); else ports+=($((first + 1 + client % nodes))); fi
+  done
   local before start mark="$RANDOM$RANDOM"
   before="$(ticks "$store")" start="$(date +%s%N)"
-  redis-benchmark -p "$port" -t set -r 100000 -c 50 -P "$depth" -d 64 -n "$requests" --csv >/dev/null 2>"$directory/run.log" ||
-    { cat "$directory/run.log" >&2; exit 1; }
-  redis-cli -p "$port" set mark "$mark" >/dev/null
-  for id in 1 2 3; do
-    until printf 'readonly\nget mark\n' | redis-cli -p $((first + id)) | grep -q "^$mark"; do sleep 0.01; done
+  for client in 0 1 2; do
+    { redis-benchmark -p "${ports[client]}" -t set -r 100000 -c 16 -P "$depth" -d 64 -n "$each" --csv &&
+      redis-cli -p "${ports[client]}" set "mark$client" "$mark"; } >"$directory/client$client.log" 2>&1 &
+    clients+=($!)
   done
-  echo "$((requests * 1000000000 / ($(date +%s%N) - start))) $((($(ticks "$store") - before) * 10000000 / requests))"
+  for client in "${clients[@]}"; do wait "$client" || { cat "$directory"/client*.log >&2; exit 1; }; done
+  for id in 1 2 3; do
+    until [ "$(printf 'readonly\nmget mark0 mark1 mark2\n' | redis-cli -p $((first + id)) | grep -c "^$mark")" = 3 ]; do sleep 0.01; done
+  done
+  echo "$((3 * each * 1000000000 / ($(date +%s%N) - start))) $((($(ticks "$store") - before) * 10000000 / (3 * each)))"
 }
 
 median() { cut -d' ' -f"$2" "$directory/$1" | sort -n | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
 
-echo "SET of 64 bytes on 50 connections, medians"
-printf '%9s %28s %30s\n' "" "writes per second" "ns of processor for each"
-printf '%9s %10s %10s %6s %12s %10s %6s\n' "in flight" mesh kv ratio mesh kv ratio
+echo "SET of 64 bytes on 48 connections, medians"
+printf '%-20s %26s %30s\n' "" "writes per second" "ns of processor for each"
+printf '%9s %10s %9s %9s %6s %13s %9s %6s\n' "in flight" "mesh nodes" mesh kv ratio mesh kv ratio
 for depth in 16 1; do
-  requests="${REQUESTS:-1000000}"
-  [ "$depth" = 1 ] && requests=$((requests / 10))
+  each=$((${REQUESTS:-900000} / 3))
+  [ "$depth" = 1 ] && each=$((each / 10))
   for _ in $(seq "${RUNS:-5}"); do
-    for store in mesh kv; do run "$store" "$depth" "$requests" >>"$directory/$store-$depth"; done
+    run kv 1 "$depth" "$each" >>"$directory/kv-$depth"
+    for nodes in 1 3; do run mesh "$nodes" "$depth" "$each" >>"$directory/mesh-$depth-$nodes"; done
   done
-  echo "$depth $(median "mesh-$depth" 1) $(median "kv-$depth" 1) $(median "mesh-$depth" 2) $(median "kv-$depth" 2)" |
-    awk '{ printf "%9d %10d %10d %6.1f %12d %10d %6.1f\n", $1, $2, $3, $2 / $3, $4, $5, $5 / $4 }'
+  for nodes in 1 3; do
+    own="mesh-$depth-$nodes"
+    echo "$depth $nodes $(median "$own" 1) $(median "kv-$depth" 1) $(median "$own" 2) $(median "kv-$depth" 2)" |
+      awk '{ printf "%9d %10d %9d %9d %6.1f %13d %9d %6.1f\n", $1, $2, $3, $4, $3 / $4, $5, $6, $6 / $5 }'
+  done
 done

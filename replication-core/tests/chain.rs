@@ -146,6 +146,23 @@ fn a_joining_member_is_not_confirmed_while_its_predecessor_keeps_a_promise() {
 }
 
 #[test]
+fn a_write_from_before_a_change_of_view_proves_nothing() {
+    let (mut nodes, mut view) = three();
+    nodes[0].propose('x').unwrap();
+    let ticket = nodes[0].poll_persist().unwrap().ticket();
+    decide(&mut view, Step::Remove(member(0)), &mut nodes[..1]);
+    decide(&mut view, Step::Append(member(0)), &mut nodes[..1]);
+    nodes[0].handle_persisted(ticket);
+    nodes[0].handle_timeout(at(0));
+    assert_eq!(nodes[0].poll_transmit(), None);
+    let record = nodes[0].poll_persist().unwrap();
+    assert_eq!(
+        (record.view, record.after, record.commands),
+        (view, 0, &[][..])
+    );
+}
+
+#[test]
 fn a_lease_of_an_earlier_life_does_not_count() {
     let view = View::new(&[0, 1].map(member)).unwrap();
     let mut node = Chain::found(config(0), view, at(0));

@@ -49,7 +49,7 @@ pub async fn serve(server: &Server, mut stream: TcpStream) -> io::Result<()> {
                     is_over = shapes.last() == Some(&Shape::Quit);
                 }
                 Err(error) => {
-                    outcomes.push(Outcome::Here(Answer::Error(error.to_string())));
+                    outcomes.push(Outcome::Here(Answer::Error(format!("ERR {error}"))));
                     shapes.push(Shape::One);
                     is_over = true;
                 }

@@ -12,7 +12,7 @@ use tokio::task::LocalSet;
 
 /// An eventually consistent store that speaks the Redis protocol.
 #[derive(Debug, Parser)]
-#[command(version)]
+#[command(version, next_line_help = true)]
 enum Command {
     /// Run a node.
     Serve(server::Options),

@@ -44,10 +44,10 @@ pub struct Options {
     /// Where other nodes reach this one, if not there.
     #[arg(long, value_name = "HOST:PORT")]
     pub peer_announce: Option<String>,
-    /// Where any node of the mesh listens for nodes. Needed at the first start.
+    /// The --peer-listen of any node of the mesh, for the first start.
     #[arg(long, value_name = "HOST:PORT")]
     pub join: Option<String>,
-    /// Listen beyond loopback, although there is no password and no encryption.
+    /// Listen beyond loopback, without password or encryption.
     #[arg(long)]
     pub insecure: bool,
     /// End when standard input closes.
@@ -129,7 +129,9 @@ impl Server {
             match peers::greet(self, contact, None).await {
                 Ok(Ok(_)) => break,
                 Ok(Err(Refused(why))) => bail!("cannot join {contact}: {why}"),
-                Err(why) if !has_complained => eprintln!("mesh: waiting for {contact}: {why}"),
+                Err(why) if !has_complained => {
+                    eprintln!("mesh: waiting for a node with --peer-listen {contact}: {why}")
+                }
                 Err(_) => sleep(4 * TICK).await,
             }
             has_complained = true;
