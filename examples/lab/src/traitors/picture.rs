@@ -2,7 +2,7 @@
 
 use proof_kit::draw::{Cause, Diagram, PENS};
 
-const NAMES: [&str; 4] = ["traitor", "Ann", "Bob", "Cy"];
+const NAMES: [&str; 4] = ["liar", "Ann", "Bob", "Cy"];
 /// From one lane to the next.
 const COLUMNS: usize = 21;
 
