@@ -153,3 +153,23 @@ fn a_stand_in_hands_off_until_the_owner_has_the_latest_value() {
         (MemberSet::EMPTY, None)
     );
 }
+
+#[test]
+fn a_hint_that_a_failed_write_left_on_disk_only_repeats_the_hand_off() {
+    let (old, owners) = (version(1, 'a'), MemberSet::single(member(1)));
+    let mut stand_in = StandIn::<char, 5>::restore(
+        Some(sloppy::Hint {
+            version: old,
+            owners,
+        }),
+        PATIENCE,
+    );
+    let mut owner = Replica::<char, 5>::restore(Some(version(2, 'b')));
+    stand_in.handle_timeout(at(0));
+    owner.handle_message(member(3), &stand_in.poll_transmit().unwrap().message);
+    stand_in.handle_message(member(1), &owner.poll_transmit().unwrap().message);
+    assert_eq!(
+        (owner.version(), stand_in.owners()),
+        (Some(&version(2, 'b')), MemberSet::EMPTY)
+    );
+}

@@ -6,7 +6,7 @@ use proof_kit::*;
 use quorum::systems::{Sizes, Threshold};
 use replication_core::MemberSet;
 use replication_core::quorum_register::sloppy::{self, Hint, Quorums, StandIn};
-use replication_core::quorum_register::{Client, Message, Outcome, Replica, Version, Writer};
+use replication_core::quorum_register::{Client, Message, Outcome, Replica, Writer};
 
 use crate::proof::{self, PATIENCE, member};
 
@@ -347,17 +347,10 @@ impl Judge<Peer> for Laws {
 
     /// Reads end again. Of a sloppy register, all hints are handed off, and reads have brought the latest write to every owner.
     fn is_well(&self, group: &Group<'_, Peer>) -> bool {
-        let is_settled = |me| {
-            let hint = stored(group, me);
-            let value = hint.map_or(
-                0,
-                |Hint {
-                     version: Version { value, .. },
-                     ..
-                 }| value,
-            );
-            hint.is_none_or(|it| it.owners.is_empty())
-                && (me >= group.plan.owners || value >= self.written)
+        let is_settled = |me| match group.member(me).map(|it| &it.keeper) {
+            // Its disk may still name an owner, after a write that was reported as failed. That only repeats a hand-off.
+            Some(Keeper::StandIn(stand_in)) => stand_in.owners().is_empty(),
+            _ => stored(group, me).map_or(0, |it| it.version.value) >= self.written,
         };
         self.has_read_in_calm && (0..group.len()).all(is_settled)
     }
