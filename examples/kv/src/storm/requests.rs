@@ -117,7 +117,7 @@ impl Names {
 
     /// Whether the object is about a hash and a stream, and not about strings.
     pub const fn has_collections(&self) -> bool {
-        self.object % 4 == 0
+        self.object.is_multiple_of(4)
     }
 
     /// Any request.

@@ -2,7 +2,7 @@
 
 use hashring::hash::xx64;
 
-use super::{Entries, Fields, Group, Stream, no_group, no_stream_or_group};
+use super::{Entries, Fields, Stream, no_group, no_stream_or_group};
 use crate::operation::{GroupChange, GroupRead, Id, Keep, Layout, StreamChange, Trim};
 use crate::store::changes::count;
 use crate::store::value::{Collection, Effect};
@@ -144,10 +144,7 @@ impl Stream {
             StreamChange::CreateGroup {
                 group, position, ..
             } => {
-                let group = self
-                    .groups
-                    .entry(group.into())
-                    .or_insert_with(Group::default);
+                let group = self.groups.entry(group.into()).or_default();
                 group.move_to(entries, position);
                 (Outcome::Done, Effect::Changed)
             }
