@@ -35,8 +35,16 @@ pub struct Client {
     names: RefCell<String>,
     /// What it has subscribed to, if it ever has.
     pub(crate) subscriber: RefCell<Option<Subscriber>>,
-    /// Since when its next subscription has waited for this node to catch up.
-    pub(crate) waiting_since: Cell<Option<Instant>>,
+    pub(crate) subscribing: Cell<Subscribing>,
+}
+
+/// How far a request to subscribe has come that could not be served at once.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Subscribing {
+    /// So many of its names are subscribed to.
+    pub(crate) done: usize,
+    /// Since when it has waited for this node to catch up.
+    pub(crate) since: Option<Instant>,
 }
 
 impl Clients {
@@ -60,7 +68,7 @@ impl Clients {
             transaction: Cell::new((-1, 0)),
             names: RefCell::new("name= lib-name= lib-ver= resp=2".into()),
             subscriber: RefCell::default(),
-            waiting_since: Cell::default(),
+            subscribing: Cell::default(),
         });
         self.0.borrow_mut().insert(id, Rc::clone(&client));
         client

@@ -144,7 +144,10 @@ fn a_node_that_starts_does_not_publish_its_log_again(protocol: &str) {
     let mut listener = nodes[0].connect();
     listener.push(&["SUBSCRIBE", "news"]);
     nodes[1..].iter_mut().for_each(Node::start);
-    assert_eq!(listener.answer(), "subscribe\nnews\n:1");
+    while listener.answer().starts_with("-LOADING ") {
+        listener = nodes[0].connect();
+        listener.push(&["SUBSCRIBE", "news"]);
+    }
     ask(&nodes, &["PUBLISH", "news", "new"]);
     assert_eq!(listener.answer(), "message\nnews\nnew");
 }
@@ -167,6 +170,33 @@ fn a_subscriber_that_does_not_read_is_cut_off_and_the_others_go_on() {
         (count == ":1").then_some(())
     });
     assert_eq!(client.call(&["PUBSUB", "NUMPAT"]), ":0");
+}
+
+#[test]
+fn a_node_without_its_group_does_not_keep_subscribers_waiting_for_ever() {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = trio("raft", root.path());
+    nodes.iter_mut().for_each(Node::kill);
+    nodes[0].start();
+    let mut client = nodes[0].connect();
+    assert!(client.call(&["SUBSCRIBE", "news"]).starts_with("-LOADING "));
+    assert_eq!(client.answer(), "", "closed");
+}
+
+#[test]
+fn a_request_that_takes_many_turns_confirms_each_name_once() {
+    let root = tempfile::tempdir().unwrap();
+    let node = Node::alone(root.path(), "raft");
+    let names: Vec<String> = (0..20_000).map(|number| number.to_string()).collect();
+    let mut client = node.connect();
+    let words = ["SUBSCRIBE"]
+        .into_iter()
+        .chain(names.iter().map(String::as_str));
+    client.push(&words.collect::<Vec<_>>());
+    for (name, count) in names.iter().zip(1..) {
+        assert_eq!(client.answer(), format!("subscribe\n{name}\n:{count}"));
+    }
+    assert_eq!(client.call(&["PING"]), "pong\n");
 }
 
 #[test]

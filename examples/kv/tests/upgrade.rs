@@ -155,12 +155,29 @@ fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &s
 
     greeter.say(READS_SECOND);
     wait_for("a transaction", || (exec() == "+OK").then_some(()));
-    for words in [&["HSET", "h", "a", "1"][..], &["XADD", "s", "*", "a", "1"]] {
+    let script = |text| ["EVAL", text, "0"];
+    assert_eq!(
+        node.connect()
+            .call(&script("return redis.call('incr', 'n')")),
+        ":1"
+    );
+    let publish = script("redis.call('incr', 'n') redis.call('publish', 'news', 'text')");
+    for words in [
+        &["HSET", "h", "a", "1"][..],
+        &["XADD", "s", "*", "a", "1"],
+        &["PUBLISH", "news", "text"],
+        &publish,
+    ] {
         let answer = wait_for("a refusal", || {
             Some(node.connect().call(words)).filter(|answer| !answer.starts_with("-TRYAGAIN"))
         });
         assert_eq!(answer, "-ERR node 2 is to be upgraded first");
     }
+    assert_eq!(
+        node.connect()
+            .call(&script("return redis.call('get', 'n')")),
+        "1"
+    );
 
     greeter.say(READS_ALL);
     try_until("+OK");

@@ -96,6 +96,14 @@ impl Bounds {
         }
     }
 
+    /// The same for the items of a long list, now and then.
+    pub(super) fn check_at(&self, index: usize) -> mlua::Result<()> {
+        match index % 64 {
+            0 => self.check(),
+            _ => Ok(()),
+        }
+    }
+
     /// Fails if so many bytes are too many for something that is made outside of Lua's memory.
     pub(super) fn fit(&self, len: usize) -> mlua::Result<()> {
         match len > MEMORY_BYTES_MAX {

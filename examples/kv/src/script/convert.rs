@@ -38,7 +38,7 @@ pub(super) fn to_request(
 }
 
 /// The value of the reply at the front of `rest`, which this server has encoded.
-pub(super) fn from_reply(lua: &Lua, rest: &mut &[u8]) -> mlua::Result<Value> {
+pub(super) fn from_reply(lua: &Lua, bounds: &Bounds, rest: &mut &[u8]) -> mlua::Result<Value> {
     let end = memchr::memchr(b'\r', rest).unwrap_or_default();
     let (tag, line) = (rest.first().copied(), rest.get(1..end).unwrap_or_default());
     *rest = rest.get(end + 2..).unwrap_or_default();
@@ -56,13 +56,20 @@ pub(super) fn from_reply(lua: &Lua, rest: &mut &[u8]) -> mlua::Result<Value> {
         }
         (Some(b'*'), Some(len)) => {
             let list = lua.create_table_with_capacity(len, 0)?;
-            (1..=len).try_for_each(|index| list.raw_seti(index, from_reply(lua, rest)?))?;
+            for index in 1..=len {
+                bounds.check_at(index)?;
+                list.raw_seti(index, from_reply(lua, bounds, rest)?)?;
+            }
             Ok(Value::Table(list))
         }
         (Some(b'%'), Some(len)) => {
             let map = lua.create_table()?;
-            for _ in 0..len {
-                map.raw_set(from_reply(lua, rest)?, from_reply(lua, rest)?)?;
+            for index in 1..=len {
+                bounds.check_at(index)?;
+                map.raw_set(
+                    from_reply(lua, bounds, rest)?,
+                    from_reply(lua, bounds, rest)?,
+                )?;
             }
             tagged("map", Value::Table(map))
         }

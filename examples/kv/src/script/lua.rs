@@ -152,7 +152,8 @@ impl Interpreter {
         attempt: &mut Attempt<'_>,
     ) -> mlua::Result<(bool, Value)> {
         let lua = &self.lua;
-        let (keys, arguments) = (list(lua, call.keys)?, list(lua, call.arguments)?);
+        let keys = list(lua, call.keys, &self.bounds)?;
+        let arguments = list(lua, call.arguments, &self.bounds)?;
         let (mut request, mut reply) = (Vec::new(), Vec::new());
         lua.scope(|scope| {
             let command = scope.create_function_mut(|lua, words: MultiValue| {
@@ -167,7 +168,7 @@ impl Interpreter {
                     Some(text) => Err(Error::external(
                         String::from_utf8_lossy(text.trim_ascii_end()).into_owned(),
                     )),
-                    None => convert::from_reply(lua, &mut &reply[..]),
+                    None => convert::from_reply(lua, &self.bounds, &mut &reply[..]),
                 }
             })?;
             self.runner.call((script, command, keys, arguments))
@@ -264,9 +265,10 @@ fn line(lua: &Lua) -> Option<usize> {
     })
 }
 
-fn list(lua: &Lua, args: Args<'_>) -> mlua::Result<Table> {
+fn list(lua: &Lua, args: Args<'_>, bounds: &Bounds) -> mlua::Result<Table> {
     let list = lua.create_table_with_capacity(args.len(), 0)?;
     for (arg, index) in args.iter().zip(1..) {
+        bounds.check_at(index)?;
         list.raw_seti(index, lua.create_string(arg)?)?;
     }
     Ok(list)

@@ -104,6 +104,10 @@ fn a_script_reaches_nothing_else_and_leaves_nothing_to_the_next() {
         ("unpack({}, -2 ^ 31, 2 ^ 31 - 1)", "out of bounds"),
         ("table.insert({}, -2 ^ 31, 1)", "out of bounds"),
         ("('x'):rep(999):find(('x?'):rep(999))", "too complex"),
+        (
+            "local function f() ('x'):gsub('x', f) end f()",
+            "stack overflow",
+        ),
         ("local t = {} t[1] = t return t", "stack limit"),
         ("local t = {} t[1] = t cjson.encode(t)", "excessive nesting"),
         (

@@ -10,59 +10,53 @@ use super::{PROCEED, Served, Service};
 use crate::backlog::KEPT_BYTES_MAX;
 use crate::command::{Audience, Command, PubSub, Session};
 use crate::pubsub::{Name, Place, SUBSCRIBED_BYTES_MAX, Subscriber};
+use crate::session::Next;
 
-/// How long a watcher waits for this node to reach the place that it names. That may be a place of another group.
-const CATCHING_UP_TIME_MAX: Duration = Duration::from_secs(5);
-
-/// The most watchers' names in one command that ask for what they missed. Each may take a look at the whole history.
-const CATCHING_UP_MAX: usize = 64;
+/// How long a subscription waits for this node to catch up.
+const WAITING_TIME_MAX: Duration = Duration::from_secs(5);
 
 impl Service<'_> {
     pub(super) fn subscribe(&mut self, audience: Audience, texts: Args<'_>) -> Served {
+        let mut progress = self.client.subscribing.take();
+        let texts = texts.skip(progress.done);
         let names = texts.iter().map(|text| Name::new(audience, text));
         let Some(names) = names.collect::<Option<Vec<_>>>() else {
             return self.refuse(
                 "ERR a watcher subscribes to __changes@now__:KEY, or names a place as in __changes@17-1__:KEY",
             );
         };
-        let places = names.iter().filter_map(|name| name.after);
-        if places.clone().count() > CATCHING_UP_MAX {
-            return self.refuse(&format!(
-                "ERR at most {CATCHING_UP_MAX} channels of one command may name a place"
-            ));
-        }
         let added: usize = texts.iter().map(Subscriber::size_of).sum();
         let size = self.subscriber().size() + added;
         if size > SUBSCRIBED_BYTES_MAX || (size > KEPT_BYTES_MAX && !self.node.backlog.has_room()) {
             return self.refuse("ERR there is no room for so many subscriptions of one client");
         }
+        // A node that has just started applies entries whose messages the client may have heard before.
+        let has_caught_up = self.engine.has_caught_up();
         let now = Place::behind(self.engine.applied());
-        if self.has_to_wait(places.max(), now) {
+        let is_behind = !has_caught_up || names.iter().any(|name| name.after > Some(now));
+        if is_behind && progress.since.get_or_insert_with(Instant::now).elapsed() < WAITING_TIME_MAX
+        {
             self.node.effort.postpone();
+            self.client.subscribing.set(progress);
             return Served::NoRoom;
         }
-        if !self.node.effort.has_time() {
-            return Served::NoRoom;
+        if !has_caught_up {
+            // Client libraries subscribe again after a broken connection, but not after an error.
+            self.refuse("LOADING this node has not caught up with its group since it started");
+            return Served::Yes(Next::Close);
         }
-        self.client.waiting_since.take();
-        let start = Instant::now();
         for name in &names {
+            // A watcher may take a look at the whole history.
+            if !self.node.effort.has_time() {
+                self.client.subscribing.set(progress);
+                return Served::NoRoom;
+            }
+            let start = Instant::now();
             self.subscriber().subscribe(audience, name, now);
+            self.node.effort.spend(start.elapsed());
+            progress.done += 1;
         }
-        self.node.effort.spend(start.elapsed());
         PROCEED
-    }
-
-    /// A node that has just started applies entries whose messages the client may have heard before.
-    fn has_to_wait(&self, wanted: Option<Place>, now: Place) -> bool {
-        if !self.engine.has_caught_up() {
-            return true;
-        }
-        wanted.is_some_and(|wanted| wanted > now) && {
-            let since = self.client.waiting_since.get().unwrap_or_else(Instant::now);
-            self.client.waiting_since.set(Some(since));
-            since.elapsed() < CATCHING_UP_TIME_MAX
-        }
     }
 
     pub(super) fn unsubscribe(&mut self, audience: Audience, names: Args<'_>) -> Served {

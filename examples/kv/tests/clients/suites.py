@@ -41,7 +41,7 @@ def start_group(kv, directory, stack):
         verb = ["join", "--member", "127.0.0.1:6379"] if node else ["init"]
         subprocess.run([kv, *verb, *place, "--peer-listen", f"127.0.0.1:{9001 + node}"], check=True, capture_output=True)
         stack.callback(subprocess.Popen([kv, "serve", *place[:2]], stderr=subprocess.DEVNULL).kill)
-    while redis.Redis().execute_command("RAFT.STATUS").count(b" Voter ") < 3:
+    while str(redis.Redis().execute_command("RAFT.STATUS")).count(" Voter ") < 3:
         time.sleep(0.1)
 
 
