@@ -43,7 +43,7 @@ def scripts(port, nodes):
         report = subprocess.run(["redis-benchmark", *options, *words], capture_output=True, text=True, check=True).stdout
         return float(report.splitlines()[-1].split('"')[3]), (sum(map(seconds_of, nodes)) - before) / count
 
-    for window, count in (16, 200_000), (1, 30_000):
+    for window, count in (16, 100_000), (1, 10_000):
         # In turn, so that all meet the same machine.
         runs = [[measure(words, window, count) for words in requests.values()] for _ in range(RUNS)]
         medians = [[statistics.median(figures) for figures in zip(*kind)] for kind in zip(*runs)]
@@ -64,11 +64,14 @@ def watch(stack, port, channel, count):
     return selector
 
 
-def change(port, selector, burst, rounds, servers):
-    """The processor time of each server for a change, if so many come together and every watcher hears them before the next."""
+def change(port, selector, servers, burst, rounds, pause=0):
+    """So many changes come together, and every watcher hears them before the next. Returns the seconds of such a round, and the
+    processor time of each server for a change."""
     with socket.create_connection(("127.0.0.1", port)) as writer, writer.makefile("rb") as replies:
-        before = [seconds_of(server) for server in servers]
-        for _ in range(rounds):
+        # The first round makes the buffers grow.
+        for number in range(rounds + 1):
+            if number == 1:
+                start, before = time.monotonic(), [seconds_of(server) for server in servers]
             writer.sendall(b"SET watched value\r\n" * burst)
             assert replies.read(5 * burst) == b"+OK\r\n" * burst
             # A message has seven lines.
@@ -76,23 +79,26 @@ def change(port, selector, burst, rounds, servers):
             while missing:
                 for key, _ in selector.select():
                     missing -= (key.fileobj.recv(1 << 17) or sys.exit("live.py: a watcher was cut off")).count(b"\n")
-        return [(seconds_of(server) - start) / rounds / burst * 1e3 for server, start in zip(servers, before)]
+            time.sleep(pause)
+        costs = [(seconds_of(server) - first) / rounds / burst * 1e3 for server, first in zip(servers, before)]
+        return (time.monotonic() - start) / rounds, *costs
 
 
 def watchers(ports, nodes, peer_port, peer):
-    bursts, columns = ((1, 30), (10, 10), (100, 5), (500, 3)), []
-    for writing, listening, channel, count, servers in (
-        (ports[0], ports[1], "", 0, nodes[:1]),
-        (ports[0], ports[1], "__changes@now__:watched", WATCHERS, nodes[:2]),
-        (peer_port, peer_port, "__keyspace@0__:watched", WATCHERS, [peer]),
-    ):
-        with ExitStack() as stack:
-            selector = watch(stack, listening, channel, count)
-            columns.append([change(writing, selector, burst, rounds, servers) for burst, rounds in bursts])
+    bursts = (1, 8), (100, 3), (500, 2)
+    with ExitStack() as stack:
+        selector = watch(stack, ports[1], "__changes@now__:watched", WATCHERS)
+        watched = [change(ports[0], selector, nodes[:2], *burst) for burst in bursts]
+    with ExitStack() as stack:
+        selector = watch(stack, peer_port, "__keyspace@0__:watched", WATCHERS)
+        theirs = [change(peer_port, selector, [peer], *burst) for burst in bursts]
+    # At the same pace, as a leader also pays for its heartbeats.
+    with selectors.DefaultSelector() as nobody:
+        alone = [change(ports[0], nobody, nodes[:1], *burst, seconds) for burst, (seconds, *_) in zip(bursts, watched)]
     print(f"ms of processor time for a change that {WATCHERS:,} watchers hear")
     print("  together  leader without them    leader  follower  redis-server")
-    for (burst, _), (alone,), (leader, follower), (redis,) in zip(bursts, *columns):
-        print(f"  {burst:8}{alone:21.3f}{leader:10.3f}{follower:10.3f}{redis:14.3f}")
+    for (burst, _), (_, without), (_, leader, follower), (_, redis) in zip(bursts, alone, watched, theirs):
+        print(f"  {burst:8}{without:21.3f}{leader:10.3f}{follower:10.3f}{redis:14.3f}")
 
 
 def main(kv, protocol="raft"):

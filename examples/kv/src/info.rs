@@ -74,6 +74,7 @@ impl Facts {
         write!(out, "redis_version:{REDIS_VERSION}\r\n")?;
         write!(out, "kv_version:{}\r\n", env!("CARGO_PKG_VERSION"))?;
         write!(out, "redis_mode:cluster\r\n")?;
+        write!(out, "arch_bits:{}\r\n", usize::BITS)?;
         write!(out, "process_id:{}\r\n", std::process::id())?;
         write!(out, "tcp_port:{}\r\n", self.port)?;
         write!(out, "uptime_in_seconds:{}\r\n", self.uptime.as_secs())

@@ -18,6 +18,7 @@ mod bounds;
 mod convert;
 mod json;
 mod lua;
+mod msgpack;
 mod pattern;
 mod strings;
 #[cfg(test)]

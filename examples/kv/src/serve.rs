@@ -70,7 +70,9 @@ impl Service<'_> {
             return served;
         }
         match command {
-            Command::Transaction(command) if command != Transaction::Unwatch => {
+            Command::Transaction(command)
+                if command != Transaction::Unwatch || self.session.transaction.queue.is_none() =>
+            {
                 self.transact(command)
             }
             Command::Session(Session::Quit | Session::Reset) => self.answer_now(&command),

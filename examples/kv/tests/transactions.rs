@@ -10,6 +10,7 @@ use crate::support::{Client, Node, for_both, leader, trio, wait_for};
 for_both! {
     a_transaction_takes_place_whole_and_is_answered_in_order;
     a_transaction_whose_watched_keys_were_touched_does_not_take_place;
+    unwatch_outside_a_transaction_forgets_the_keys;
     a_transaction_goes_to_the_leader_and_reaches_everybody;
     a_lock_comes_with_a_number_that_only_grows;
     transfers_between_accounts_keep_their_sum_while_leaders_are_killed;
@@ -201,6 +202,15 @@ fn a_transaction_whose_watched_keys_were_touched_does_not_take_place(protocol: &
     node.start();
     wait_for("a leader again", || node.leads().then_some(()));
     assert_eq!(node.connect().call(&["MGET", "a", "seen", "done"]), keys);
+}
+
+fn unwatch_outside_a_transaction_forgets_the_keys(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let node = lone(protocol, root.path());
+    let mut client = node.connect();
+    pipeline(&mut client, &["WATCH a", "SET a 1"]);
+    let answers = pipeline(&mut client, &["UNWATCH", "MULTI", "PING", "EXEC"]);
+    assert_eq!(answers[3], "+PONG");
 }
 
 fn a_transaction_goes_to_the_leader_and_reaches_everybody(protocol: &str) {

@@ -12,6 +12,9 @@ use crate::operation::{Change, Operation};
 use crate::store::{Outcome, Store};
 use crate::timestamp::Timestamp;
 
+/// Room for so many keys is kept between two rounds of entries.
+const KEPT_MAX: usize = 1024;
+
 /// How far the log of a leader reaches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Horizon {
@@ -85,8 +88,11 @@ impl Ahead {
 
     /// Forgets everything: some of it will not take place.
     pub fn forget(&mut self) {
-        for name in core::mem::take(&mut self.keys).keys() {
-            self.copies.forget_key(name);
+        if !self.keys.is_empty() {
+            for (name, _) in self.keys.drain() {
+                self.copies.forget_key(&name);
+            }
+            self.keys.shrink_to(KEPT_MAX);
         }
         self.horizon = Horizon::default();
         (self.clock, self.cleared) = (Timestamp::default(), None);

@@ -1,6 +1,6 @@
 //! Commands that are tried out together, and the transaction that makes them take place.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 
 use raft_core::LogIndex;
 use resp::Protocol;
@@ -24,7 +24,7 @@ pub struct Attempt<'a> {
     now: Now,
     draft: Draft,
     /// The keys that the draft has a condition for.
-    used: HashSet<Box<[u8]>>,
+    used: BTreeSet<Box<[u8]>>,
     has_looked: bool,
     has_written: bool,
     /// It has removed every key, so what they held does not matter any more.
@@ -41,7 +41,7 @@ impl<'a> Attempt<'a> {
             hub,
             now,
             draft: Draft::default(),
-            used: HashSet::new(),
+            used: BTreeSet::new(),
             has_looked: false,
             has_written: false,
             has_cleared: false,

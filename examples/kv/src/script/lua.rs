@@ -13,7 +13,7 @@ use resp::decode::Args;
 use resp::encode::Encoder;
 
 use super::bounds::{Bounds, Excess, MEMORY_BYTES_MAX, WRITTEN_BYTES_MAX};
-use super::{Attempt, bit, convert, json, sha1, strings};
+use super::{Attempt, bit, convert, json, msgpack, sha1, strings};
 use crate::answer::accepted;
 use crate::command::{self, Call, Command, CommandError, Session};
 
@@ -22,6 +22,9 @@ const CHECK_INTERVAL: u32 = 32;
 
 /// Garbage counts as memory, so it is collected after a run that leaves more than this.
 const GARBAGE_BYTES_MAX: usize = MEMORY_BYTES_MAX / 8;
+
+/// Most requests and replies of a script fit so many bytes.
+const BUFFER_BYTES: usize = 512;
 
 /// What error messages call a script.
 const SOURCE: &str = "@user_script";
@@ -154,7 +157,7 @@ impl Interpreter {
         let lua = &self.lua;
         let keys = list(lua, call.keys, &self.bounds)?;
         let arguments = list(lua, call.arguments, &self.bounds)?;
-        let (mut request, mut reply) = (Vec::new(), Vec::new());
+        let [mut request, mut reply] = [(); 2].map(|()| Vec::with_capacity(BUFFER_BYTES));
         lua.scope(|scope| {
             let command = scope.create_function_mut(|lua, words: MultiValue| {
                 self.bounds.check()?;
@@ -225,6 +228,7 @@ fn native(lua: &Lua, bounds: &Rc<Bounds>, run: &Rc<Run>) -> mlua::Result<Table> 
     let native = strings::library(lua, bounds)?;
     native.set("bit", bit::library(lua)?)?;
     native.set("cjson", json::library(lua, bounds)?)?;
+    native.set("cmsgpack", msgpack::library(lua, bounds)?)?;
     let sha1hex = |_: &Lua, text: LuaString| Ok(sha1(&text.as_bytes()));
     native.set("sha1hex", lua.create_function(sha1hex)?)?;
     let shared = Rc::clone(run);

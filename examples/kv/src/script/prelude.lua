@@ -145,8 +145,8 @@ local globals = {
   _VERSION = _VERSION, assert = assert, error = error, getmetatable = getmetatable, ipairs = ipairs, next = next, pairs = pairs,
   rawequal = rawequal, rawget = rawget, select = select, setmetatable = setmetatable, tonumber = tonumber, tostring = tostring,
   type = type,
-  bit = seal(native.bit), cjson = seal(native.cjson), math = seal(math), redis = seal(redis), string = seal(string),
-  table = seal(lists),
+  bit = seal(native.bit), cjson = seal(native.cjson), cmsgpack = seal(native.cmsgpack), math = seal(math), redis = seal(redis),
+  string = seal(string), table = seal(lists),
 }
 function globals.pcall(...)
   return caught(nil, pcall(...))

@@ -23,7 +23,8 @@ from contextlib import ExitStack
 import redis
 
 HERE = pathlib.Path(__file__).resolve().parent
-PYTHON_FILES = "commands scripting pubsub lock pipeline encoding keyspace_notifications"
+PYTHON_FILES = "commands scripting pubsub lock pipeline encoding keyspace_notifications asyncio/test_scripting asyncio/test_lock"
+CLUSTER_FILES = "scripting pubsub lock"
 NODE_FILES = "scripting pub_sub spub_ssub transaction watch-exec pipeline autopipelining hgetall scan_stream transformer"
 # Most tests are for a client that knows nothing of clusters. It is pointed at the leader.
 PLAIN_CLIENT = """
@@ -35,9 +36,9 @@ def pytest_sessionstart(session):
 
 
 def start_group(kv, directory, stack):
-    """Three nodes. The first one leads, at the port that the suites expect."""
+    """Three nodes. The first one leads, at the port at which the suites expect a single server."""
     for node in range(3):
-        place = ["--dir", f"{directory}/{node}", "--id", str(node + 1), "--listen", f"127.0.0.1:{6379 + 1000 * node}"]
+        place = ["--dir", f"{directory}/{node}", "--id", str(node + 1), "--listen", f"127.0.0.1:{(6379, 16379, 16380)[node]}"]
         verb = ["join", "--member", "127.0.0.1:6379"] if node else ["init"]
         subprocess.run([kv, *verb, *place, "--peer-listen", f"127.0.0.1:{9001 + node}"], check=True, capture_output=True)
         stack.callback(subprocess.Popen([kv, "serve", *place[:2]], stderr=subprocess.DEVNULL).kill)
@@ -48,11 +49,16 @@ def start_group(kv, directory, stack):
 def redis_py(source, directory, _):
     """Yields the name of each test that ran, and why it failed if it did."""
     pathlib.Path(directory, "plain_client.py").write_text(PLAIN_CLIENT)
-    files = [f"tests/test_{name}.py" for name in PYTHON_FILES.split()]
-    options = ["-q", "-p", "plain_client", "--timeout=30", "--tb=line", "--redis-cluster-nodes=3", f"--junitxml={directory}/py.xml"]
-    options += ["--redis-mod-url=redis://localhost:6379", "-m", "not onlycluster and not redismod and not replica"]
+    yield from pytest(source, directory, PYTHON_FILES, "onlycluster", ["-p", "plain_client"])
+    yield from ((f"cluster {name}", failure) for name, failure in pytest(source, directory, CLUSTER_FILES, "onlynoncluster", []))
+
+
+def pytest(source, directory, names, left_out, options):
+    files = [f"tests/test_{name}.py" for name in names.split()]
+    options += ["-q", "--timeout=30", "--tb=line", "--redis-cluster-nodes=3", f"--junitxml={directory}/py.xml"]
+    options += ["--redis-mod-url=redis://localhost:6379", "-m", f"not {left_out} and not redismod and not replica"]
     environment = {**os.environ, "PYTHONPATH": directory}
-    subprocess.run([sys.executable, "-m", "pytest", *options, *files], cwd=source, env=environment, stdout=subprocess.DEVNULL)
+    subprocess.run([sys.executable, "-m", "pytest", *options, *files], cwd=source, env=environment, stdout=sys.stderr)
     for case in xml.parse(f"{directory}/py.xml").iter("testcase"):
         if case.find("skipped") is None:
             failures = [part.get("message") for part in case if part.tag in ("failure", "error")]
@@ -64,7 +70,7 @@ def ioredis(source, directory, commands):
     files = [path for name in files if os.path.exists(f"{source}/{(path := f'test/functional/{name}.ts')}")]
     options = ["--reporter", "json", "--reporter-option", f"output={directory}/js.json", "test/helpers/global.ts"]
     environment = {**os.environ, "TS_NODE_TRANSPILE_ONLY": "true", "NODE_ENV": "test"}
-    subprocess.run(["node_modules/.bin/mocha", *options, *files], cwd=source, env=environment, stdout=subprocess.DEVNULL)
+    subprocess.run(["node_modules/.bin/mocha", *options, *files], cwd=source, env=environment, stdout=sys.stderr)
     report = json.loads(pathlib.Path(directory, "js.json").read_text())
     for case in report["passes"] + report["failures"]:
         yield case["fullTitle"], case["err"].get("message")

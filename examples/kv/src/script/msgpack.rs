@@ -1,0 +1,125 @@
+//! The library `cmsgpack` of scripts: `pack` and `unpack`.
+
+use std::rc::Rc;
+
+use mlua::{Error, Lua, LuaString, MultiValue, Table, Value};
+use rmp::Marker;
+use rmp::decode::{read_array_len, read_f32, read_f64, read_int, read_map_len, read_str_len};
+use rmp::encode::{
+    write_array_len, write_bool, write_f32, write_f64, write_map_len, write_nil, write_sint,
+    write_str_len,
+};
+
+use super::bounds::Bounds;
+
+/// Tables that nest deeper are packed as nil, as in Redis.
+const PACKED_DEPTH_MAX: usize = 16;
+const UNPACKED_DEPTH_MAX: usize = 100;
+
+pub(super) fn library(lua: &Lua, bounds: &Rc<Bounds>) -> mlua::Result<Table> {
+    let library = lua.create_table()?;
+    let shared = Rc::clone(bounds);
+    let pack = move |lua: &Lua, values: MultiValue| {
+        let mut out = Vec::new();
+        for value in &values {
+            write(value, PACKED_DEPTH_MAX, &shared, &mut out)?;
+        }
+        lua.create_string(out)
+    };
+    library.set("pack", lua.create_function(pack)?)?;
+    let shared = Rc::clone(bounds);
+    let unpack = move |lua: &Lua, bytes: LuaString| {
+        let (bytes, mut values) = (bytes.as_bytes(), MultiValue::new());
+        let mut rest = &bytes[..];
+        while !rest.is_empty() {
+            values.push_back(read(lua, &mut rest, UNPACKED_DEPTH_MAX, &shared)?);
+            shared.fit(values.len() * size_of::<Value>())?;
+        }
+        Ok(values)
+    };
+    library.set("unpack", lua.create_function(unpack)?)?;
+    Ok(library)
+}
+
+fn write(value: &Value, depth: usize, bounds: &Bounds, out: &mut Vec<u8>) -> mlua::Result<()> {
+    bounds.check()?;
+    // Writing into a vector cannot fail, and the memory of a script has no length beyond 32 bits.
+    match value {
+        Value::Boolean(is) => drop(write_bool(out, *is)),
+        Value::Integer(number) => drop(write_sint(out, *number)),
+        Value::Number(number) if f64::from(*number as f32) == *number => {
+            drop(write_f32(out, *number as f32));
+        }
+        Value::Number(number) => drop(write_f64(out, *number)),
+        Value::String(text) => {
+            drop(write_str_len(out, text.as_bytes().len() as u32));
+            out.extend_from_slice(&text.as_bytes());
+        }
+        Value::Table(table) if depth > 0 => {
+            let count = table.pairs::<Value, Value>().count();
+            let items = || table.sequence_values::<Value>();
+            if items().count() == count {
+                drop(write_array_len(out, count as u32));
+                items().try_for_each(|item| write(&item?, depth - 1, bounds, out))?;
+            } else {
+                drop(write_map_len(out, count as u32));
+                table.for_each(|key: Value, value: Value| {
+                    write(&key, depth - 1, bounds, out)?;
+                    write(&value, depth - 1, bounds, out)
+                })?;
+            }
+        }
+        _ => drop(write_nil(out)),
+    }
+    bounds.fit(out.len())
+}
+
+fn read(lua: &Lua, rest: &mut &[u8], depth: usize, bounds: &Bounds) -> mlua::Result<Value> {
+    bounds.check()?;
+    let depth = depth.checked_sub(1).ok_or_else(bad_format)?;
+    let marker = Marker::from_u8(*rest.first().ok_or_else(missing)?);
+    Ok(match marker {
+        Marker::Null | Marker::True | Marker::False => {
+            rest.split_off_first();
+            match marker {
+                Marker::Null => Value::Nil,
+                _ => Value::Boolean(marker == Marker::True),
+            }
+        }
+        Marker::F32 => Value::Number(whole(read_f32(rest))?.into()),
+        Marker::F64 => Value::Number(whole(read_f64(rest))?),
+        Marker::FixStr(_) | Marker::Str8 | Marker::Str16 | Marker::Str32 => {
+            let len = whole(read_str_len(rest))? as usize;
+            Value::String(lua.create_string(rest.split_off(..len).ok_or_else(missing)?)?)
+        }
+        Marker::FixArray(_) | Marker::Array16 | Marker::Array32 => {
+            let list = lua.create_table()?;
+            for index in 1..=whole(read_array_len(rest))? {
+                list.raw_set(index, read(lua, rest, depth, bounds)?)?;
+            }
+            Value::Table(list)
+        }
+        Marker::FixMap(_) | Marker::Map16 | Marker::Map32 => {
+            let map = lua.create_table()?;
+            for _ in 0..whole(read_map_len(rest))? {
+                let key = read(lua, rest, depth, bounds)?;
+                map.raw_set(key, read(lua, rest, depth, bounds)?)?;
+            }
+            Value::Table(map)
+        }
+        _ => Value::Number(read_int(rest).map_err(|_| bad_format())?),
+    })
+}
+
+/// What was read, unless the bytes ended before.
+fn whole<T, E>(read: Result<T, E>) -> mlua::Result<T> {
+    read.map_err(|_| missing())
+}
+
+fn missing() -> Error {
+    Error::runtime("Missing bytes in input.")
+}
+
+fn bad_format() -> Error {
+    Error::runtime("Bad data format in input.")
+}
