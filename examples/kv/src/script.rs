@@ -2,7 +2,7 @@
 //!
 //! If every replica ran a script, all releases would have to run it in the same way for ever. So only its writes enter the log, as
 //! one [transaction](crate::operation::Transaction). That takes place only if each key that the script used still holds what the script
-//! saw; otherwise the script runs again: `[Kung81]`.
+//! saw; otherwise the script runs again.
 //!
 //! Many clients often run scripts on one key, and then nearly all of them would run again. So a script sees the map as it will be once
 //! the whole log is applied ([`Ahead`]). Its client is answered when that has come true.

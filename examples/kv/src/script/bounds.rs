@@ -17,6 +17,9 @@ pub const WRITTEN_BYTES_MAX: usize = 1024 * 1024;
 /// The processor time is read so often. Most runs end before the first time, which saves them a system call.
 const LOOK_INTERVAL: Duration = Duration::from_millis(1);
 
+/// How often a script may be called back from Rust while it is being called back. Each time takes much of the thread's stack.
+const NESTED_MAX: usize = 16;
+
 /// The bound that a script went beyond. It is the script's fault, and nothing changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Excess {
@@ -48,6 +51,7 @@ pub(super) struct Bounds {
     /// The processor time of this thread at the first look.
     start: Cell<Option<Duration>>,
     excess: Cell<Option<Excess>>,
+    nested: Cell<usize>,
 }
 
 impl Bounds {
@@ -56,6 +60,7 @@ impl Bounds {
             looked: Cell::new(Instant::now()),
             start: Cell::default(),
             excess: Cell::default(),
+            nested: Cell::default(),
         }
     }
 
@@ -102,6 +107,17 @@ impl Bounds {
             0 => self.check(),
             _ => Ok(()),
         }
+    }
+
+    /// Lets `work` call the script back, unless that nests too deep.
+    pub(super) fn nest(&self, work: impl FnOnce() -> mlua::Result<()>) -> mlua::Result<()> {
+        if self.nested.get() == NESTED_MAX {
+            return Err(mlua::Error::runtime("C stack overflow"));
+        }
+        self.nested.update(|nested| nested + 1);
+        let done = work();
+        self.nested.update(|nested| nested - 1);
+        done
     }
 
     /// Fails if so many bytes are too many for something that is made outside of Lua's memory.

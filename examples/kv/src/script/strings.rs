@@ -89,7 +89,7 @@ fn replace(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec
         count += 1;
         match &template {
             Some(template) => fill(&template.as_bytes(), &mut matcher, found, bounds, &mut out)?,
-            None => look_up(lua, &arguments.2, &matcher, found, &mut out)?,
+            None => bounds.nest(|| look_up(lua, &arguments.2, &matcher, found, &mut out))?,
         }
         bounds.check()?;
         bounds.fit(out.len())?;
