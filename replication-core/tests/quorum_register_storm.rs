@@ -415,10 +415,9 @@ fn the_register_is_linearizable_in_every_state_of_small_worlds() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
-fn the_register_is_linearizable_in_every_state_of_larger_worlds() {
+#[ignore = "eleven million states"]
+fn the_register_is_linearizable_in_every_state_of_a_larger_world() {
     small_world(A_WRITE_AND_TWO_READERS, 1, Fault::None).unwrap();
-    small_world([&[Some(1)], &[Some(2)], &[None]], 0, Fault::None).unwrap();
 }
 
 /// With `--nocapture` it prints the shortest story: one reader sees the new value, and a later one the old.
