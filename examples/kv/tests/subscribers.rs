@@ -18,8 +18,12 @@ fn ask(nodes: &[Node], words: &[&str]) -> String {
 }
 
 fn subscribe(node: &Node, verb: &str, name: &str) -> Client {
-    let mut client = node.connect();
-    assert_eq!(client.call(&[verb, name]), format!("{verb}\n{name}\n:1"));
+    let (client, reply) = wait_for("a node that has caught up", || {
+        let mut client = node.connect();
+        let reply = client.call(&[verb, name]);
+        (!reply.starts_with("-LOADING ")).then_some((client, reply))
+    });
+    assert_eq!(reply, format!("{verb}\n{name}\n:1"));
     client
 }
 
