@@ -89,7 +89,7 @@ fn replace(lua: &Lua, bounds: &Bounds, arguments: Arguments) -> mlua::Result<Vec
         count += 1;
         match &template {
             Some(template) => fill(&template.as_bytes(), &mut matcher, found, bounds, &mut out)?,
-            None => bounds.nest(|| look_up(lua, &arguments.2, &matcher, found, &mut out))?,
+            None => bounds.nest(|| look_up(lua, &arguments.2, &mut matcher, found, &mut out))?,
         }
         bounds.check()?;
         bounds.fit(out.len())?;
@@ -135,10 +135,14 @@ fn fill(
 fn look_up(
     lua: &Lua,
     source: &Value,
-    matcher: &Matcher<'_>,
+    matcher: &mut Matcher<'_>,
     found: Range<usize>,
     out: &mut Vec<u8>,
 ) -> mlua::Result<()> {
+    if source.is_table() {
+        // The others may be unfinished.
+        matcher.captures.truncate(1);
+    }
     let captures = captures(lua, matcher, found.clone())?;
     let value: Value = match source {
         Value::Table(table) => table.get(captures.into_iter().next())?,

@@ -150,6 +150,12 @@ fn scripts_that_were_loaded_are_forgotten_last() {
     assert_eq!(scripts.known.len(), 3);
 }
 
+#[test]
+fn gsub_with_a_table_looks_at_the_first_capture_alone() {
+    let text = "return (('a'):gsub('(a)(', { a = 'b' }))";
+    assert_eq!(run(&mut Scripts::default(), text, &[]), Ok("b".into()));
+}
+
 /// What all four functions make of a text and a pattern.
 const MATCHES: &str = "
     local text, pattern, all = ARGV[1], ARGV[2], {}
