@@ -55,7 +55,8 @@ impl Jitter {
     }
 
     /// The next number, uniform over all of `u64`.
-    #[inline]
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub const fn next_u64(&mut self) -> u64 {
         self.state = self.state.wrapping_add(GAMMA);
         let mut mixed = self.state;

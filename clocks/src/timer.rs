@@ -156,6 +156,7 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
     }
 
     /// Makes sure that the timer is not set.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub fn clear(&mut self, key: K) {
         self.clear_index(key.index());
     }

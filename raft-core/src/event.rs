@@ -7,6 +7,7 @@
 use quorum::NodeId;
 
 use crate::error::Fault;
+use crate::parts;
 use crate::slices::move_to_end;
 use crate::types::{LogIndex, RoleName, Term};
 
@@ -159,6 +160,9 @@ pub(crate) struct Events {
 
 impl Events {
     pub(crate) fn push(&mut self, event: Event) {
+        if !parts::EVENTS {
+            return;
+        }
         let kind = self.keep(event);
         if !self.waiting.contains(&kind) {
             // One place per kind, so there is always one left.
@@ -216,15 +220,19 @@ impl Events {
         }
     }
 
+    #[inline]
     pub(crate) fn pop(&mut self) -> Option<Event> {
-        move_to_end(&mut self.waiting, 0);
-        let kind = self.waiting.pop()?;
-        self.give(kind)
+        if !parts::EVENTS || self.waiting.is_empty() {
+            return None;
+        }
+        self.give_oldest()
     }
 
-    fn give(&mut self, kind: Kind) -> Option<Event> {
+    #[inline(never)]
+    fn give_oldest(&mut self) -> Option<Event> {
         use core::mem::take;
-        match kind {
+        move_to_end(&mut self.waiting, 0);
+        match self.waiting.pop()? {
             Kind::RoleChanged => Some(Event::RoleChanged {
                 role: self.role.take()?,
                 term: take(&mut self.role_term),

@@ -322,6 +322,7 @@ impl Node {
         matches!(self.role, Role::Leader(_))
     }
 
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn is_voter(&self) -> bool {
         self.current
             .me
@@ -342,6 +343,7 @@ impl Node {
     }
 
     /// Every member but this node.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn peers(&self) -> MemberSet {
         let all = MemberSet::first(self.slots.len());
         match self.current.me {

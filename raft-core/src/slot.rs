@@ -170,6 +170,7 @@ impl Progress {
 
 impl Progress {
     /// Where what it needs next is compacted, it has to get that in another way.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn fall_behind(&mut self, base: LogIndex, lends: bool) {
         if self.next > base || matches!(self.flow, Flow::Lend { .. } | Flow::Snapshot { .. }) {
             return;
@@ -217,6 +218,7 @@ pub(crate) fn find(slots: &[Slot], node: NodeId) -> Option<Member> {
 }
 
 /// Where this very life of a node stands in the table.
+#[cfg_attr(target_pointer_width = "32", inline(never))]
 pub(crate) fn find_identity(slots: &[Slot], identity: Identity) -> Option<Member> {
     Member::new(slots.iter().position(|slot| slot.identity == identity)?)
 }

@@ -60,6 +60,7 @@ impl LogIndex {
     }
 
     /// The position after this one; the last index has itself as successor.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub const fn next(self) -> Self {
         LogIndex(self.0.saturating_add(1))
     }

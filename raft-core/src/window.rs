@@ -171,6 +171,7 @@ impl Window {
     }
 
     /// The largest entry, header included, that could be added now.
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(crate) fn room(&self) -> u32 {
         if self.len() >= self.offsets {
             return 0;
@@ -274,7 +275,8 @@ impl Window {
     }
 
     /// Reserves the place of the next entry and records it; the caller fills the bytes.
-    #[inline]
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
     fn push<'m>(
         &mut self,
         memory: &'m mut [u8],

@@ -10,6 +10,7 @@ use crate::big_endian;
 use crate::boards;
 use crate::clients;
 use crate::course;
+use crate::fuzz;
 use crate::ledger;
 use crate::museum;
 use crate::outside;
@@ -17,7 +18,7 @@ use crate::playground;
 use crate::promises;
 use crate::style;
 use crate::sysroot::{self, Sysroot};
-use crate::tools::{self, Context, Scratch, skip};
+use crate::tools::{self, Context, Scratch};
 use crate::upgrade;
 
 /// One check of the repository.
@@ -122,7 +123,7 @@ pub(crate) const GATES: &[Gate] = &[
     Gate {
         word: "fuzz",
         what: "the committed corpora, then some new inputs",
-        run: fuzz,
+        run: fuzz::gate,
     },
     Gate {
         word: "outside",
@@ -204,11 +205,6 @@ const LOOM: &str = "-p raft-core -p clocks -p resilience-core -p transports \
 /// Of `raft-core`, which has tools for tests.
 const SMALL_EXAMPLE: &str = "append_header";
 
-const CORPUS_TEST: &str = "fuzz/tests/corpus.rs";
-const CORPUS: &[&str] = &["test", "--manifest-path", "fuzz/Cargo.toml"];
-/// Each input is a whole history of a group.
-const FUZZ_RUNS: u32 = 3_000;
-
 fn fmt(context: &Context) -> Result<()> {
     context.run(&mut context.cargo(&["fmt", "--all", "--check"]))?;
     for workspace in OTHER_WORKSPACES {
@@ -256,7 +252,19 @@ fn unit(context: &Context) -> Result<()> {
         "raft-core",
     ];
     context.stream(&mut context.cargo(&words))?;
+    without_parts(context)?;
     context.stream(&mut context.cargo(&["test", "--features", &linkable_features(context)?]))
+}
+
+/// Groups of `raft-core` without the parts that flags of the compiler leave out.
+fn without_parts(context: &Context) -> Result<()> {
+    let program = context.target.join("without-parts");
+    let mut cargo = context.cargo(&["rustc", "-p", "raft-core", "--lib", "--profile", "test"]);
+    cargo.args(["--no-default-features", "--", "-Copt-level=0"]);
+    let parts = ["lanes", "events", "transfer", "lending"];
+    cargo.args(parts.map(|part| format!("--cfg=raft_core_no_{part}")));
+    context.run(cargo.arg(format!("--emit=link={}", program.display())))?;
+    context.stream(Command::new(program).arg("group_works_with_a_part"))
 }
 
 /// `kv storm` runs for hours if told to.
@@ -378,59 +386,6 @@ fn loom(context: &Context) -> Result<()> {
     cargo.args(LOOM.split(' ')).env("RUSTFLAGS", "--cfg loom");
     tools::quick_to_build(&mut cargo);
     context.stream(cargo.env("CARGO_TARGET_DIR", context.target.join("loom")))
-}
-
-/// The corpora run as ordinary tests; new inputs need a nightly compiler and cargo-fuzz.
-fn fuzz(context: &Context) -> Result<()> {
-    context.needs_file(CORPUS_TEST)?;
-    context.stream(&mut context.cargo(CORPUS))?;
-
-    context.needs_file("fuzz/Cargo.toml")?;
-    let nightly = |arguments: &[&str]| {
-        let mut command = Command::new("rustup");
-        command
-            .args(["run", "nightly", "cargo"])
-            .args(arguments)
-            .current_dir(&context.root);
-        command
-    };
-    if !tools::succeeds(&mut nightly(&["--version"])) {
-        return skip(
-            "corpora replayed, but new inputs need a nightly compiler; rustup toolchain install nightly",
-        );
-    }
-    if !tools::succeeds(&mut nightly(&["fuzz", "--version"])) {
-        println!("   installing cargo-fuzz");
-        // It only calls cargo, so nobody waits for it.
-        let words = ["install", "cargo-fuzz", "--locked", "--debug"];
-        if !tools::succeeds(&mut context.cargo(&words)) {
-            return skip(
-                "corpora replayed, but new inputs need cargo-fuzz; cargo install cargo-fuzz --locked",
-            );
-        }
-    }
-    let (success, targets) = tools::capture(&mut nightly(&["fuzz", "list"]))?;
-    ensure!(
-        success && !targets.trim().is_empty(),
-        "no fuzz targets: {targets}"
-    );
-    for target in targets.split_whitespace() {
-        // What is found goes to a directory that git ignores, empty at first, so that every run is the same run;
-        // the committed corpus is only read.
-        let found = format!("fuzz/corpus-work/{target}");
-        if context.root.join(&found).exists() {
-            fs::remove_dir_all(context.root.join(&found))?;
-        }
-        fs::create_dir_all(context.root.join(&found))?;
-        let mut cargo = nightly(&["fuzz", "run", target, &found]);
-        let committed = format!("fuzz/corpus/{target}");
-        if context.root.join(&committed).exists() {
-            cargo.arg(committed);
-        }
-        context.run(cargo.args(["--", &format!("-runs={FUZZ_RUNS}"), "-seed=1"]))?;
-        println!("   {target}: {FUZZ_RUNS} inputs");
-    }
-    Ok(())
 }
 
 /// A program of the workspace, built as [`unit()`] builds it.

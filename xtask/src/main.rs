@@ -9,6 +9,7 @@ mod campaign;
 mod clients;
 mod cluster;
 mod course;
+mod fuzz;
 mod gates;
 mod lanes;
 mod ledger;

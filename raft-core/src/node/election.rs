@@ -39,6 +39,7 @@ use crate::types::{EntryId, Identity, LogIndex, RoleName, Round, Term};
 
 impl Node {
     /// Whether a leader may still be in office as far as this node knows.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn is_sticky(&self) -> bool {
         self.is_leader() || self.now < self.sticky_until || self.is_sticky_as_before()
     }
@@ -112,6 +113,7 @@ impl Node {
         self.greet_unknown();
     }
 
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn change_role(&mut self, role: Role) {
         let before = self.role_name();
         self.role = role;

@@ -26,7 +26,8 @@ enum Way {
 impl Node {
     /// Accepts the sender as the leader of this term, unless there is another one, and notes the
     /// round that it is in.
-    #[inline(always)]
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     pub(super) fn recognise(&mut self, sender: Identity, round: Round) -> Result<(), DropReason> {
         if !self.is_following(sender) {
             self.follow_first(sender)?;
@@ -80,7 +81,8 @@ impl Node {
     }
 
     /// Follows the sender, if its log and this one agree up to `prev`; else it is told.
-    #[inline(always)]
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     pub(super) fn agree(
         &mut self,
         memory: &[u8],

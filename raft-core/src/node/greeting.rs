@@ -123,7 +123,8 @@ impl Node {
         self.greet(Slot::on_next_heartbeat);
     }
 
-    #[inline(never)]
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn greet(&mut self, is_turn: fn(&mut Slot) -> bool) {
         if !self.greets {
             return;

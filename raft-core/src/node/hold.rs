@@ -22,6 +22,7 @@ use clocks::{Duration, Instant};
 use quorum::{Member, NodeId};
 
 use super::{Node, Role};
+use crate::parts;
 use crate::types::LogIndex;
 
 impl Node {
@@ -31,7 +32,8 @@ impl Node {
             return None;
         };
         let until = office
-            .sending_since?
+            .sending_since
+            .filter(|_| parts::LENDING)?
             .saturating_add(self.config.hold_longest);
         if self.now >= until || self.window.is_filled(self.config.hold_percent) {
             return None;
@@ -45,7 +47,7 @@ impl Node {
 
     /// A piece of the snapshot leaves for this member.
     pub(super) fn note_piece(&mut self, member: Member) {
-        if self.config.hold_longest == Duration::ZERO {
+        if !parts::LENDING || self.config.hold_longest == Duration::ZERO {
             return;
         }
         let now = self.now;
@@ -59,7 +61,8 @@ impl Node {
 
     /// The snapshot is another one.
     pub(super) fn release_hold(&mut self) {
-        if let Role::Leader(office) = &mut self.role
+        if parts::LENDING
+            && let Role::Leader(office) = &mut self.role
             && office.sending_since.take().is_some()
         {
             for slot in self.slots.iter_mut() {

@@ -10,7 +10,7 @@
 //! that a leader that can send but not receive does not block the group.
 
 use clocks::Duration;
-use quorum::{Member, MemberSet};
+use quorum::{Joint, Member, MemberSet};
 
 use super::handle::Refusal;
 use super::quiet::Waking;
@@ -345,8 +345,7 @@ impl Node {
             return Ok(());
         };
         let first = office.first;
-        let matched = |slot: &Slot| slot.progress.matched.value();
-        let agreed = LogIndex::new(self.agreed(&matched));
+        let agreed = self.matched_by_quorum();
         if agreed <= self.commit || agreed < first {
             return Ok(());
         }
@@ -360,6 +359,18 @@ impl Node {
             self.on_configuration_committed(memory)?;
         }
         Ok(())
+    }
+
+    pub(super) fn matched_by_quorum(&self) -> LogIndex {
+        // The usual group: of three voters it is the one in the middle.
+        if parts::LANES
+            && let [one, two, three] = &self.slots[..]
+            && self.current.voters == Joint::simple(MemberSet::first(3))
+        {
+            let [one, two, three] = [one, two, three].map(|slot| slot.progress.matched);
+            return three.min(one.max(two)).max(one.min(two));
+        }
+        LogIndex::new(self.agreed(&|slot| slot.progress.matched.value()))
     }
 
     /// A leader that is no member any more leaves when a majority of the members knows so.

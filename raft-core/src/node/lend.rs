@@ -34,6 +34,7 @@ use crate::entry::{ENTRY_HEADER_BYTES, Entries, EntryKind, split_entry};
 use crate::error::LendError;
 use crate::lend::Fetch;
 use crate::message::{Append, Body, Transmit};
+use crate::parts;
 use crate::slot::{Flow, find_identity};
 use crate::types::{EntryId, LogIndex};
 use crate::wire::APPEND_HEADER_BYTES;
@@ -41,7 +42,7 @@ use crate::wire::APPEND_HEADER_BYTES;
 impl Node {
     /// The next member that needs what is not in the window any more.
     pub(crate) fn poll_fetch(&mut self) -> Option<Fetch> {
-        if !self.config.lends || self.fault.is_some() || !self.is_leader() {
+        if !(parts::LENDING && self.config.lends) || self.fault.is_some() || !self.is_leader() {
             return None;
         }
         let (base, term) = (self.window.base().index, self.term());
@@ -153,7 +154,7 @@ impl Node {
         if !self.is_leader() || self.term() != fetch.term || !self.vault.is_term_durable() {
             return None;
         }
-        let member = find_identity(&self.slots, fetch.to)?;
+        let member = find_identity(&self.slots, fetch.to).filter(|_| parts::LENDING)?;
         let progress = &self.slot(member)?.progress;
         let is_wanted =
             matches!(progress.flow, Flow::Lend { .. }) && progress.next.previous() == fetch.after;

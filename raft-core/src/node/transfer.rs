@@ -27,6 +27,7 @@ use crate::configuration::Standing;
 use crate::error::TransferError;
 use crate::event::{DropReason, Event};
 use crate::message::Vote;
+use crate::parts;
 use crate::slot::Slot;
 use crate::types::Identity;
 
@@ -59,6 +60,10 @@ impl Node {
         if !seat.is_some_and(|slot| slot.standing.is_in_incoming()) {
             return Err(TransferError::NotAVoter(to));
         }
+        if !parts::TRANSFER {
+            self.events.push(Event::TransferFailed { to });
+            return Ok(());
+        }
         self.observe(now);
         self.rouse(Waking::News);
         if let Role::Leader(office) = &mut self.role {
@@ -78,8 +83,10 @@ impl Node {
     /// Whether this leader is handing over, and to whom.
     pub(crate) fn transferring_to(&self) -> Option<NodeId> {
         match &self.role {
-            Role::Leader(office) => office.transfer.map(|transfer| transfer.to),
-            Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => None,
+            Role::Leader(office) if parts::TRANSFER => office.transfer.map(|transfer| transfer.to),
+            Role::Leader(_) | Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => {
+                None
+            }
         }
     }
 
@@ -88,7 +95,9 @@ impl Node {
         let Role::Leader(office) = &self.role else {
             return None;
         };
-        let transfer = office.transfer.filter(|transfer| !transfer.sent)?;
+        let transfer = office
+            .transfer
+            .filter(|transfer| parts::TRANSFER && !transfer.sent)?;
         let is_it = |slot: &crate::slot::Slot| {
             slot.identity.node == transfer.to
                 && slot.progress.matched >= self.window.last().index
@@ -137,7 +146,8 @@ impl Node {
         }
         let is_leader = matches!(&self.role, Role::Follower(Some(owed)) if owed.leader == sender);
         let is_late = !self.is_sticky() && !self.is_quiet();
-        if is_leader
+        if parts::TRANSFER
+            && is_leader
             && !is_late
             && !self.is_stalled
             && self.is_electable()

@@ -50,6 +50,7 @@ use crate::wire::{APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES};
 
 impl Node {
     /// Whether this node keeps no payloads: this life of it, or its place in the configuration.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn is_witness(&self) -> bool {
         let seat = self.current.me.and_then(|me| self.slot(me));
         self.vault.is_witness() || seat.is_some_and(|slot| slot.is_witness())

@@ -207,6 +207,8 @@ fn blank(kind: u8) -> Option<Body<'static>> {
 }
 
 impl<'f> Pass<'f, '_> {
+    // Where flash is plentiful, reading and writing each get a copy, in which no field asks which of the two it is.
+    #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn body(&mut self, body: &mut Body<'f>) {
         match body {
             Body::PreVote(it) => {
@@ -258,6 +260,7 @@ impl<'f> Pass<'f, '_> {
 
     /// Where entries begin, and what is committed: relative to that it takes four bytes, and beyond their range it is left
     /// unsaid.
+    #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn beginning(&mut self, prev: &mut EntryId, commit: &mut LogIndex, round: &mut Round) {
         self.entry_id(prev);
         let ahead = commit.value().checked_signed_diff(prev.index.value());
@@ -271,6 +274,7 @@ impl<'f> Pass<'f, '_> {
         self.round(round);
     }
 
+    #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     pub(super) fn append(&mut self, append: &mut Append<'f>) {
         self.beginning(&mut append.prev, &mut append.commit, &mut append.round);
         if self.is_reading {
@@ -280,6 +284,7 @@ impl<'f> Pass<'f, '_> {
         }
     }
 
+    #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn hollow(&mut self, hollow: &mut Hollow<'f>) {
         self.beginning(&mut hollow.prev, &mut hollow.commit, &mut hollow.round);
         if self.is_reading {
@@ -296,6 +301,7 @@ impl<'f> Pass<'f, '_> {
         }
     }
 
+    #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn ack(&mut self, ack: &mut Ack) {
         self.short(&mut ack.room);
         self.index(&mut ack.verified);
@@ -310,6 +316,7 @@ impl<'f> Pass<'f, '_> {
         });
     }
 
+    #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn chunk(&mut self, chunk: &mut Chunk<'f>) {
         self.entry_id(&mut chunk.snapshot.last);
         self.round(&mut chunk.round);

@@ -9,10 +9,11 @@ use clocks::{Duration, Instant, Jitter};
 use quorum::NodeId;
 
 use crate::configuration::Change;
+use crate::node::Node;
 use crate::node::outlet::Ready;
 use crate::node::poll::Committed;
 use crate::raft::Raft;
-use crate::{Config, Term};
+use crate::{Config, Event, Term, parts};
 
 type Machine = Raft<Vec<u8>, 3>;
 
@@ -28,8 +29,14 @@ struct Group {
     usual: [u32; 2],
 }
 
+/// Where lending is left out, asking for it must change nothing: nobody here lends.
 fn config(id: u64) -> Config {
     let builder = Config::builder(NodeId::new(id)).frame_bytes_max(FRAME_BYTES);
+    let builder = if parts::LENDING {
+        builder
+    } else {
+        builder.lending()
+    };
     builder.build().expect("sound settings")
 }
 
@@ -156,6 +163,9 @@ impl Group {
         let piece = node.handle_frame(self.now, from, &frame);
         assert_eq!(piece, general.handle_any_frame(self.now, from, &frame));
         assert!(*node == general, "{node:#?}\n{general:#?}");
+        let view: &Node = &node.node;
+        let counted = view.agreed(&|slot| slot.progress.matched.value());
+        assert_eq!(view.matched_by_quorum().value(), counted);
         if let Ok(Some(piece)) = piece {
             let receipt = piece.into_receipt();
             node.handle_stored(self.now, receipt).expect("a live node");
@@ -218,4 +228,33 @@ fn straight_way_does_what_the_general_way_does() {
         counted.for_each(|(all, one)| *all += one);
     }
     assert!(usual.iter().all(|count| *count > 1000), "{usual:?}");
+}
+
+/// The gate also runs this with the flags of `parts.rs`.
+#[test]
+fn group_works_with_a_part_and_without_it() {
+    let mut group = Group::new(1);
+    let (now, successor) = (group.now, NodeId::new(2));
+    group.nodes[0].transfer(now, successor).expect("a voter");
+    let failed = Event::TransferFailed { to: successor };
+    let is_told = parts::EVENTS && !parts::TRANSFER;
+    assert_eq!(group.nodes[0].poll_event(), is_told.then_some(failed));
+    group.settle();
+    let leader = usize::from(parts::TRANSFER);
+    assert!(group.nodes[leader].is_leader());
+
+    // The third node misses an entry that is compacted.
+    let away = group.nodes.pop().expect("three nodes");
+    let id = group.nodes[leader].propose(b"missed").expect("room");
+    group.settle();
+    group.nodes[leader]
+        .compact(id.index, 0, 0)
+        .expect("applied");
+    group.nodes.push(away);
+    group.settle();
+    assert_eq!(group.nodes[2].snapshot().last, id);
+
+    let third = &mut group.nodes[2];
+    third.campaign(Instant::MAX).expect("a live node");
+    assert_eq!(third.poll_event().is_some(), parts::EVENTS);
 }
