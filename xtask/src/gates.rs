@@ -223,8 +223,8 @@ fn fmt(context: &Context) -> Result<()> {
 }
 
 fn clippy(context: &Context) -> Result<()> {
-    // Without features all others are the same once more.
-    let with_features = ["raft-driver", "device", "kv"].into_iter();
+    // Without features all others are the same once more: the tests of kv switch on its only one.
+    let with_features = ["raft-driver", "device"].into_iter();
     let with_features = with_features
         .flat_map(|name| ["-p", name])
         .chain(packages());
