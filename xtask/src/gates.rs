@@ -297,10 +297,14 @@ fn doc(context: &Context) -> Result<()> {
 fn bare_metal(context: &Context) -> Result<()> {
     let sysroot = Sysroot::prepare(context)?;
     // What a crate needs of others is known before any code is made of it, so checking proves as much as building.
-    for features in ["--no-default-features", "--all-features"] {
-        let mut cargo = sysroot.cargo(context, &["check", features]);
-        cargo.args(sysroot::every_target()).args(packages());
-        context.run(cargo.args(EMBEDDED))?;
+    // Features only add code, so without them the poorest processor stands for all.
+    let poorest = vec!["--no-default-features", "--target", sysroot::CORTEX_M0];
+    let all = ["--all-features"]
+        .into_iter()
+        .chain(sysroot::every_target());
+    for words in [poorest, all.collect()] {
+        let mut cargo = sysroot.cargo(context, &["check"]);
+        context.run(cargo.args(words).args(packages()).args(EMBEDDED))?;
     }
     println!(
         "   {} and what boards need besides compile without alloc for {}",
@@ -348,11 +352,13 @@ fn ntp(context: &Context) -> Result<()> {
 
 fn simulate(context: &Context) -> Result<()> {
     context.needs_file(SIMULATOR_BINARY)?;
-    let words = ["build", "--release", "-p", "simulator", "-p", "proof-kit"];
-    let programs = ["--bin", "simulator", "--example", "lock"];
-    context.run(context.cargo(&words).args(programs))?;
+    let mut cargo = context.cargo(&["build", "--release", "-p", "simulator"]);
+    if context.ci {
+        // Nobody profiles it there.
+        cargo.env("CARGO_PROFILE_RELEASE_DEBUG", "0");
+    }
+    context.run(&mut cargo)?;
     let released = context.target.join("release/simulator");
-    let lock = context.target.join("release/examples/lock");
     let command = |program: &Path, words: &str| {
         let mut command = Command::new(program);
         command.args(words.split(' ')).current_dir(&context.root);
@@ -361,10 +367,14 @@ fn simulate(context: &Context) -> Result<()> {
     for words in SIMULATE {
         context.stream(&mut command(&released, words))?;
     }
-    println!("   a lock that is lent for a while, the protocol of proof-kit's first page:");
-    context.stream(&mut Command::new(lock))?;
-    // Not before: beside this gate, `unit` is building it.
+    // Not before: beside this gate, `unit` is building both.
     let checked = program(context, "simulator")?;
+    let features = linkable_features(context)?;
+    context.run(&mut context.cargo(&["build", "--features", &features, "--example", "lock"]))?;
+    println!("   a lock that is lent for a while, the protocol of proof-kit's first page:");
+    context.stream(&mut Command::new(
+        context.target.join("debug/examples/lock"),
+    ))?;
     let mut hashes = Vec::new();
     for program in [&released, &checked] {
         let (success, output) = tools::capture(&mut command(program, DETERMINISM))?;
