@@ -54,7 +54,8 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
             fs::remove_dir_all(context.root.join(&found))?;
         }
         fs::create_dir_all(context.root.join(&found))?;
-        let mut cargo = nightly(&["fuzz", "run", target, &found]);
+        // What is fuzzed forbids unsafe code, so a sanitizer would only cost time.
+        let mut cargo = nightly(&["fuzz", "run", "--sanitizer", "none", target, &found]);
         let committed = format!("fuzz/corpus/{target}");
         if context.root.join(&committed).exists() {
             cargo.arg(committed);
