@@ -47,9 +47,9 @@ measure() {
   local command="$1" lines=""
   for _ in $(seq "$runs"); do
     # Without -q the last line is the table's; -q would add progress to an error.
-    lines+="$($command -p "$port" --csv | tail -1)"$'\n'
+    lines+="$($command -p "$port" --csv "${@:2}" | tail -1)"$'\n'
   done
-  printf '%-62s' "$command"
+  printf '%-62s' "$command ${2:-}"
   printf '%s' "$lines" | tr -d '"' | sort -t, -k2 -n |
     awk -F, '{ rate[NR] = $2; p50[NR] = $5; p99[NR] = $7 }
       END { m = int((NR + 1) / 2);
@@ -92,7 +92,7 @@ printf '%-62s%10s %10s %10s %8s %8s\n' "per second; milliseconds of the median r
 if [ "${1:-}" = streams ]; then
   for flight in "-P 16 -n $pipelined" "-P 1 -n $single"; do
     measure "redis-benchmark -t set -r 100000 -c 50 -d 64 $flight"
-    measure "redis-benchmark -t xadd -c 50 -d 64 $flight"
+    measure "redis-benchmark -c 50 $flight" XADD mystream "*" field "$(printf %064d 0)"
   done
   # Nothing was refused.
   [ "$(redis-cli -p "$port" xlen mystream)" -ge $((runs * (pipelined + single))) ]
