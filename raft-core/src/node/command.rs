@@ -10,6 +10,11 @@ use crate::error::{CampaignError, ProposeError};
 use crate::types::EntryId;
 
 impl Node {
+    // Called for every entry. In place, its large result stays in registers.
+    #[cfg_attr(
+        all(target_pointer_width = "64", not(debug_assertions)),
+        inline(always)
+    )]
     pub(crate) fn propose(
         &mut self,
         memory: &mut [u8],

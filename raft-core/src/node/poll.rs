@@ -394,6 +394,11 @@ impl Node {
     }
 
     /// The next command that is committed and durable here, or the snapshot before it.
+    // Called for every entry. In place, its large result stays in registers.
+    #[cfg_attr(
+        all(target_pointer_width = "64", not(debug_assertions)),
+        inline(always)
+    )]
     pub(crate) fn poll_committed<'m>(&mut self, memory: &'m [u8]) -> Option<Committed<'m>> {
         let deliverable = self.deliverable();
         if self.delivered >= deliverable || self.fault.is_some() {
