@@ -1,14 +1,17 @@
-//! Frames that lack a piece of the snapshot: none can be sent before it has that.
+//! Frames that lack a piece of the snapshot: none can be sent before it has that. And buffers that are shorter than a frame.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
+use raft_core::wire::EncodeError;
 use raft_core::{Body, ChunkData, Ready, wire};
 
 use crate::support::past::Past;
 use crate::support::solo::{Solo, ack, reject};
-use crate::support::{FRAME, Machine};
+use crate::support::{FRAME, Frame, MEMBERS, Machine, World};
 
 const SNAPSHOT: &[u8] = b"everything up to entry 5";
+/// The shortest buffer for a piece of the snapshot: 61 + C in `docs/sizing.md`.
+const SHORTEST: usize = 61 + 13 + 16 * MEMBERS;
 
 /// A leader of which node 2 needs the snapshot, and node 3 an entry.
 fn leader() -> Solo {
@@ -118,4 +121,117 @@ fn unfilled_frame_of_the_older_call_holds_zeros() {
         }
     }
     assert_eq!(pieces, 1);
+}
+
+/// The leader speaks through a buffer of this length until it is silent; says how many frames that took.
+fn speak_through(world: &mut World, buffer_bytes: usize) -> usize {
+    let (now, mut buffer) = (world.now, vec![0; buffer_bytes]);
+    let snapshot = world.host(1).snapshot.clone();
+    for frames in 0.. {
+        let draft = world.raft(1).poll_draft(now, Ready::All, &mut buffer);
+        let Some(draft) = draft.expect("room for what is due") else {
+            return frames;
+        };
+        let frame = draft.fill(0, &snapshot).expect("the latest snapshot");
+        if frame.bytes[0] >> 4 != wire::VERSION {
+            continue;
+        }
+        let (to, bytes) = (frame.to.value(), frame.bytes.to_vec());
+        world.deliver(&Frame { from: 1, to, bytes });
+        world.drain(to);
+        while let Some(answer) = world.wire.pop_front() {
+            world.deliver(&answer);
+        }
+        world.persist(1);
+    }
+    unreachable!("it falls silent")
+}
+
+/// How long a buffer the leader asks for, where it is given this one; and that this changes nothing.
+fn needed(world: &mut World, ready: Ready<'_>, buffer_bytes: usize) -> Option<usize> {
+    let (now, before) = (world.now, world.raft(1).clone());
+    let mut raft = before.clone();
+    let refused = raft
+        .poll_draft(now, ready, &mut vec![0; buffer_bytes])
+        .err();
+    let EncodeError::BufferTooSmall { needed } = refused? else {
+        panic!("{refused:?}");
+    };
+    assert!(raft == before, "no change on error");
+    Some(needed)
+}
+
+#[test]
+fn short_buffer_carries_fewer_entries() {
+    let mut world = World::group(3);
+    for number in 0..6 {
+        world.propose(&[number; 42]);
+    }
+    // Two entries at a time to each of two members; then at most the commit.
+    let frames = speak_through(&mut world, wire::APPEND_HEADER_BYTES + 2 * 50);
+    assert!((6..=8).contains(&frames), "{frames}");
+    assert_eq!([2, 3].map(|id| world.host(id).applied.len()), [6, 6]);
+}
+
+#[test]
+fn entry_that_is_longer_than_the_buffer_is_named_and_stays_due() {
+    let mut world = World::group(3);
+    world.propose(&[7; 500]);
+    assert_eq!(needed(&mut world, Ready::All, 547), Some(548));
+    assert_eq!(needed(&mut world, Ready::Only(&[]), 547), None);
+    assert_eq!(needed(&mut world, Ready::Only(&[]), 0), Some(72));
+    speak_through(&mut world, 548);
+    assert_eq!([2, 3].map(|id| world.host(id).applied.len()), [1, 1]);
+}
+
+#[test]
+fn short_buffer_carries_shorter_pieces_of_the_snapshot() {
+    let mut world = World::group(3);
+    world.isolate(3);
+    for number in 0..10 {
+        world.propose(&[number; 50]);
+        world.settle();
+    }
+    world.compact(1);
+    world.heal();
+    let now = world.now.saturating_add(Duration::from_millis(20));
+    world.now = now;
+    world.raft(1).handle_timeout(now).unwrap();
+    let frames = speak_through(&mut world, SHORTEST);
+    assert!(frames > 10, "{frames}");
+    assert_eq!(world.host(3).applied.len(), 10);
+}
+
+#[test]
+fn buffer_without_room_for_a_piece_is_refused() {
+    let mut solo = leader();
+    let refused = solo
+        .raft
+        .poll_draft(solo.now, Ready::Only(&[NodeId::new(2)]), &mut [0; 72])
+        .err();
+    assert_eq!(
+        refused,
+        Some(EncodeError::BufferTooSmall { needed: SHORTEST })
+    );
+}
+
+#[test]
+#[cfg(feature = "witnesses")]
+fn short_buffer_carries_fewer_configurations_to_a_witness() {
+    use raft_core::{Change, Identity, Incarnation};
+
+    let mut world = crate::support::witnesses::group();
+    world.isolate(3);
+    let learner = Identity::new(NodeId::new(4), Incarnation::new(1));
+    for change in [Change::AddLearner(learner), Change::Remove(learner.node)].repeat(3) {
+        world.raft(1).force_change(&[change]).unwrap();
+        world.settle();
+    }
+    world.heal();
+    let now = world.now.saturating_add(Duration::from_millis(20));
+    world.now = now;
+    world.raft(1).handle_timeout(now).unwrap();
+    assert_eq!(needed(&mut world, Ready::Except(&[]), 72), Some(SHORTEST));
+    speak_through(&mut world, SHORTEST);
+    assert_eq!(world.raft(3).last(), world.raft(1).last());
 }

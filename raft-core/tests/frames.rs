@@ -97,6 +97,7 @@ fn damaged_frame_does_what_its_message_would() {
 }
 
 #[test]
+#[allow(deprecated)]
 fn short_buffer_is_refused_and_nothing_changes() {
     let mut world = World::group(3);
     let leader = world.leader().expect("a leader");
@@ -104,11 +105,11 @@ fn short_buffer_is_refused_and_nothing_changes() {
     let (now, raft) = (world.now, world.raft(leader));
     let before = raft.clone();
     let mut short = [0; FRAME - 1];
-    let refused = raft.poll_draft(now, Ready::All, &mut short);
+    let refused = raft.poll_frame(now, Ready::All, &mut short);
     assert_eq!(refused, Err(EncodeError::BufferTooSmall { needed: FRAME }));
     assert!(*raft == before, "no change on error");
     let mut buffer = [0; FRAME];
-    let sent = raft.poll_draft(now, Ready::All, &mut buffer);
+    let sent = raft.poll_frame(now, Ready::All, &mut buffer);
     assert!(matches!(sent, Ok(Some(_))), "and the entry still leaves");
 }
 

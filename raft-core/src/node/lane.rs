@@ -149,7 +149,7 @@ impl Node {
     }
 
     /// What is to be said next, if that is as usual: to whom, and how long the frame is. No frame is empty; zero means that
-    /// the general way has to look. The buffer holds the longest frame.
+    /// the general way has to look.
     #[inline(never)]
     pub(crate) fn say_usual(
         &mut self,

@@ -8,9 +8,13 @@ use core::mem::replace;
 use quorum::NodeId;
 
 use super::{Node, Silence};
+use crate::configuration::configuration_bytes_max;
 use crate::message::{Body, Chunk, ChunkData, Transmit};
 use crate::slices::copy;
-use crate::wire::{EncodeError, encode_greeting, encode_open};
+use crate::wire::{
+    APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, EncodeError, FRAME_BYTES_MIN, encode_greeting,
+    encode_open,
+};
 
 /// Who can be sent to now. A driver whose connection to a member is busy leaves it out, and what
 /// is due to it waits and gathers, while the others are served.
@@ -131,17 +135,32 @@ impl Node {
     ) -> Option<Transmit<'m>> {
         self.observe(now);
         let mut out = self.blank();
-        self.poll_out(memory, ready, &mut out)?;
+        self.poll_out(memory, ready, self.config.frame_bytes_max, &mut out)?;
         Some(out)
     }
 
-    /// A buffer has to hold the longest frame.
-    pub(crate) const fn check_buffer(&self, buffer: &[u8]) -> Result<(), EncodeError> {
-        let needed = self.config.frame_bytes_max;
-        if buffer.len() < needed {
-            return Err(EncodeError::BufferTooSmall { needed });
+    /// The shortest buffer in which everything that is due can leave, if need be one entry at a time.
+    #[inline(never)]
+    fn buffer_bytes_min(&self, memory: &[u8], ready: Ready<'_>) -> usize {
+        let mut needed = FRAME_BYTES_MIN;
+        for slot in self
+            .append_due
+            .iter()
+            .filter_map(|member| self.slot(member))
+        {
+            let next = slot.progress.next;
+            let bytes = if slot.is_witness() || next <= self.window.base().index {
+                // A configuration is never cut, and a piece has at least one byte of the snapshot.
+                CHUNK_HEADER_BYTES + configuration_bytes_max(self.slots.capacity()) + 1
+            } else {
+                let entry = self.window.entries(memory, next.previous(), next);
+                APPEND_HEADER_BYTES + entry.map_or(0, |entry| entry.len())
+            };
+            if ready.has(slot.identity.node) {
+                needed = needed.max(bytes);
+            }
         }
-        Ok(())
+        needed.min(self.config.frame_bytes_max)
     }
 
     #[inline(never)]
@@ -151,14 +170,23 @@ impl Node {
         now: clocks::Instant,
         ready: Ready<'_>,
         buffer: &'f mut [u8],
-    ) -> Option<Draft<'f>> {
+    ) -> Result<Option<Draft<'f>>, EncodeError> {
+        if buffer.len() < self.config.frame_bytes_max {
+            let needed = self.buffer_bytes_min(memory, ready);
+            if buffer.len() < needed {
+                return Err(EncodeError::BufferTooSmall { needed });
+            }
+        }
+        let frame_bytes = self.config.frame_bytes_max.min(buffer.len());
         self.observe_again(now);
         let greets = replace(&mut self.greets, true);
         let mut out = self.blank();
-        if self.poll_out(memory, ready, &mut out).is_some() {
+        if self
+            .poll_out(memory, ready, frame_bytes, &mut out)
+            .is_some()
+        {
             let Transmit { to, message } = &out;
-            // No frame is longer than the configured length, which the buffer has.
-            let bytes = encode_open(message, buffer).ok()?;
+            let bytes = encode_open(message, buffer)?;
             let wanted = match message.body {
                 Body::Chunk(Chunk {
                     offset,
@@ -168,18 +196,18 @@ impl Node {
                 _ => None,
             };
             let to = *to;
-            return Some(Draft(Outgoing { to, bytes, wanted }));
+            return Ok(Some(Draft(Outgoing { to, bytes, wanted })));
         }
         if greets
             && !self.reply_due.is_empty()
             && self.vault.is_term_durable()
             && let Some((to, greeting)) = self.next_greeting(ready)
         {
-            let bytes = encode_greeting(self.sender(), &greeting, buffer).ok()?;
+            let bytes = encode_greeting(self.sender(), &greeting, buffer)?;
             let wanted = None;
-            return Some(Draft(Outgoing { to, bytes, wanted }));
+            return Ok(Some(Draft(Outgoing { to, bytes, wanted })));
         }
         self.is_silent = Silence(greets && matches!(ready, Ready::All));
-        None
+        Ok(None)
     }
 }

@@ -41,11 +41,12 @@ pub enum Committed<'a> {
 }
 
 impl Node {
-    /// Makes the next message in `out`, if there is one.
+    /// Makes the next message in `out`, if there is one. Its frame takes at most `frame_bytes`.
     pub(super) fn poll_out<'m>(
         &mut self,
         memory: &'m [u8],
         ready: Ready<'_>,
+        frame_bytes: usize,
         out: &mut Transmit<'m>,
     ) -> Option<()> {
         // Whatever is said of a term waits until the term is on the medium.
@@ -57,7 +58,7 @@ impl Node {
             return Some(());
         }
         match &self.role {
-            Role::Leader(_) => self.next_append(memory, ready, out),
+            Role::Leader(_) => self.next_append(memory, ready, frame_bytes, out),
             Role::Follower(_) => self.next_ack(ready, out),
             Role::PreCandidate(_) | Role::Candidate(_) => self.next_ask(ready, out),
         }
@@ -194,6 +195,7 @@ impl Node {
         &mut self,
         memory: &'m [u8],
         ready: Ready<'_>,
+        frame_bytes: usize,
         out: &mut Transmit<'m>,
     ) -> Option<()> {
         if self.append_due.is_empty() {
@@ -213,7 +215,7 @@ impl Node {
                 continue;
             }
             out.to = to;
-            let sent = self.append_to(memory, member, out);
+            let sent = self.append_to(memory, member, frame_bytes, out);
             if sent.is_some() {
                 self.cursor = u8::try_from(place).unwrap_or(0);
                 return sent;
@@ -227,6 +229,7 @@ impl Node {
         &mut self,
         memory: &'m [u8],
         member: Member,
+        frame_bytes: usize,
         out: &mut Transmit<'m>,
     ) -> Option<()> {
         let Role::Leader(office) = &mut self.role else {
@@ -241,7 +244,7 @@ impl Node {
             progress.fall_behind(base.index, parts::LENDING && self.config.lends);
         }
         if is_witness || matches!(progress.flow, Flow::Snapshot { .. } | Flow::Lend { .. }) {
-            return self.other_to(memory, member, is_witness, out);
+            return self.other_to(memory, member, frame_bytes, out);
         }
         let left = progress.left(self.config.in_flight)?;
         let prev = progress.next.previous();
@@ -256,12 +259,14 @@ impl Node {
         if end < last.index && left > 0 {
             // A frame carries as much as its longest entry takes.
             let room = progress.room.min(entry_bytes_max).min(left);
-            (end, entries) = self.window.fit(memory, end, room as usize)?;
-            if end == prev.index && room > 0 && round > progress.round_sent {
-                let frame_bytes_max = self.config.frame_bytes_max;
-                if let Some(one) = one_to_try(&self.window, memory, end, frame_bytes_max, left) {
-                    (end, entries, is_trial) = (end.next(), one, true);
-                }
+            let carried = frame_bytes.saturating_sub(APPEND_HEADER_BYTES);
+            (end, entries) = self.window.fit(memory, end, carried.min(room as usize))?;
+            if end == prev.index
+                && room > 0
+                && round > progress.round_sent
+                && let Some(one) = one_to_try(&self.window, memory, end, carried.min(left as usize))
+            {
+                (end, entries, is_trial) = (end.next(), one, true);
             }
         }
         let commit = self.commit.min(end);
@@ -293,14 +298,15 @@ impl Node {
         &mut self,
         memory: &'m [u8],
         member: Member,
-        is_witness: bool,
+        frame_bytes: usize,
         out: &mut Transmit<'m>,
     ) -> Option<()> {
-        if is_witness {
-            return self.hollow_to(memory, member, out);
+        let slot = self.slot(member)?;
+        if slot.is_witness() {
+            return self.hollow_to(memory, member, frame_bytes, out);
         }
-        match self.slot(member)?.progress.flow {
-            Flow::Snapshot { sent: false, .. } => self.chunk_to(memory, member, out),
+        match slot.progress.flow {
+            Flow::Snapshot { sent: false, .. } => self.chunk_to(memory, member, frame_bytes, out),
             _ => self.contact_to(member, out),
         }
     }
@@ -309,6 +315,7 @@ impl Node {
         &mut self,
         memory: &'m [u8],
         member: Member,
+        frame_bytes: usize,
         out: &mut Transmit<'m>,
     ) -> Option<()> {
         let Role::Leader(office) = &mut self.role else {
@@ -319,7 +326,7 @@ impl Node {
         let overhead = CHUNK_HEADER_BYTES + configuration.len();
         let slot = self.slots.get_mut(member.index())?;
         let frame = slot.capacity.entry_bytes_max as usize + APPEND_HEADER_BYTES;
-        let room = frame.saturating_sub(overhead);
+        let room = frame.min(frame_bytes).saturating_sub(overhead);
         if room == 0 {
             self.events.push(Event::SnapshotFrameTooSmall);
             return None;
@@ -437,12 +444,10 @@ fn one_to_try<'m>(
     window: &Window,
     memory: &'m [u8],
     after: LogIndex,
-    frame_bytes_max: usize,
-    left: u32,
+    bytes_max: usize,
 ) -> Option<Entries<'m>> {
     let one = window.entries(memory, after, after.next())?;
-    let carried = frame_bytes_max.saturating_sub(APPEND_HEADER_BYTES);
-    (one.len() <= carried.min(left as usize)).then_some(one)
+    (one.len() <= bytes_max).then_some(one)
 }
 
 impl crate::durable::Vault {

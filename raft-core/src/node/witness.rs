@@ -168,6 +168,7 @@ impl Node {
         &mut self,
         memory: &'m [u8],
         member: Member,
+        frame_bytes: usize,
         out: &mut Transmit<'m>,
     ) -> Option<()> {
         let tellable = self.tellable();
@@ -193,10 +194,7 @@ impl Node {
         progress.next = progress.next.min(last.next()).max(progress.matched.next());
         let prev = progress.next.previous();
         let prev = EntryId::new(prev, self.window.term(memory, prev)?);
-        let frame = self
-            .config
-            .frame_bytes_max
-            .saturating_sub(APPEND_HEADER_BYTES);
+        let frame = frame_bytes.saturating_sub(APPEND_HEADER_BYTES);
         let room = progress.room.min(left) as usize;
         let all = self.window.entries(memory, prev.index, last)?;
         let fit = Fit::of(HollowEntries::of(all), frame, room);

@@ -14,6 +14,9 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// [`poll_transmit`](Raft::poll_transmit) followed by [`encode_chunk`](crate::wire::encode_chunk)
     /// gives, in one step; and besides what members tell each other about [what they can hold](crate::Capacity).
     ///
+    /// `buffer` may be shorter than [`frame_bytes_max`](crate::Config::frame_bytes_max). Then a frame
+    /// carries fewer entries, or a shorter piece of the snapshot.
+    ///
     /// ```
     /// # use raft_core::{Raft, Ready, wire::EncodeError};
     /// # fn send(_: quorum::NodeId, _: &[u8]) {}
@@ -34,8 +37,9 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     ///
     /// # Errors
     ///
-    /// [`EncodeError::BufferTooSmall`] if `buffer` is shorter than the configured
-    /// [`frame_bytes_max`](crate::Config::frame_bytes_max), a mistake of the driver; nothing changed.
+    /// [`EncodeError::BufferTooSmall`] if `buffer` cannot hold an entry or a configuration that is due to a
+    /// member that is ready, or has fewer than [`FRAME_BYTES_MIN`](crate::wire::FRAME_BYTES_MIN) bytes. Nothing
+    /// changed: call again with as many bytes as the error names, which is never more than `frame_bytes_max`.
     #[inline]
     pub fn poll_draft<'f>(
         &mut self,
@@ -44,7 +48,6 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         buffer: &'f mut [u8],
     ) -> Result<Option<Draft<'f>>, EncodeError> {
         let node: &mut Node = &mut self.node;
-        node.check_buffer(buffer)?;
         if node.is_silent.0 {
             return Ok(None);
         }
@@ -56,7 +59,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
                 return Ok(Some(Draft(Outgoing { to, bytes, wanted })));
             }
         }
-        Ok(node.poll_draft(memory, now, ready, buffer))
+        node.poll_draft(memory, now, ready, buffer)
     }
 
     /// The ticket of the last write was dropped, for example with a future that was cancelled, and

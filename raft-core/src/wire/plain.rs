@@ -106,7 +106,7 @@ impl PlainAck {
         })
     }
 
-    /// Writes one into a buffer that holds the longest frame; says how long it is.
+    /// Writes one, if it fits; says how long it is.
     #[inline(always)]
     pub(crate) fn write(
         sender: Sender,

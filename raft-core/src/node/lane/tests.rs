@@ -132,7 +132,9 @@ impl Group {
             let (node, memory) = general.parts();
             node.poll_draft(memory, self.now, Ready::All, &mut other)
         };
-        let expected = expected.map(|draft| draft.fill(0, &[]).expect("an empty snapshot"));
+        let expected = expected
+            .expect("room")
+            .map(|draft| draft.fill(0, &[]).expect("an empty snapshot"));
         assert_eq!(frame, expected, "silent: {was_silent}");
         let frame = frame.map(|frame| (frame.to, frame.bytes.to_vec()));
         // Whoever knows that there is nothing to say does not look at the clock.
