@@ -36,6 +36,7 @@ pub struct Config {
     pub(crate) quiet_after: Option<NonZeroU8>,
     pub(crate) priority: u8,
     pub(crate) commands_version: u8,
+    pub(crate) are_members_alike: bool,
 }
 
 /// The highest priority in elections, and the usual one.
@@ -72,6 +73,7 @@ impl Config {
             quiet_after: None,
             priority: PRIORITY_MAX,
             commands_version: 0,
+            are_members_alike: false,
         }
     }
 
@@ -251,6 +253,15 @@ impl ConfigBuilder {
     /// read them; then members can be upgraded one after the other, in any order.
     pub const fn commands_version(mut self, version: u8) -> Self {
         self.config.commands_version = version;
+        self
+    }
+
+    /// Promises that every node of the group holds as many members as this one, and has frames of the same length. Then
+    /// [`change`](crate::Raft::change) does not wait until each voter has said [what it can hold](crate::Capacity): the group
+    /// can grow while a voter is down, and can change at once while a voter is of the first version. What a member does say
+    /// still counts, such as the size of its window.
+    pub const fn members_alike(mut self) -> Self {
+        self.config.are_members_alike = true;
         self
     }
 

@@ -378,6 +378,27 @@ fn group_whose_drivers_never_greet_grows_while_a_voter_is_down() {
     group.peer(1).change(now, &newcomer).expect("it leads");
 }
 
+/// Without the promise the leader waits: for the heartbeats of the first version, and for the voter that is down.
+#[test]
+fn group_of_members_that_are_alike_grows_before_they_have_greeted() {
+    let grow = |first: Past| {
+        let old = Driven::<5>::old(&Past::new(2), Past::new(2).config());
+        let first = Driven::<5>::boxed(&first, first.config());
+        let mut group = Mixed::new(vec![first, old, member::<5>(3)]);
+        group.down = vec![3];
+        group.elect(1);
+        group.run(100);
+        let now = group.now;
+        let newcomer = [Change::AddLearner(identity(4))];
+        group.peer(1).change(now, &newcomer).map(drop)
+    };
+    let (heard, needed) = (1, 2);
+    let unheard = ChangeError::Unheard { heard, needed };
+    assert_eq!(grow(Past::new(1)), Err(unheard));
+    let promised = Past::new(1).set(|config| config.members_alike());
+    assert_eq!(grow(promised), Ok(()));
+}
+
 /// One that comes back with other settings says so to the leader that it follows.
 #[test]
 fn member_that_comes_back_smaller_tells_its_leader() {

@@ -147,8 +147,10 @@ impl Node {
             // Those who agreed to be silent had answered.
             let is_fresh = now < progress.contact.saturating_add(authority) || self.is_quiet();
             // Before a group is silent, all but members of the first version have said what they can hold.
-            let is_known =
-                slot.is_introduced() || !self.greets || (has_answered && self.is_quiet());
+            let is_known = slot.is_introduced()
+                || !self.greets
+                || self.config.are_members_alike
+                || (has_answered && self.is_quiet());
             // Before it has the configuration it knows nobody whom it could answer. And another leader may still have what is
             // compacted here, and no snapshot for it.
             let needed = self.current.index.max(self.window.base().index);

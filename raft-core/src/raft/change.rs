@@ -16,7 +16,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// It refuses a change if too few of the voters that there would be have answered this leader lately, if it gives a vote to a
     /// node that has not answered yet, or if one of the voters cannot hold the new configuration. So let a node in as a learner
     /// first, and promote it once it answers. And it adds no member while a voter that stays has never said how many it can hold:
-    /// bring that one back first, or remove it. Work: O(members²), and O(entries of the window).
+    /// bring that one back first, remove it, or promise that [members are alike](crate::ConfigBuilder::members_alike).
+    /// Work: O(members²), and O(entries of the window).
     ///
     /// It also refuses, with [`ReconfigureError::Pending`](crate::error::ReconfigureError::Pending), while a voter lacks an entry
     /// that is too long for the window or the frames of one of them. Try again when the log is compacted: then it gets the snapshot.

@@ -245,6 +245,7 @@ pub(super) const PIECES: &[Piece] = &[
             "quiet_after",
             "priority",
             "commands_version",
+            "members_alike",
             "build",
             "Config::id",
             "Config::frame_bytes_max",
