@@ -61,6 +61,8 @@ pub struct Node {
     turner: RefCell<Option<Waker>>,
     /// Connections whose request found no room.
     stalled: RefCell<Vec<Waker>>,
+    /// Connections whose request waits for this node to catch up. Room does not help them.
+    postponed: RefCell<Vec<Waker>>,
     failure: RefCell<Option<anyhow::Error>>,
     /// Over which connections peers speak.
     pub(crate) speaking: Speaking,
@@ -103,6 +105,7 @@ impl Node {
             is_due: Cell::new(true),
             turner: RefCell::default(),
             stalled: RefCell::default(),
+            postponed: RefCell::default(),
             failure: RefCell::default(),
             speaking: Speaking::default(),
             next_client: Cell::new(1),
@@ -194,9 +197,17 @@ impl Node {
         }
     }
 
-    /// Wakes a connection when there may be room again.
+    /// Wakes a connection when its request may succeed.
     pub fn stall(&self, waker: &Waker) {
-        self.stalled.borrow_mut().push(waker.clone());
+        let waiting = match self.effort.take_postponed() {
+            true => &self.postponed,
+            false => &self.stalled,
+        };
+        waiting.borrow_mut().push(waker.clone());
+    }
+
+    fn wake_postponed(&self) {
+        self.postponed.take().into_iter().for_each(Waker::wake);
     }
 
     fn wake_stalled(&self) {
@@ -335,6 +346,7 @@ impl Node {
     /// Why it cannot.
     pub async fn run(self: Rc<Self>, mut reports: UnboundedReceiver<Done>) -> anyhow::Result<()> {
         let mut alarm = pin!(sleep_until(Instant::now()));
+        let mut applied_before = self.look(|engine| engine.applied());
         loop {
             let deadline = self.look(|engine| engine.deadline()).map(Instant::from_std);
             let deadline = deadline.unwrap_or_else(|| Instant::now() + IDLE_TIME);
@@ -376,7 +388,12 @@ impl Node {
                 yield_now().await;
             }
             self.effort.renew();
-            if has_room || is_exhausted {
+            let has_applied = core::mem::replace(&mut applied_before, applied) != applied;
+            if has_applied {
+                self.wake_postponed();
+            }
+            // A commit makes room too: no more may wait for it than the smallest window of a voter takes.
+            if has_room || is_exhausted || has_applied {
                 self.wake_stalled();
             }
             let (is_behind, have_members_changed) = {

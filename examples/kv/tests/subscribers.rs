@@ -185,6 +185,12 @@ fn a_node_without_its_group_does_not_keep_subscribers_waiting_for_ever() {
     let mut client = nodes[0].connect();
     assert!(client.call(&["SUBSCRIBE", "news"]).starts_with("-LOADING "));
     assert_eq!(client.answer(), "", "closed");
+    // A subscriber that waits must not keep the engine turning: that took all of the five seconds.
+    let process = nodes[0].process.as_ref().unwrap().id();
+    if let Ok(times) = std::fs::read_to_string(format!("/proc/{process}/stat")) {
+        let hundredths: u64 = times.split(' ').nth(13).unwrap().parse().unwrap();
+        assert!(hundredths < 100, "busy for {hundredths}0 ms");
+    }
 }
 
 #[test]

@@ -26,7 +26,7 @@ impl Effort {
         self.spent.update(|spent| spent + time);
     }
 
-    /// A request waits for something that no turn announces, and is to be tried again in a while.
+    /// The request that is being served waits for this node to catch up, not for room.
     pub(crate) fn postpone(&self) {
         self.is_postponed.set(true);
     }

@@ -29,9 +29,7 @@ impl Node {
         let mut outbox = Rc::<Outbox>::default();
         loop {
             sleep(INTERVAL).await;
-            if self.effort.take_postponed() {
-                self.wake_stalled();
-            }
+            self.wake_postponed();
             let count = self.look(entries_needed);
             // Those of the last time may still be on their way.
             if count == 0 || outbox.waiting() > 0 || *self.is_ending.borrow() {
