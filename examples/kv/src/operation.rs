@@ -242,27 +242,6 @@ impl<'a> Change<'a> {
         }
     }
 
-    /// The first key that it is about.
-    pub fn first_key(&self) -> Option<&'a [u8]> {
-        match *self {
-            Change::Set { key, .. }
-            | Change::Append { key, .. }
-            | Change::DeleteIf { key, .. }
-            | Change::Add { key, .. }
-            | Change::Expire { key, .. }
-            | Change::Persist { key }
-            | Change::Take { key }
-            | Change::GetAndExpire { key, .. }
-            | Change::Hash(key, _)
-            | Change::Stream(key, ..) => Some(key),
-            Change::ReadGroup(_, read) => read.keys.iter().next(),
-            Change::SetMany(keys) | Change::SetManyNew(keys) | Change::Delete(keys) => {
-                keys.iter().next()
-            }
-            _ => None,
-        }
-    }
-
     const fn kind(&self) -> u8 {
         match self {
             Change::Set {
@@ -332,7 +311,7 @@ pub fn first_keys_of(operation: &[u8]) -> impl Iterator<Item = &[u8]> {
         _ => None,
     });
     let all = change.into_iter().chain(several.into_iter().flatten());
-    all.filter_map(|change| change.first_key())
+    all.filter_map(|change| change.own_keys().next())
 }
 
 const fn version(kind: u8) -> Version {

@@ -1,11 +1,21 @@
 //! Which keys a change is about, and what subscribers hear of it.
 
-use super::{Change, GroupChange, HashChange, StreamChange};
+use super::{Change, GroupChange, HashChange, StreamChange, Strings};
 
 impl<'a> Change<'a> {
     /// Shows each key that it looks at or changes. [`Change::Clear`] names none.
     pub fn keys(&self, show: &mut dyn FnMut(&'a [u8])) {
-        match *self {
+        self.own_keys().for_each(&mut *show);
+        if let Change::Transaction(transaction) = self {
+            transaction.watched().for_each(|(key, _)| show(key));
+            transaction.changes().for_each(|change| change.keys(show));
+        }
+    }
+
+    /// The keys that it names itself. A transaction names none: its parts do.
+    pub(super) fn own_keys(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        let none = Strings::from(&[][..]);
+        let (key, strings, step) = match *self {
             Change::Set { key, .. }
             | Change::Append { key, .. }
             | Change::DeleteIf { key, .. }
@@ -15,24 +25,20 @@ impl<'a> Change<'a> {
             | Change::Take { key }
             | Change::GetAndExpire { key, .. }
             | Change::Hash(key, _)
-            | Change::Stream(key, ..) => show(key),
-            Change::ReadGroup(_, read) => read.keys.iter().for_each(show),
-            Change::SetMany(strings) | Change::SetManyNew(strings) => {
-                strings.pairs().for_each(|(key, _)| show(key));
-            }
-            Change::Delete(keys) => keys.iter().for_each(show),
-            Change::Transaction(transaction) => {
-                transaction.watched().for_each(|(key, _)| show(key));
-                transaction.changes().for_each(|change| change.keys(show));
-            }
-            Change::Clear
+            | Change::Stream(key, ..) => (Some(key), none, 1),
+            Change::ReadGroup(_, read) => (None, read.keys, 1),
+            Change::Delete(keys) => (None, keys, 1),
+            Change::SetMany(pairs) | Change::SetManyNew(pairs) => (None, pairs, 2),
+            Change::Transaction(_)
+            | Change::Clear
             | Change::Publish { .. }
             | Change::Address { .. }
             | Change::Vote { .. }
-            | Change::Forget { .. } => {}
+            | Change::Forget { .. } => (None, none, 1),
             #[cfg(feature = "trial")]
-            Change::Trial => {}
-        }
+            Change::Trial => (None, none, 1),
+        };
+        key.into_iter().chain(strings.iter().step_by(step))
     }
 
     /// What Redis calls it in the notifications of the keys that it changes; empty if it changes none by itself.
