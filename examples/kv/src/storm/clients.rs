@@ -77,12 +77,15 @@ impl Clients {
             leader: AtomicUsize::new(0),
             start: Instant::now(),
             reads_old,
-            histories: Mutex::default(),
+            histories: Mutex::new(match reads_old {
+                true => Histories::restless(),
+                false => Histories::default(),
+            }),
             tally: Mutex::default(),
         }
     }
 
-    /// Starts so many. They end after [`Histories::finish`], when everything was read once more.
+    /// Starts so many. They end after [`Histories::finish`], when everything was read once more, or at the first contradiction.
     pub fn start(self: &Arc<Self>, count: usize, seed: u64) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         for client in 0..count {
@@ -113,7 +116,7 @@ impl Clients {
 
     async fn run(self: Arc<Self>, mut chance: Random) {
         let mut connection = None;
-        loop {
+        while self.tally().contradiction.is_none() {
             let errand = self.histories().begin(self.now(), &mut chance);
             let Some(errand) = errand else { return };
             let done = self.carry_out(&errand, &mut connection, &mut chance).await;

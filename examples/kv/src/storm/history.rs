@@ -80,12 +80,22 @@ pub struct Histories {
     next: u64,
     clears: Vec<Clear>,
     is_over: bool,
+    /// Objects are read again as soon as they are out of use.
+    is_restless: bool,
 }
 
 impl Histories {
+    /// Histories that are checked without a rest: wrong answers are found sooner, writes that are lost later are not found.
+    pub fn restless() -> Self {
+        Self {
+            is_restless: true,
+            ..Self::default()
+        }
+    }
+
     /// What a client does next; nothing once the storm is over and all objects were read again.
     pub fn begin(&mut self, now: u64, chance: &mut Random) -> Option<Errand> {
-        if self.is_over || self.objects.len() > RESTING_MAX + LIVE {
+        if self.is_over || self.is_restless || self.objects.len() > RESTING_MAX + LIVE {
             let rests =
                 |(id, object): &(&u64, &mut Object)| object.open == 0 && !self.live.contains(id);
             if let Some((id, object)) = self.objects.iter_mut().find(rests) {
@@ -173,6 +183,11 @@ impl Histories {
         let over = end.unwrap_or(u64::MAX);
         let done = Timed { deed, call, end };
         self.clears.push(Clear { done, over });
+    }
+
+    /// Takes back the latest `FLUSHALL`, once more is known of it.
+    pub fn retract_clear(&mut self) {
+        self.clears.pop();
     }
 
     /// Whatever was on its way has arrived or is lost by now.
