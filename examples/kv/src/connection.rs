@@ -310,7 +310,7 @@ impl Connection {
             (self.start, self.end) = (0, self.end - self.start);
             // The decoder refuses a request before the buffer would have to be larger than its limit.
             if self.end > self.buffer.len() / 2 {
-                self.buffer.resize(self.buffer.len() * 2, 0);
+                self.buffer.extend_from_within(..);
             }
         }
         let room = self.buffer.get_mut(self.end..).unwrap_or_default();
