@@ -37,6 +37,7 @@ use std::time::Instant as Clock;
 use anyhow::{Context, bail};
 use clocks::Instant;
 use quorum::NodeId;
+use raft_core::error::FrameError;
 use raft_core::{Body, Committed, EntryKind, LogIndex, Ready, Role, Term, Ticket, wire};
 use tracing::{debug, info, warn};
 
@@ -47,7 +48,7 @@ use crate::replica::Replica as _;
 use crate::settings::Settings;
 use crate::storage::{Done, Job, Storage, Trouble, start_record};
 use crate::store::{FETCHED_MAX, Store};
-use crate::transport::Links;
+use crate::transport::{FRAME_BYTES_MAX, Links};
 use crate::watch::Watch;
 use backups::Backups;
 use checkpoint::Checkpoint;
@@ -101,6 +102,7 @@ pub struct Engine {
     is_removed: bool,
     spare_record: Vec<u8>,
     payload: Vec<u8>,
+    frame: Vec<u8>,
     ready: Vec<NodeId>,
     readiness: Readiness,
     /// The leader that was heard last, and when.
@@ -150,6 +152,7 @@ impl Engine {
             is_removed: false,
             spare_record: Vec::new(),
             payload: Vec::new(),
+            frame: vec![0; FRAME_BYTES_MAX],
             ready: Vec::new(),
             readiness: Readiness::default(),
             heard: None,
@@ -168,19 +171,21 @@ impl Engine {
 
     /// A peer's frame arrived.
     pub fn receive(&mut self, from: NodeId, frame: &[u8]) -> anyhow::Result<()> {
-        let message = match wire::decode(frame) {
-            Ok(message) => message,
-            Err(damage) => {
+        let now = self.now();
+        match self.raft.handle_frame(now, from, frame) {
+            Ok(None) => {}
+            Ok(Some(piece)) => self.checkpoint.store_piece(piece, &self.storage),
+            Err(FrameError::Malformed(damage)) => {
                 warn!("a frame of node {from} is damaged: {damage}");
                 self.metrics.bad_frames.inc();
-                return Ok(());
             }
-        };
-        let now = self.now();
-        if let Some(piece) = self.raft.handle_message(now, from, message)? {
-            self.checkpoint.store_piece(piece, &self.storage);
+            Err(stopped @ FrameError::Faulted(_)) => bail!(stopped),
         }
-        if self.raft.leader() == Some(from) && self.raft.term() == message.term {
+        // Whether this node is ready for clients shows in what its leader says.
+        if self.raft.leader() == Some(from)
+            && let Ok(message) = wire::decode(frame)
+            && message.term == self.raft.term()
+        {
             self.heard = Some((from, now));
             if let Body::Append(append) = &message.body {
                 let room = self.room();
@@ -372,23 +377,17 @@ impl Engine {
     }
 
     fn transmit(&mut self, now: Instant) -> anyhow::Result<()> {
-        let links = &self.links;
-        links.ready(&mut self.ready);
-        while let Some(transmit) = self.raft.poll_transmit(now, Ready::Only(&self.ready)) {
-            let Some(link) = links.find(transmit.to) else {
+        let (raft, links, ready) = (&mut self.raft, &self.links, &mut self.ready);
+        links.ready(ready);
+        while let Some(draft) = raft.poll_draft(now, Ready::Only(ready), &mut self.frame)? {
+            let link = links.find(draft.to());
+            let frame = self.checkpoint.fill(draft, raft, &self.storage);
+            let (Some(link), Some(frame)) = (link, frame) else {
                 continue;
             };
-            let data = match &transmit.message.body {
-                Body::Chunk(chunk) => match self.checkpoint.piece(chunk, &self.storage) {
-                    Some(data) => data,
-                    None => continue,
-                },
-                _ => &[],
-            };
-            let pushed = link.push(&transmit.message, data);
-            pushed.context("a message does not fit its frame")?;
+            link.push_frame(frame.bytes);
             if link.is_full() {
-                links.ready(&mut self.ready);
+                links.ready(ready);
             }
         }
         Ok(())

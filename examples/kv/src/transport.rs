@@ -22,7 +22,7 @@ use std::rc::Rc;
 use std::time::Instant as Clock;
 
 use quorum::NodeId;
-use raft_core::{Identity, Message, wire};
+use raft_core::Identity;
 
 use crate::version::Version;
 use handshake::Hello;
@@ -51,6 +51,8 @@ pub struct Link {
     heard: Cell<Option<Clock>>,
     /// Up to which version the peer reads operations, by its own word on the latest connection.
     reads: Cell<Version>,
+    /// And up to which version it reads frames of `raft-core`.
+    pub(crate) reads_frames: Cell<u8>,
 }
 
 impl Link {
@@ -122,31 +124,13 @@ impl Link {
         }
     }
 
-    /// Queues a message; a chunk comes with its data.
-    ///
-    /// # Errors
-    /// It cannot be encoded, which is a mistake of this program.
-    pub fn push(&self, message: &Message<'_>, data: &[u8]) -> Result<(), wire::EncodeError> {
-        let mut queued = self.queued.borrow_mut();
-        let start = queued.len();
-        let len = wire::encoded_len(message);
-        queued.resize(start + LENGTH_BYTES + len, 0);
-        let encoded = match queued
-            .get_mut(start..)
-            .and_then(<[u8]>::split_first_chunk_mut)
-        {
-            Some((length, frame)) => {
-                *length = u32::try_from(len).unwrap_or(u32::MAX).to_le_bytes();
-                wire::encode_chunk(message, data, frame).map(drop)
-            }
-            None => Ok(()),
-        };
-        if encoded.is_err() {
-            queued.truncate(start);
+    /// Queues a frame of `raft-core`, unless it is of a version that the peer does not read. That can only be a greeting, which
+    /// may get lost. The first release would report each one as a damaged frame.
+    pub fn push_frame(&self, frame: &[u8]) {
+        let version = frame.first().map(|first| first >> 4);
+        if version <= Some(self.reads_frames.get()) {
+            self.push_parts(&[frame]);
         }
-        drop(queued);
-        self.wake();
-        encoded
     }
 
     /// Queues a frame that is made of these parts. Together they are not longer than a frame may be.
@@ -291,6 +275,19 @@ pub(crate) fn check(length: [u8; LENGTH_BYTES]) -> io::Result<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_greeting_goes_only_to_a_peer_that_reads_it() {
+        let queued = |version| {
+            let link = Link::default();
+            link.reads_frames.set(version);
+            link.push_frame(&[0x21]);
+            link.push_frame(&[0x11]);
+            link.queued.take()
+        };
+        assert_eq!(queued(1), [1, 0, 0, 0, 0x11]);
+        assert_eq!(queued(2), [1, 0, 0, 0, 0x21, 1, 0, 0, 0, 0x11]);
+    }
 
     #[test]
     fn who_reads_less_than_the_log_has_is_cut_off_and_the_others_stay() {

@@ -210,16 +210,16 @@ fn strangers_on_either_port_are_sent_away_and_the_node_goes_on() {
     };
     check(&told(&twin, &[]), "the same id");
     // What it says of itself to a member stands before anything else.
-    assert!(told(&hello, &[0xff; 64]).starts_with("\0\u{9}"));
+    assert!(told(&hello, &[0xff; 64]).starts_with("\0\u{a}"));
     // A frame of the right length that is none, and then one without end.
     let noise = [&[3, 0, 0, 0, 1, 2, 3][..], &[0xff; 4]].concat();
-    assert!(told(&hello, &noise).starts_with("\0\u{9}"));
+    assert!(told(&hello, &noise).starts_with("\0\u{a}"));
 
     // Many who say nothing keep nobody out.
     let silent = |_| TcpStream::connect(node.peer).unwrap();
     let silent: Vec<TcpStream> = (0..300).map(silent).collect();
     // What it says of itself to a member stands before anything else.
-    assert!(told(&hello, &[0xff; 64]).starts_with("\0\u{9}"));
+    assert!(told(&hello, &[0xff; 64]).starts_with("\0\u{a}"));
     drop(silent);
 
     let log = wait_for("the log", || {

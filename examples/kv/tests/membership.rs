@@ -1,6 +1,6 @@
 //! Who votes: a node is demoted and promoted again; a majority is lost, and one survivor goes on.
 
-use crate::support::{self, Node, for_both, refusal, run, trio, wait_for};
+use crate::support::{self, Node, for_both, form_group, refusal, run, trio, wait_for};
 
 for_both! {
     a_demoted_node_stays_a_learner_until_it_is_promoted;
@@ -75,6 +75,34 @@ fn a_survivor_goes_on_with_what_it_holds() {
     newcomer.join(member);
     newcomer.start();
     holds(newcomer, "two", "new");
+}
+
+/// A lost node may be replaced by adding the new one first.
+#[test]
+fn a_group_grows_although_a_voter_has_never_greeted_its_leader() {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = trio("raft", root.path());
+    nodes.iter_mut().for_each(Node::kill);
+    nodes[..2].iter_mut().for_each(Node::start);
+    let leading = wait_for("a leader", || support::leader(&nodes));
+    Node::new(root.path(), 4).join(&nodes[leading]);
+}
+
+/// The leader lets no more wait for its commit than the smallest window takes. The other writes go on after the commit.
+#[test]
+fn writes_that_wait_for_a_smaller_window_go_on_without_a_snapshot() {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = [1, 2].map(|id| Node::new(root.path(), id));
+    nodes[1].window = Some("4");
+    form_group("raft", &mut nodes);
+    let value = "v".repeat(1_000_000);
+    let mut clients = [(); 4].map(|()| nodes[0].connect());
+    for client in &mut clients {
+        client.push(&["SET", "key", &value]);
+    }
+    for client in &mut clients {
+        assert_eq!(client.answer(), "+OK");
+    }
 }
 
 fn a_demoted_node_stays_a_learner_until_it_is_promoted(protocol: &str) {

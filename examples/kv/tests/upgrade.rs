@@ -11,7 +11,9 @@ use std::sync::{Arc, Mutex};
 use std::thread::{JoinHandle, sleep, spawn};
 use std::time::Duration;
 
-use crate::support::{Client, Node, PROGRAM, for_both, form_group, leader, signal, trio, wait_for};
+use crate::support::{
+    Client, Node, PROGRAM, for_both, form_group, free_addresses, leader, signal, trio, wait_for,
+};
 
 for_both! {
     a_member_that_reads_less_holds_back_new_entries_and_is_sent_none;
@@ -330,6 +332,22 @@ fn field(node: &Node, name: &str) -> Option<String> {
     lines.nth(1).map(str::to_owned)
 }
 
+/// Lets a node take the office, add a member and remove it again.
+fn change_members(nodes: &[Node], index: usize) {
+    let [peer, client] = free_addresses().map(|address| address.to_string());
+    let add = ["RAFT.NODE", "ADD", "9", "7", &peer, &client];
+    for words in [&add[..], &["RAFT.NODE", "REMOVE", "9"]] {
+        wait_for("a change of the members", || {
+            let id = nodes[index].id.to_string();
+            let mut leading = nodes[leader(nodes)?].connect();
+            leading.call(&["RAFT.TRANSFER_LEADER", &id]);
+            let answer = nodes[index].connect().call(words);
+            assert!(!answer.contains("has not answered yet"), "{answer}");
+            (answer == "+OK" || answer.ends_with("is no member")).then_some(())
+        });
+    }
+}
+
 fn nodes_are_replaced_one_after_the_other_while_writes_go_on(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = released_trio(protocol, root.path());
@@ -342,6 +360,7 @@ fn nodes_are_replaced_one_after_the_other_while_writes_go_on(protocol: &str) {
                 program.replace(&mut nodes[index]);
                 writer.go_on();
                 wait_until_level(&nodes, index);
+                change_members(&nodes, index);
             }
         }
     }
@@ -352,6 +371,9 @@ fn nodes_are_replaced_one_after_the_other_while_writes_go_on(protocol: &str) {
     }
     let count = writer.end();
     nodes.iter().for_each(|node| check(node, count));
+    for log in nodes.iter().map(Node::log) {
+        assert!(!log.contains("damaged"), "{log}");
+    }
     println!("{protocol}: {count} writes, orders {orders}");
 }
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant as Clock};
 
 use raft_core::error::CompactError;
 use raft_core::{
-    Chunk, ChunkData, ENTRY_HEADER_BYTES, EntryId, LogIndex, Piece, Receipt, Snapshot,
+    Draft, ENTRY_HEADER_BYTES, EntryId, LogIndex, Outgoing, Piece, Receipt, Snapshot, Wanted,
 };
 use tracing::{error, info, warn};
 
@@ -56,7 +56,6 @@ pub(super) struct Checkpoint {
     retry_at: Option<Clock>,
     source: Option<Source>,
     sent_at: Option<Clock>,
-    outgoing: Vec<u8>,
     /// The piece that is being stored, and whether it is the last.
     storing: Option<(Receipt, bool)>,
     received: Option<(Snapshot, Box<Store>)>,
@@ -78,7 +77,6 @@ impl Checkpoint {
             retry_at: None,
             source: None,
             sent_at: None,
-            outgoing: Vec::new(),
             storing: None,
             received: None,
             metrics,
@@ -196,29 +194,30 @@ impl Checkpoint {
         }
     }
 
-    /// The data of a piece to be sent.
-    pub(super) fn piece(&mut self, chunk: &Chunk<'_>, storage: &Storage) -> Option<&[u8]> {
-        let ChunkData::Wanted(len) = chunk.data else {
-            return Some(&[]);
+    /// Completes a frame with the piece of the snapshot that it is to carry, if any.
+    pub(super) fn fill<'f>(
+        &mut self,
+        draft: Draft<'f>,
+        raft: &Machine,
+        storage: &Storage,
+    ) -> Option<Outgoing<'f>> {
+        let Some(wanted) = draft.wanted() else {
+            return draft.fill(0, &[]);
         };
         self.sent_at = Some(Clock::now());
-        let is_open = |source: &Source| source.snapshot() == chunk.snapshot;
-        if !self.source.as_ref().is_some_and(is_open) {
-            match storage.snapshots().open(&chunk.snapshot) {
-                Ok(source) => self.source = Some(source),
-                Err(failure) => {
-                    error!("cannot send the snapshot: {failure}");
-                    return None;
-                }
-            }
-        }
-        self.outgoing.resize(usize::try_from(len).ok()?, 0);
-        let source = self.source.as_ref()?;
-        if let Err(failure) = source.read(chunk.offset, &mut self.outgoing) {
-            error!("cannot send the snapshot: {failure}");
-            return None;
-        }
-        Some(&self.outgoing)
+        let read = self.read(&raft.snapshot(), wanted, storage);
+        let piece = read.inspect_err(|failure| error!("cannot send the snapshot: {failure}"));
+        draft.fill(wanted.offset, &piece.ok()?)
+    }
+
+    fn read(&mut self, of: &Snapshot, wanted: Wanted, storage: &Storage) -> io::Result<Vec<u8>> {
+        let source = match self.source.take() {
+            Some(source) if source.snapshot() == *of => source,
+            _ => storage.snapshots().open(of)?,
+        };
+        let mut piece = vec![0; wanted.len as usize];
+        self.source.insert(source).read(wanted.offset, &mut piece)?;
+        Ok(piece)
     }
 
     /// Stores a piece that another node sent. One at a time; what comes meanwhile is sent again.

@@ -18,7 +18,6 @@ use crate::stream::Stream;
 use crate::tls::{self, Tls};
 use crate::transport::handshake::{self, Hello, Welcome};
 use crate::transport::{CONFIRMATION, Link, QUEUED_BYTES_MAX, lives};
-use crate::version::Version;
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(2);
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
@@ -48,10 +47,11 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
     let mut attempt = 0;
     while link.is_wanted.get() {
         match connect(&node, peer, attempt).await {
-            Ok(Ok((stream, reads))) => {
+            Ok(Ok((stream, welcome))) => {
                 debug!("connected to node {peer}");
                 (backoff, last_refusal, attempt) = (BACKOFF_MIN, None, 0);
-                link.connect(reads);
+                link.reads_frames.set(welcome.frames);
+                link.connect(welcome.reads);
                 node.notify();
                 let mut sender = Sender::new(stream);
                 let ended = sender.run(&link).await;
@@ -90,10 +90,8 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
     }
 }
 
-/// The connection to a peer, and up to which version it reads operations; else which of the two refuses the other, and why.
-type Connected = Result<(Stream, Version), String>;
-/// The same before this end has looked at what the other one says.
-type Greeted = Result<(Stream, Welcome), String>;
+/// The connection to a peer, and what the peer says of itself; else which of the two refuses the other, and why.
+type Connected = Result<(Stream, Welcome), String>;
 
 /// Connects and introduces itself.
 async fn connect(node: &Node, peer: NodeId, attempt: usize) -> io::Result<Connected> {
@@ -103,18 +101,18 @@ async fn connect(node: &Node, peer: NodeId, attempt: usize) -> io::Result<Connec
     let greeting = greet(&address, &hello, node.tls());
     let greeted = timeout(CONNECT_TIME_MAX, greeting).await;
     let greeted = greeted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
-    let (mut stream, Welcome { reads, known }) = match greeted {
+    let (mut stream, welcome) = match greeted {
         Ok(greeted) => greeted,
         Err(reason) => return Ok(Err(reason)),
     };
-    let log = node.log_version();
+    let (reads, log) = (welcome.reads, node.log_version());
     if reads < log {
         return Ok(Err(format!(
             "node {peer} is sent nothing: it reads operations up to version {reads}, and the log has some of version \
              {log}; start it with a newer release"
         )));
     }
-    match known {
+    match welcome.known {
         Some(life) if !node.lives().is_own(life) => {
             let verdict = lives::verdict(peer, node.id());
             node.end_with(verdict.to_string());
@@ -123,10 +121,10 @@ async fn connect(node: &Node, peer: NodeId, attempt: usize) -> io::Result<Connec
         Some(_) => stream.write_all(&CONFIRMATION).await?,
         None => {}
     }
-    Ok(Ok((stream, reads)))
+    Ok(Ok((stream, welcome)))
 }
 
-async fn greet(address: &str, hello: &Hello, tls: Option<&Tls>) -> io::Result<Greeted> {
+async fn greet(address: &str, hello: &Hello, tls: Option<&Tls>) -> io::Result<Connected> {
     let peer = hello.to;
     let secure = match tls {
         Some(tls) => Some((

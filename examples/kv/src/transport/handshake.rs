@@ -7,7 +7,8 @@
 //! ```text
 //! hello:  "kv-peer\n" | version u8 | length u16 | group u64 | from u64 | incarnation u32 | to u64
 //!         | length u8, peer address | length u8, client address
-//! answer: 0 to accept | length u8, up to which version it reads operations: u8, the dialer's latest life known there: u64
+//! answer: 0 to accept | length u8, up to which version it reads operations: u8, the dialer's latest life known there: u64,
+//!                       up to which version it reads frames of raft-core: u8
 //!         or 1 to refuse | length u8, the reason
 //! ```
 //!
@@ -19,7 +20,7 @@
 use core::fmt;
 
 use quorum::NodeId;
-use raft_core::{GroupId, Identity, Incarnation};
+use raft_core::{GroupId, Identity, Incarnation, wire};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use crate::version::Version;
@@ -29,6 +30,8 @@ const VERSION: u8 = 1;
 const BODY_BYTES_MAX: usize = 1024;
 const ACCEPT: u8 = 0;
 const REFUSE: u8 = 1;
+/// The latest version of the frames of `raft-core` that this program reads: that of greetings.
+const FRAMES_VERSION: u8 = 2;
 /// The first byte of everybody who speaks TLS.
 const TLS_HANDSHAKE: u8 = 0x16;
 
@@ -58,6 +61,8 @@ pub struct Welcome {
     pub reads: Version,
     /// The latest life of the dialer that it has met, 0 if none; earlier releases do not say.
     pub known: Option<u64>,
+    /// Up to which version it reads frames of `raft-core`.
+    pub frames: u8,
 }
 
 /// Why a connection was not made.
@@ -204,8 +209,8 @@ impl Hello {
 pub fn answer(checked: &Result<u64, Refusal>) -> Vec<u8> {
     match checked {
         Ok(known) => {
-            let said = [ACCEPT, 9, Version::LATEST.number()];
-            [&said[..], &known.to_le_bytes()].concat()
+            let said = [ACCEPT, 10, Version::LATEST.number()];
+            [&said[..], &known.to_le_bytes(), &[FRAMES_VERSION]].concat()
         }
         Err(refusal) => {
             let mut bytes = vec![REFUSE];
@@ -231,7 +236,12 @@ pub async fn read_answer(
             let reads = rest.first().copied().map_or(Version::FIRST, Version::new);
             let known = rest.get(1..).and_then(<[u8]>::first_chunk);
             let known = known.map(|known| u64::from_le_bytes(*known));
-            Ok(Ok(Welcome { reads, known }))
+            let frames = rest.get(9).copied().unwrap_or(wire::VERSION);
+            Ok(Ok(Welcome {
+                reads,
+                known,
+                frames,
+            }))
         }
         REFUSE => Ok(Err(String::from_utf8_lossy(&rest).into_owned())),
         _ => Err(std::io::Error::other("what listens there is no kv node")),
@@ -319,15 +329,21 @@ mod tests {
 
     #[tokio::test]
     async fn who_accepts_says_what_it_reads_and_the_first_release_says_nothing() {
-        let said = |reads, known| Ok(Welcome { reads, known });
+        let said = |reads, known, frames| {
+            Ok(Welcome {
+                reads,
+                known,
+                frames,
+            })
+        };
         let told = read_answer(&mut &answer(&Ok(5))[..]).await.unwrap();
-        assert_eq!(told, said(Version::LATEST, Some(5)));
+        assert_eq!(told, said(Version::LATEST, Some(5), 2));
         let told = read_answer(&mut &[ACCEPT, 0][..]).await.unwrap();
-        assert_eq!(told, said(Version::FIRST, None));
+        assert_eq!(told, said(Version::FIRST, None, 1));
         let told = read_answer(&mut &[ACCEPT, 1, 7][..]).await.unwrap();
-        assert_eq!(told, said(Version::new(7), None));
+        assert_eq!(told, said(Version::new(7), None, 1));
         // A later release may say more.
-        let told = read_answer(&mut &[ACCEPT, 10, 7, 1, 0, 0, 0, 0, 0, 0, 0, 9][..]).await;
-        assert_eq!(told.unwrap(), said(Version::new(7), Some(1)));
+        let told = read_answer(&mut &[ACCEPT, 11, 7, 1, 0, 0, 0, 0, 0, 0, 0, 3, 9][..]).await;
+        assert_eq!(told.unwrap(), said(Version::new(7), Some(1), 3));
     }
 }
