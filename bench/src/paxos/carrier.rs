@@ -6,8 +6,8 @@ use super::member;
 
 /// What the carrier wants of a node.
 pub(super) trait Node {
-    /// Does what is to be done before it speaks.
-    fn begin_turn(&mut self);
+    /// Does what is to be done before it speaks; says whether it speaks in this turn.
+    fn begin_turn(&mut self) -> bool;
 
     /// Writes the next thing that it has to say into `room`: for whom, and how many bytes.
     fn say(&mut self, room: &mut [u8]) -> Option<(Member, usize)>;
@@ -56,10 +56,11 @@ impl<T: Node> Cluster<T> {
     /// Says who got a frame, one bit for each node.
     fn turn(&mut self, at: usize) -> u64 {
         let mut receivers = 0;
-        self.nodes[at].begin_turn();
-        while let Some((to, len)) = self.nodes[at].say(&mut self.frame) {
-            receivers |= 1 << to.index();
-            self.nodes[to.index()].hear(member(at), &self.frame[..len]);
+        if self.nodes[at].begin_turn() {
+            while let Some((to, len)) = self.nodes[at].say(&mut self.frame) {
+                receivers |= 1 << to.index();
+                self.nodes[to.index()].hear(member(at), &self.frame[..len]);
+            }
         }
         self.nodes[at].end_turn();
         receivers

@@ -74,8 +74,6 @@ struct Node<const BYTES: usize, const N: usize, const W: usize> {
     next: Slot,
     base: Slot,
     style: CommitStyle,
-    /// In this turn: it leads, and there is nothing but the commit to speak of.
-    is_quiet: bool,
 }
 
 impl<const BYTES: usize, const N: usize, const W: usize> Node<BYTES, N, W> {
@@ -95,7 +93,6 @@ impl<const BYTES: usize, const N: usize, const W: usize> Node<BYTES, N, W> {
             next: Slot::ZERO,
             base: Slot::ZERO,
             style: CommitStyle::Explicit,
-            is_quiet: false,
         }
     }
 
@@ -109,6 +106,7 @@ impl<const BYTES: usize, const N: usize, const W: usize> Node<BYTES, N, W> {
         }
     }
 
+    #[inline(always)]
     fn persist(&mut self) {
         while let Some(write) = self.multi.poll_persist() {
             let ticket = write.into_ticket();
@@ -119,18 +117,14 @@ impl<const BYTES: usize, const N: usize, const W: usize> Node<BYTES, N, W> {
 }
 
 impl<const BYTES: usize, const N: usize, const W: usize> carrier::Node for Node<BYTES, N, W> {
-    fn begin_turn(&mut self) {
+    fn begin_turn(&mut self) -> bool {
         self.persist();
-        let has_news = self.multi.chosen() < self.multi.window().end;
-        self.is_quiet = self.style == CommitStyle::Piggybacked
-            && self.multi.role() == Role::Leader
-            && !has_news;
+        self.style == CommitStyle::Explicit
+            || self.multi.role() != Role::Leader
+            || self.multi.chosen() < self.multi.window().end
     }
 
     fn say(&mut self, room: &mut [u8]) -> Option<(Member, usize)> {
-        if self.is_quiet {
-            return None;
-        }
         let frame = self.multi.poll_frame(room).expect("room for a frame")?;
         Some((frame.to, frame.bytes.len()))
     }

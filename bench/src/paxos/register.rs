@@ -46,13 +46,14 @@ fn next(current: Option<&State<Value>>) -> Value {
 }
 
 impl carrier::Node for Node {
-    fn begin_turn(&mut self) {
+    fn begin_turn(&mut self) -> bool {
         self.persist();
         if let Some(turn) = self.register.poll_turn(self.now) {
             let next = next(turn.current());
             turn.write(next);
             self.persist();
         }
+        true
     }
 
     fn say(&mut self, room: &mut [u8]) -> Option<(Member, usize)> {

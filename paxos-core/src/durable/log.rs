@@ -223,12 +223,15 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         if slot < self.chosen {
             return true;
         }
+        // The next slot leaves no gap, and its place is written anyway.
+        let is_next = slot == self.end;
+        self.end += u64::from(is_next);
         self.reach(slot);
         let Some(record) = place(&mut self.records, slot & Self::MASK) else {
             return false;
         };
         // One ballot has one value: whoever says another one later is not believed.
-        if record.ballot() != Some(ballot) {
+        if is_next || record.ballot() != Some(ballot) {
             *record = Record {
                 ballot: Ballot::pack(Some(ballot)),
                 entry,
@@ -354,6 +357,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     }
 
     /// The write of this ticket is on the medium. Says whether there were votes in it.
+    #[inline]
     pub(crate) fn persisted(&mut self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
         if !self.ends(ticket)? {
             return Ok(false);

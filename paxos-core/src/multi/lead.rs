@@ -7,6 +7,7 @@ use quorum::{Member, MemberSet, System};
 
 use super::Slot;
 use super::node::Multi;
+use super::peer::Peer;
 use super::phase::{Gap, Phase};
 use crate::Ballot;
 
@@ -137,6 +138,17 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         };
         if own < promised {
             self.become_following();
+        }
+    }
+
+    /// The own votes complete a quorum only if somebody else holds more than is chosen, or if they are one by themselves.
+    #[inline]
+    pub(super) fn on_own_votes_stored(&mut self) {
+        let chosen = self.log.chosen();
+        let is_ahead = |peer: &Peer| peer.held > chosen || peer.beyond != 0;
+        let me = MemberSet::single(self.config.me);
+        if self.peers.iter().any(is_ahead) || self.config.rule.write().is_quorum(me) {
+            self.maybe_choose();
         }
     }
 

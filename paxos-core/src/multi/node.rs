@@ -295,7 +295,10 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// # Errors
     ///
     /// [`ForeignTicket`].
-    #[inline]
+    #[cfg_attr(
+        all(target_pointer_width = "64", not(debug_assertions)),
+        inline(always)
+    )]
     pub fn handle_persisted(&mut self, now: Instant, ticket: &Ticket) -> Result<(), ForeignTicket> {
         let has_votes = self.log.persisted(ticket)?;
         match self.phase {
@@ -305,7 +308,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
                 self.log.learn(Slot::ZERO);
             }
             Phase::Preparing { .. } => self.hear_own_promise(now),
-            Phase::Leading { .. } => self.maybe_choose(),
+            Phase::Leading { .. } => self.on_own_votes_stored(),
         }
         Ok(())
     }
@@ -355,9 +358,6 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             head,
             Head::Promise { .. } | Head::Accepted { .. } | Head::Refused
         );
-        if ballot.epoch() > self.config.epoch {
-            return Err(FrameError::Refused(Refused::LaterEpoch));
-        }
         if !self.config.is_near(self.elector.latest(), ballot)
             || (!is_answer && ballot.member() != from)
         {
@@ -403,13 +403,18 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(())
     }
 
-    /// This member can take no part in a ballot that is far ahead, but knows more of it each time.
+    /// A ballot of another epoch, or not its sender's, is refused. This member can take no part in one that is far ahead,
+    /// but knows more of it each time.
+    #[cold]
     fn on_strange(
         &mut self,
         from: Member,
         ballot: Ballot,
         is_answer: bool,
     ) -> Result<(), FrameError> {
+        if ballot.epoch() > self.config.epoch {
+            return Err(FrameError::Refused(Refused::LaterEpoch));
+        }
         if ballot.epoch() != self.config.epoch || !(is_answer || ballot.member() == from) {
             return Err(FrameError::Refused(Refused::ForeignBallot));
         }

@@ -119,6 +119,9 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             let rest = Head::Refused.put(promised, buffer)?;
             return Ok(Some((late, rest.len())));
         }
+        if !self.owed.votes && !self.owed.accepted {
+            return Ok(None);
+        }
         // Everything else is a promise, and only a stored one can be given.
         let Some(ballot) = self.log.held().map(|ballot| *ballot.get()) else {
             return Ok(None);
@@ -131,13 +134,11 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             let left = self.tell_votes(ballot, self.owed.first, buffer)?;
             return Ok(Some((ballot.member(), left)));
         }
-        if core::mem::take(&mut self.owed.accepted) {
-            let (end, beyond) = (self.log.stored(), self.log.beyond());
-            let round = self.owed.round;
-            let rest = Head::Accepted { end, beyond, round }.put(ballot, buffer)?;
-            return Ok(Some((ballot.member(), rest.len())));
-        }
-        Ok(None)
+        self.owed.accepted = false;
+        let (end, beyond) = (self.log.stored(), self.log.beyond());
+        let round = self.owed.round;
+        let rest = Head::Accepted { end, beyond, round }.put(ballot, buffer)?;
+        Ok(Some((ballot.member(), rest.len())))
     }
 
     /// Votes from `first` on, as many as fit.
@@ -211,7 +212,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         let is_asking = self.peers.get(to.index()).is_some_and(|peer| peer.is_due);
         let mut slot = self.peers.get(to.index()).map_or(end, |peer| {
             let mut slot = peer.next.max(base);
-            while peer.holds(slot) && slot < end {
+            while slot < end && peer.holds(slot) {
                 slot = slot.plus(1);
             }
             slot
