@@ -78,6 +78,7 @@ impl Node {
     }
 
     /// One acknowledged write may be the reason of another: a vote, then an office, then its first entry.
+    #[inline(always)]
     fn persist(&mut self, now: Instant) {
         while let Some(write) = self.raft.poll_persist() {
             let ticket = write.into_ticket();
@@ -98,11 +99,9 @@ impl Node {
     }
 
     /// Cuts the log back, never beyond what is applied.
-    fn compact(&mut self, now: Instant, log_entries_max: usize) {
+    #[cold]
+    fn compact(&mut self, now: Instant) {
         let last = self.raft.last().index;
-        if last.since(self.raft.base().index) < log_entries_max as u64 {
-            return;
-        }
         let keep_from = LogIndex::new(last.value() - LOG_ENTRIES_KEPT as u64);
         let index = keep_from.min(self.raft.delivered());
         self.raft.compact(index, 0, 0).expect("an applied index");
@@ -199,7 +198,7 @@ impl Cluster {
 
     /// Gives turns, beginning with the node at `at`, until nobody has anything to say.
     fn settle(&mut self, at: usize) {
-        let mut waiting = self.turn(at);
+        let mut waiting: u64 = 1 << at;
         while waiting != 0 {
             let mut turns = core::mem::take(&mut waiting);
             while turns != 0 {
@@ -211,7 +210,10 @@ impl Cluster {
 
     fn compact(&mut self) {
         for node in &mut self.nodes {
-            node.compact(self.now, self.log_entries_max);
+            let entries = node.raft.last().index.since(node.raft.base().index);
+            if entries >= self.log_entries_max as u64 {
+                node.compact(self.now);
+            }
         }
     }
 }

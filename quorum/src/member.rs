@@ -64,7 +64,8 @@ impl Member {
     }
 
     /// The one bit that stands for this member.
-    #[inline]
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(crate) const fn bit(self) -> u64 {
         1 << (self.0 & 63)
     }

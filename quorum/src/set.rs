@@ -65,7 +65,8 @@ impl MemberSet {
     }
 
     /// Adds `member`; `true` if it was not there before.
-    #[inline]
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub const fn insert(&mut self, member: Member) -> bool {
         let added = !self.contains(member);
         self.0 |= member.bit();
@@ -73,7 +74,8 @@ impl MemberSet {
     }
 
     /// Takes `member` out; `true` if it was there before.
-    #[inline]
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub const fn remove(&mut self, member: Member) -> bool {
         let removed = self.contains(member);
         self.0 &= !member.bit();

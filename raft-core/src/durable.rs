@@ -200,6 +200,7 @@ impl Vault {
     }
 
     /// Whether the medium says exactly what memory says: hard state and a log that ends at `last`.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn is_settled(&self, last: LogIndex) -> bool {
         self.log_durable.0 == last && !(self.hard_changed | self.truncated | self.beginning)
     }
@@ -287,6 +288,7 @@ impl Vault {
     }
 
     /// The write of this ticket is on the medium. Says whether that was news.
+    #[inline]
     pub(crate) fn persisted(&mut self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
         if !self.is_outstanding(ticket)? {
             return Ok(false);

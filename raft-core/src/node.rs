@@ -11,6 +11,7 @@ mod broadcast;
 mod canonical;
 mod change;
 pub(crate) mod command;
+mod due;
 mod election;
 mod flow;
 mod follow;
@@ -288,7 +289,7 @@ pub(crate) struct Node<S: ?Sized = Slots> {
     /// hearing from a leader then costs no more than noting when.
     pub(crate) election_base: Instant,
     pub(crate) election_timeout: Duration,
-    /// Since when something waits to be durable.
+    /// Since when something waits to be durable. Without it no write is offered.
     pub(crate) dirty_since: Option<Instant>,
     /// A time far before that, see [`setback`]; later until when nobody was to be helped by the clock
     /// as it was.
@@ -393,7 +394,10 @@ impl Node {
         if let Some(since) = &mut self.dirty_since {
             *since = self.now;
         }
-        self.rouse(quiet::Waking::Time);
+        // A leader that was awake already has this timer.
+        if !self.timers.is_set(Timer::Quorum) {
+            self.rouse(quiet::Waking::Time);
+        }
     }
 
     #[inline(never)]
@@ -405,6 +409,7 @@ impl Node {
         });
     }
 
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn clear_timers(&mut self) {
         for timer in (0..TIMERS).filter_map(Timer::from_index) {
             self.timers.clear(timer);
@@ -434,6 +439,7 @@ impl Node {
 
     /// Starts the clock on the medium, if there is something to write and it does not run yet. Whoever
     /// is quiet waits for nothing: its timer is set when it wakes.
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(crate) fn mark_dirty(&mut self) {
         if self.dirty_since.is_none() {
             self.dirty_since = Some(self.now);
@@ -460,10 +466,4 @@ impl Node {
             );
         }
     }
-}
-
-/// Notes that this member is owed a reply. Apart, because a change of 64 bits takes much of a board's flash in each place.
-#[inline(never)]
-fn owe(due: &mut MemberSet, member: Member) {
-    due.insert(member);
 }

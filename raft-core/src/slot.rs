@@ -109,6 +109,24 @@ pub(crate) struct Asked {
     pub(crate) stage: Asking,
 }
 
+/// The place for a member's latest question. Where reads are left out it takes no memory.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+pub(crate) struct Question([Option<Asked>; parts::READS as usize]);
+
+impl Question {
+    pub(crate) fn get(&self) -> Option<&Asked> {
+        self.0.first()?.as_ref()
+    }
+
+    pub(crate) fn place(&mut self) -> Option<&mut Option<Asked>> {
+        self.0.first_mut()
+    }
+
+    pub(crate) fn stage(&self) -> Option<Asking> {
+        self.get().map(|asked| asked.stage)
+    }
+}
+
 /// What a member's question waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[repr(u8)]
@@ -138,7 +156,7 @@ pub(crate) struct Progress {
     /// When the latest acknowledged round was opened.
     pub(crate) contact: Instant,
     /// The latest question for an index to read at.
-    pub(crate) asked: Option<Asked>,
+    pub(crate) asked: Question,
     /// It was sent pieces of the snapshot that stands before the window now; noted only where
     /// compaction waits for that.
     pub(crate) got_pieces: bool,
@@ -160,7 +178,7 @@ impl Progress {
             round_sent: Round::ZERO,
             round_acked: Round::ZERO,
             contact: now,
-            asked: None,
+            asked: Question::default(),
             got_pieces: false,
             has_answered: false,
             beats: 0,

@@ -172,6 +172,7 @@ impl Window {
 
     /// The largest entry, header included, that could be added now.
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn room(&self) -> u32 {
         if self.len() >= self.offsets {
             return 0;

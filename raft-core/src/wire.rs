@@ -30,8 +30,8 @@ use core::fmt;
 pub use broadcast::{
     Frame, broadcast_header_bytes, decode_frame, encode_broadcast, encoded_broadcast_len,
 };
-pub(crate) use fields::encode_open;
 pub use fields::{decode, encode, encode_chunk, encoded_len};
+pub(crate) use fields::{decode_into, encode_open};
 pub(crate) use greeting::{Greeting, decode_greeting, encode_greeting, is_greeting};
 pub(crate) use plain::{PlainAck, PlainAppend};
 

@@ -290,7 +290,7 @@ impl Node {
             form.index(progress.commit_sent);
             form.round(progress.round_sent);
             form.round(progress.round_acked);
-            form.option(progress.asked, |form, asked| {
+            form.option(progress.asked.get(), |form, asked| {
                 form.question(slot.identity.node, asked.nonce, asked.number);
                 match asked.stage {
                     Asking::Gathering => form.put(0),

@@ -25,7 +25,7 @@
 //! paper lets the candidate ask at once. Otherwise a candidate that crashed before its write could
 //! come back without them, campaign in the same term with a shorter log, and count the old grants.
 
-use quorum::{Member, MemberSet, Outcome};
+use quorum::{Member, MemberSet};
 
 use super::handle::Refusal;
 use super::outlet::Ready;
@@ -255,11 +255,8 @@ impl Node {
         let Role::Candidate(ballots) = &self.role else {
             return Ok(());
         };
-        let outcome = self
-            .current
-            .voters
-            .outcome(ballots.granted, ballots.refused);
-        if outcome == Outcome::Won && self.vault.is_settled(self.window.last().index) {
+        let has_won = self.current.voters.is_quorum(ballots.granted);
+        if has_won && self.vault.is_settled(self.window.last().index) {
             self.become_leader(memory)?;
         }
         Ok(())
@@ -269,8 +266,7 @@ impl Node {
         let Role::PreCandidate(ballots) = &self.role else {
             return;
         };
-        let voters = &self.current.voters;
-        if voters.outcome(ballots.granted, ballots.refused) == Outcome::Won {
+        if self.current.voters.is_quorum(ballots.granted) {
             self.become_candidate();
         }
     }
@@ -343,6 +339,7 @@ impl Node {
     }
 
     /// What a stranger is owed: the verdict on its pre-vote, with what it has to know about itself.
+    #[inline(never)]
     pub(super) fn reply_to_guest(
         &mut self,
         memory: &[u8],
@@ -428,7 +425,7 @@ impl Node {
     #[inline(never)]
     pub(super) fn replies_to(&mut self, to: Identity) -> Option<&mut Replies> {
         if let Some(member) = find_identity(&self.slots, to) {
-            super::owe(&mut self.reply_due, member);
+            self.reply_due.insert(member);
             return self.slot_mut(member).map(|slot| &mut slot.replies);
         }
         if !self.guests.iter().any(|guest| guest.identity == to) {
@@ -456,7 +453,8 @@ pub(super) fn push_guest(guests: &mut Guests, guest: Guest) {
 }
 
 impl Ballots {
-    /// The first answer of a member stands; a grant after a refusal is from a repeated request.
+    /// A grant stands, also after a refusal: it answers a repeated request.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn count(&mut self, member: Member, is_granted: bool) {
         if is_granted {
             self.granted.insert(member);

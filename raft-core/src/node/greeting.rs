@@ -135,7 +135,7 @@ impl Node {
                 && Some(member) != self.current.me
             {
                 slot.replies.greeting = Some(Asks::Yes);
-                super::owe(&mut self.reply_due, member);
+                self.reply_due.insert(member);
             }
         }
     }
@@ -171,7 +171,7 @@ impl Node {
             slot.capacity.entry_bytes_max = greeting.capacity.entry_bytes_max.min(room);
             if answers {
                 slot.replies.greeting = Some(Asks::No);
-                super::owe(&mut self.reply_due, member);
+                self.reply_due.insert(member);
             }
         }
         self.weigh_entries();

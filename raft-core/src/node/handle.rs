@@ -8,10 +8,10 @@ use super::{Node, Role};
 use crate::durable::Ticket;
 use crate::error::{Fault, FrameError, HandleError};
 use crate::event::{DropReason, Event};
-use crate::message::{Body, Message};
+use crate::message::{Body, Message, Sender};
 use crate::snapshot::Piece;
 use crate::types::{Identity, Term};
-use crate::wire::{decode, decode_greeting, is_greeting};
+use crate::wire::{decode_greeting, decode_into, is_greeting};
 
 /// A term further ahead than this is a lie or damage: no group holds so many elections while one
 /// member is away.
@@ -41,20 +41,19 @@ impl From<Fault> for Refusal {
 }
 
 impl Node {
+    /// A piece of a snapshot is put into `piece`. A return value of that size would be copied for every message.
     pub(crate) fn handle_message<'m>(
         &mut self,
         memory: &mut [u8],
         now: Instant,
         from: NodeId,
         message: &Message<'m>,
-    ) -> Result<Option<Piece<'m>>, Fault> {
+        piece: &mut Option<Piece<'m>>,
+    ) -> Result<(), Fault> {
         self.live()?;
-        self.observe(now);
-        let received = self.receive(memory, from, message);
-        match received {
-            Ok(piece) => Ok(piece),
-            Err(refusal) => self.refuse(from, refusal).map(|()| None),
-        }
+        self.observe_again(now);
+        let received = self.receive(memory, from, message, piece);
+        received.or_else(|refusal| self.refuse(from, refusal))
     }
 
     /// The same from the bytes.
@@ -64,19 +63,18 @@ impl Node {
         now: Instant,
         from: NodeId,
         frame: &'f [u8],
-    ) -> Result<Option<Piece<'f>>, FrameError> {
+        piece: &mut Option<Piece<'f>>,
+    ) -> Result<(), FrameError> {
         if is_greeting(frame) {
             let (sender, greeting) = decode_greeting(frame)?;
             if sender.group == self.vault.group {
                 self.on_greeting(Identity::new(from, sender.incarnation), &greeting);
             }
-            return Ok(None);
+            return Ok(());
         }
-        // Looked at where it was read, because moving it would cost as much as all of this.
-        match &decode(frame) {
-            Ok(message) => Ok(self.handle_message(memory, now, from, message)?),
-            Err(malformed) => Err((*malformed).into()),
-        }
+        let mut message = Sender::default().says(Body::TimeoutNow);
+        decode_into(frame, &mut message)?;
+        Ok(self.handle_message(memory, now, from, &message, piece)?)
     }
 
     /// Notes why a message of this sender was not taken.
@@ -94,23 +92,27 @@ impl Node {
         memory: &mut [u8],
         from: NodeId,
         message: &Message<'m>,
-    ) -> Result<Option<Piece<'m>>, Refusal> {
+        piece: &mut Option<Piece<'m>>,
+    ) -> Result<(), Refusal> {
         self.admit(from, message)?;
         let sender = Identity::new(from, message.incarnation);
         if message.term > self.term() && !self.on_higher_term(sender, message) {
-            return Ok(None);
+            return Ok(());
         }
         if message.term < self.term() {
             self.on_lower_term(sender, message);
-            return Ok(None);
+            return Ok(());
         }
         let dropped = match &message.body {
-            Body::Append(append) => return self.on_append(memory, sender, append).map(|()| None),
-            Body::Ack(ack) => return self.on_ack(memory, sender, ack).map(|()| None),
-            Body::Hollow(hollow) => return self.on_hollow(memory, sender, hollow).map(|()| None),
-            Body::Chunk(chunk) => return self.on_chunk(memory, sender, chunk),
+            Body::Append(append) => return self.on_append(memory, sender, append),
+            Body::Ack(ack) => return self.on_ack(memory, sender, ack),
+            Body::Hollow(hollow) => return self.on_hollow(memory, sender, hollow),
+            Body::Chunk(chunk) => {
+                *piece = self.on_chunk(memory, sender, chunk)?;
+                None
+            }
             Body::VoteReply(reply) => {
-                return self.on_vote_reply(memory, sender, reply).map(|()| None);
+                return self.on_vote_reply(memory, sender, reply);
             }
             Body::PreVote(request) => self.on_pre_vote(sender, message.term, request),
             Body::PreVoteReply(reply) => self.on_pre_vote_reply(sender, reply),
@@ -123,7 +125,7 @@ impl Node {
         };
         match dropped {
             Some(reason) => Err(reason.into()),
-            None => Ok(None),
+            None => Ok(()),
         }
     }
 
@@ -214,6 +216,10 @@ impl Node {
         Ok(())
     }
 
+    #[cfg_attr(
+        all(target_pointer_width = "64", not(debug_assertions)),
+        inline(always)
+    )]
     pub(crate) fn handle_persisted(
         &mut self,
         memory: &mut [u8],

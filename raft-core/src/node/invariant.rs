@@ -40,6 +40,10 @@ impl Node {
             !self.vault.is_witness() || matches!(self.role, Role::Follower(_)),
             "a witness never stands",
         )?;
+        check(
+            self.dirty_since.is_some() || self.vault.is_settled(last.index) || self.fault.is_some(),
+            "what is not durable is offered as a write",
+        )?;
         self.check_reads()?;
         self.check_quiet()?;
         self.check_role(last.index)

@@ -4,11 +4,14 @@
 //! both (`wire/plain.rs`). Whatever differs in any way is left, untouched, to the general way (`handle.rs`, `poll.rs`), which
 //! does the same in twice the instructions: the tests run both side by side.
 //!
-//! Price: 4 KB of flash, which a board can save ([`crate::parts`]).
+//! Optimised 64-bit builds inline it into the driver's loop, because calls would add a quarter to its work.
+//!
+//! Price: 3 KB of flash, which a board can save ([`crate::parts`]).
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, NodeId};
 
+use super::outlet::Written;
 use super::{Node, Role, Silence, Timer};
 use crate::flight::Flight;
 use crate::parts;
@@ -22,27 +25,27 @@ impl Node {
         now >= self.now && !self.is_dirty_untimed && self.fault.is_none()
     }
 
-    /// Takes a frame that is as usual; says whether it did.
-    #[inline(never)]
+    /// Takes a frame if it is as usual; else nothing changes.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(
+        all(target_pointer_width = "64", not(debug_assertions)),
+        inline(always)
+    )]
     pub(crate) fn take_usual(
         &mut self,
         memory: &mut [u8],
         now: Instant,
         from: NodeId,
         frame: &[u8],
-    ) -> bool {
+    ) -> Option<()> {
         if !self.is_usual_time(now) {
-            return false;
+            return None;
         }
-        let taken = match &self.role {
-            Role::Follower(_) => PlainAppend::read(frame)
-                .and_then(|append| self.take_next(memory, now, from, &append)),
-            Role::Leader(_) => {
-                PlainAck::read(frame).and_then(|ack| self.count_ack(memory, now, from, &ack))
-            }
+        match &self.role {
+            Role::Follower(_) => self.take_next(memory, now, from, &PlainAppend::read(frame)?),
+            Role::Leader(_) => self.count_ack(memory, now, from, &PlainAck::read(frame)?),
             Role::PreCandidate(_) | Role::Candidate(_) => None,
-        };
-        taken.is_some()
+        }
     }
 
     /// The append after the last, of the leader that is followed: all of it, or nothing.
@@ -148,32 +151,30 @@ impl Node {
         Some(())
     }
 
-    /// What is to be said next, if that is as usual: to whom, and how long the frame is. No frame is empty; zero means that
-    /// the general way has to look.
-    #[inline(never)]
+    /// Writes the next frame, if that is as usual and fits.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(
+        all(target_pointer_width = "64", not(debug_assertions)),
+        inline(always)
+    )]
     pub(crate) fn say_usual(
         &mut self,
         memory: &[u8],
         now: Instant,
         buffer: &mut [u8],
-    ) -> (NodeId, usize) {
-        let is_usual = self.is_usual_time(now)
-            && self.vault.is_term_durable()
-            && self.reply_due.is_empty()
-            && self.guests.is_empty()
-            && !self.reads.ask_due();
-        let said = match &self.role {
+    ) -> Option<Written> {
+        let is_usual =
+            self.is_usual_time(now) && self.vault.is_term_durable() && !self.owes_reply();
+        let (to, len) = match &self.role {
             Role::Follower(_) if is_usual => self.say_ack(buffer),
             Role::Leader(_) if is_usual => self.say_append(memory, buffer),
             _ => None,
-        };
-        let Some(said) = said else {
-            return (self.config.id, 0);
-        };
+        }?;
         self.now = now;
         // An acknowledgement says all that there is to say.
         self.is_silent = Silence(self.append_due.is_empty());
-        said
+        let wanted = None;
+        Some(Written { to, len, wanted })
     }
 
     #[inline(always)]
@@ -227,30 +228,29 @@ impl Node {
             round: office.round,
             entries: &[],
         };
-        let place = if prev < last {
+        let len = if prev < last {
             append.entries = self.window.run_after(memory, prev)?;
             let bytes = u32::try_from(append.entries.len()).ok()?;
             let left = flight.left(self.config.in_flight);
             if bytes > progress.room.min(slot.capacity.entry_bytes_max).min(left) {
                 return None;
             }
-            let place = append.place(buffer)?;
+            let len = append.write(buffer)?;
             flight.on_sent(last, bytes);
             progress.room -= bytes;
             progress.next = last.next();
-            place
+            len
+        } else if self.commit > progress.commit_sent || office.round > progress.round_sent {
+            append.write(buffer)?
         } else {
-            let has_news = self.commit > progress.commit_sent || office.round > progress.round_sent;
-            append.place(buffer).filter(|_| has_news)?
+            return None;
         };
         progress.commit_sent = self.commit;
         progress.round_sent = office.round;
         office.handed = office.round;
         self.append_due.remove(member);
         self.cursor = u8::try_from(member.index() + 1).unwrap_or(0);
-        let said = (slot.identity.node, place.len());
-        append.write(place)?;
-        Some(said)
+        Some((slot.identity.node, len))
     }
 }
 

@@ -191,6 +191,7 @@ impl Node {
         }
     }
 
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(super) fn on_own_log_durable(&mut self, memory: &mut [u8]) -> Result<(), Fault> {
         self.mark_own_progress();
         // They are told what is durable here, and not before.

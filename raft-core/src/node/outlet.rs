@@ -10,6 +10,7 @@ use quorum::NodeId;
 use super::{Node, Silence};
 use crate::configuration::configuration_bytes_max;
 use crate::message::{Body, Chunk, ChunkData, Transmit};
+use crate::parts;
 use crate::slices::copy;
 use crate::wire::{
     APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, EncodeError, FRAME_BYTES_MIN, encode_greeting,
@@ -33,10 +34,16 @@ impl Ready<'_> {
     pub(super) fn has(&self, node: NodeId) -> bool {
         match self {
             Ready::All => true,
-            Ready::Only(nodes) => nodes.contains(&node),
-            Ready::Except(nodes) => !nodes.contains(&node),
+            Ready::Only(nodes) => is_among(node, nodes),
+            Ready::Except(nodes) => !is_among(node, nodes),
         }
     }
+}
+
+/// Apart, so that the search does not weigh on the loops of a driver that is always ready.
+#[inline(never)]
+fn is_among(node: NodeId, nodes: &[NodeId]) -> bool {
+    nodes.contains(&node)
 }
 
 /// A frame that is ready to be sent.
@@ -118,6 +125,22 @@ impl<'f> Draft<'f> {
     }
 }
 
+/// What was written at the beginning of a driver's buffer.
+pub(crate) struct Written {
+    pub(super) to: NodeId,
+    pub(super) len: usize,
+    pub(super) wanted: Option<Wanted>,
+}
+
+impl Written {
+    #[inline]
+    pub(crate) fn in_buffer(self, buffer: &mut [u8]) -> Outgoing<'_> {
+        let Written { to, len, wanted } = self;
+        let bytes = buffer.get_mut(..len).unwrap_or_default();
+        Outgoing { to, bytes, wanted }
+    }
+}
+
 impl Node {
     /// A message without contents, to be made in its place.
     fn blank<'m>(&self) -> Transmit<'m> {
@@ -163,14 +186,15 @@ impl Node {
         needed.min(self.config.frame_bytes_max)
     }
 
+    /// Writes the next frame into `buffer`, if there is one.
     #[inline(never)]
-    pub(crate) fn poll_draft<'f>(
+    pub(crate) fn write_next(
         &mut self,
         memory: &[u8],
         now: clocks::Instant,
         ready: Ready<'_>,
-        buffer: &'f mut [u8],
-    ) -> Result<Option<Draft<'f>>, EncodeError> {
+        buffer: &mut [u8],
+    ) -> Result<Option<Written>, EncodeError> {
         if buffer.len() < self.config.frame_bytes_max {
             let needed = self.buffer_bytes_min(memory, ready);
             if buffer.len() < needed {
@@ -185,9 +209,8 @@ impl Node {
             .poll_out(memory, ready, frame_bytes, &mut out)
             .is_some()
         {
-            let Transmit { to, message } = &out;
-            let bytes = encode_open(message, buffer)?;
-            let wanted = match message.body {
+            let (to, len) = (out.to, encode_open(&mut out.message, buffer)?.len());
+            let wanted = match out.message.body {
                 Body::Chunk(Chunk {
                     offset,
                     data: ChunkData::Wanted(len),
@@ -195,17 +218,18 @@ impl Node {
                 }) => Some(Wanted { offset, len }),
                 _ => None,
             };
-            let to = *to;
-            return Ok(Some(Draft(Outgoing { to, bytes, wanted })));
+            // This only saves time in the next call, so a build without lanes does without it.
+            self.is_silent = Silence(parts::LANES && greets && !self.owes_message());
+            return Ok(Some(Written { to, len, wanted }));
         }
         if greets
             && !self.reply_due.is_empty()
             && self.vault.is_term_durable()
             && let Some((to, greeting)) = self.next_greeting(ready)
         {
-            let bytes = encode_greeting(self.sender(), &greeting, buffer)?;
+            let len = encode_greeting(self.sender(), &greeting, buffer)?.len();
             let wanted = None;
-            return Ok(Some(Draft(Outgoing { to, bytes, wanted })));
+            return Ok(Some(Written { to, len, wanted }));
         }
         self.is_silent = Silence(greets && matches!(ready, Ready::All));
         Ok(None)

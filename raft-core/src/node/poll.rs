@@ -53,8 +53,7 @@ impl Node {
         if !self.vault.is_term_durable() || self.fault.is_some() {
             return None;
         }
-        let is_owed = !self.reply_due.is_empty() || !self.guests.is_empty() || self.reads.ask_due();
-        if is_owed && self.next_reply(memory, ready, out).is_some() {
+        if self.owes_reply() && self.next_reply(memory, ready, out).is_some() {
             return Some(());
         }
         match &self.role {
@@ -101,6 +100,7 @@ impl Node {
     }
 
     /// Whether this member is owed more than votes and entries.
+    #[inline(never)]
     fn is_owed_more(&self, member: Member) -> bool {
         self.is_read_confirmed(member)
             || self.is_to_be_told(member)
@@ -109,6 +109,7 @@ impl Node {
             })
     }
 
+    #[inline(never)]
     fn take_owed_more(&mut self, member: Member, out: &mut Transmit<'_>) -> Option<()> {
         if let Some(reply) = self.take_read_reply(member) {
             out.message.body = Body::ReadReply(reply);
@@ -136,22 +137,14 @@ impl Node {
 
     /// The acknowledgement to the leader: its round at once, its entries when they are durable.
     fn next_ack(&mut self, ready: Ready<'_>, out: &mut Transmit<'_>) -> Option<()> {
-        let durable = self.vault.log_durable();
-        // Room for a frame is as good as more: only less is worth a word when it is regained.
-        let frame = self.config.frame_bytes_max;
+        let is_due = self.owes_ack();
         let Role::Follower(Some(owed)) = &mut self.role else {
             return None;
         };
-        let verified = durable.at_most(owed.verified);
-        let is_due = verified.get() > owed.verified_sent
-            || owed.round > owed.round_sent
-            || owed.repeat
-            || owed.reject.is_some()
-            || owed.chunk.is_some()
-            || ((owed.room_sent as usize) < frame && owed.room_sent < self.window.room() / 2);
         if !is_due || !ready.has(owed.leader.node) {
             return None;
         }
+        let verified = self.vault.log_durable().at_most(owed.verified);
         let room = self.window.room();
         if room == 0 && self.window.base().index < self.delivered {
             self.events.push(Event::WindowFull);
@@ -364,7 +357,10 @@ impl Node {
         Some(())
     }
 
+    #[inline]
     pub(crate) fn poll_persist<'m>(&'m mut self, memory: &'m [u8]) -> Option<Write<'m>> {
+        // Most calls end here.
+        self.dirty_since?;
         let last = self.window.last().index;
         if self.vault.has_outstanding() || self.fault.is_some() || !self.vault.is_dirty(last) {
             return None;
@@ -407,10 +403,10 @@ impl Node {
         inline(always)
     )]
     pub(crate) fn poll_committed<'m>(&mut self, memory: &'m [u8]) -> Option<Committed<'m>> {
-        let deliverable = self.deliverable();
-        if self.delivered >= deliverable || self.fault.is_some() {
+        if self.delivered >= self.commit || self.fault.is_some() {
             return None;
         }
+        let deliverable = self.deliverable();
         if self.delivered < self.window.base().index {
             if deliverable < self.window.base().index {
                 return None;

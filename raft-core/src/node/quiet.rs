@@ -55,7 +55,7 @@ pub(super) enum Waking {
     Wish,
     /// A command that is not told the time.
     Command,
-    /// The time is known that such a command was not told.
+    /// The time is known that such a command was not told, and nobody looks for a quorum yet.
     Time,
 }
 
@@ -89,8 +89,7 @@ impl Node {
                 self.is_dirty_untimed = true;
             }
             (Role::Leader(_), Waking::Time) => {
-                // Only then a leader that is awake has no time at which it looks for its quorum.
-                if !is_quiet && self.fault.is_none() && !self.timers.is_set(Timer::Quorum) {
+                if !is_quiet && self.fault.is_none() {
                     self.resume_office();
                 }
             }
@@ -149,7 +148,7 @@ impl Node {
             && let Some(slot) = self.slot_mut(member)
         {
             slot.replies.quiet = Some(word);
-            super::owe(&mut self.reply_due, member);
+            self.reply_due.insert(member);
         }
     }
 
@@ -226,7 +225,7 @@ impl Node {
         for member in self.reachable().iter() {
             if let Some(slot) = self.slots.get_mut(member.index()) {
                 slot.replies.quiet = Some(QuietWord::Ask);
-                super::owe(&mut self.reply_due, member);
+                self.reply_due.insert(member);
             }
         }
         self.arm_heartbeat();
@@ -263,7 +262,7 @@ impl Node {
             let slot = self.slot(member);
             slot.is_some_and(|slot| slot.progress.matched >= self.current.index)
         };
-        let is_asking = |slot: &Slot| slot.progress.asked.is_some();
+        let is_asking = |slot: &Slot| slot.progress.asked.get().is_some();
         office.leaving.is_none()
             && office.transfer.is_none()
             && self.is_voter()
@@ -428,7 +427,7 @@ impl Node {
         for member in voters.iter() {
             if let Some(slot) = self.slots.get_mut(member.index()) {
                 slot.replies.quiet = Some(QuietWord::Awake);
-                super::owe(&mut self.reply_due, member);
+                self.reply_due.insert(member);
             }
         }
     }

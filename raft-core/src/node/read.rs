@@ -128,10 +128,8 @@ impl Node {
             self.confirm_reads();
         }
         let is_asking = |slot: &Slot| {
-            let asked = &slot.progress.asked;
-            asked
-                .as_ref()
-                .is_some_and(|asked| asked.stage != Asking::Confirmed)
+            let stage = slot.progress.asked.stage();
+            stage.is_some_and(|stage| stage != Asking::Confirmed)
         };
         let is_waiting = self.slots.iter().any(is_asking)
             || self
@@ -156,13 +154,13 @@ impl Node {
             }
         }
         for (place, slot) in self.slots.iter_mut().enumerate() {
-            if let Some(asked) = &mut slot.progress.asked
+            if let Some(Some(asked)) = slot.progress.asked.place()
                 && let Asking::Round(round) = asked.stage
                 && round <= confirmed
                 && let Some(member) = Member::new(place)
             {
                 asked.stage = Asking::Confirmed;
-                super::owe(&mut self.reply_due, member);
+                self.reply_due.insert(member);
             }
         }
     }
@@ -178,12 +176,7 @@ impl Node {
             .value()
             .saturating_sub(self.quorum_round(office.round).value());
         let can_open = office.handed < office.round || ahead < ROUNDS_AHEAD_MAX;
-        let gathers = |slot: &Slot| {
-            let asked = &slot.progress.asked;
-            asked
-                .as_ref()
-                .is_some_and(|asked| asked.stage == Asking::Gathering)
-        };
+        let gathers = |slot: &Slot| slot.progress.asked.stage() == Some(Asking::Gathering);
         let is_own = self.reads.has_place(self.delivered)
             && self
                 .reads
@@ -206,7 +199,7 @@ impl Node {
             }
         }
         for slot in self.slots.iter_mut() {
-            if let Some(asked) = &mut slot.progress.asked
+            if let Some(Some(asked)) = slot.progress.asked.place()
                 && asked.stage == Asking::Gathering
             {
                 asked.stage = Asking::Round(round);
@@ -218,11 +211,10 @@ impl Node {
 
     /// Whether this leader owes a member an answer; what an earlier office left does not count.
     pub(super) fn is_read_confirmed(&self, member: Member) -> bool {
-        if !parts::READS {
-            return false;
-        }
-        let asked = self.slot(member).and_then(|slot| slot.progress.asked);
-        self.is_leader() && asked.is_some_and(|asked| asked.stage == Asking::Confirmed)
+        let stage = self
+            .slot(member)
+            .and_then(|slot| slot.progress.asked.stage());
+        self.is_leader() && stage == Some(Asking::Confirmed)
     }
 
     /// The answer to a member whose question a quorum's acknowledgement has settled.
@@ -231,7 +223,7 @@ impl Node {
             return None;
         }
         let index = self.commit;
-        let asked = self.slot_mut(member)?.progress.asked.take()?;
+        let asked = self.slot_mut(member)?.progress.asked.place()?.take()?;
         Some(ReadReply {
             nonce: asked.nonce,
             number: asked.number,
@@ -297,7 +289,7 @@ impl Node {
         let Some(member) = find_identity(&self.slots, sender) else {
             return Some(DropReason::Stranger);
         };
-        let asked = &mut self.slot_mut(member)?.progress.asked;
+        let asked = self.slot_mut(member)?.progress.asked.place()?;
         // A question that comes again waits as long as the first, an older one is over.
         let is_known = asked
             .as_ref()

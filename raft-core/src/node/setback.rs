@@ -56,6 +56,7 @@ impl Node {
     }
 
     /// Whether a promise from before the clock was put back would hold if it had been right.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn is_sticky_as_before(&self) -> bool {
         let rest = self.put_back.saturating_since(self.now);
         Duration::ZERO < rest && rest <= self.current.stickiness

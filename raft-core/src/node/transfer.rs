@@ -72,7 +72,7 @@ impl Node {
         let deadline = self.now.saturating_add(self.authority_timeout());
         self.timers.set(Timer::Transfer, deadline);
         if let Some(member) = self.successor_to_tell() {
-            super::owe(&mut self.reply_due, member);
+            self.reply_due.insert(member);
         } else {
             // What it lacks may be lost, and no entry follows that would show it.
             self.on_heartbeat_timeout();

@@ -4,7 +4,7 @@ use clocks::Instant;
 
 use super::Raft;
 use crate::node::Node;
-use crate::node::outlet::{Draft, Outgoing, Ready};
+use crate::node::outlet::{Draft, Ready};
 use crate::parts;
 use crate::wire::EncodeError;
 
@@ -40,7 +40,10 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// [`EncodeError::BufferTooSmall`] if `buffer` cannot hold an entry or a configuration that is due to a
     /// member that is ready, or has fewer than [`FRAME_BYTES_MIN`](crate::wire::FRAME_BYTES_MIN) bytes. Nothing
     /// changed: call again with as many bytes as the error names, which is never more than `frame_bytes_max`.
-    #[inline]
+    #[cfg_attr(
+        all(target_pointer_width = "64", not(debug_assertions)),
+        inline(always)
+    )]
     pub fn poll_draft<'f>(
         &mut self,
         now: Instant,
@@ -52,14 +55,15 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
             return Ok(None);
         }
         let memory = self.memory.as_mut();
-        if parts::LANES && matches!(ready, Ready::All) {
-            let (to, len) = node.say_usual(memory, now, buffer);
-            if len > 0 {
-                let (bytes, wanted) = (buffer.get_mut(..len).unwrap_or_default(), None);
-                return Ok(Some(Draft(Outgoing { to, bytes, wanted })));
-            }
-        }
-        node.poll_draft(memory, now, ready, buffer)
+        let written = if parts::LANES
+            && matches!(ready, Ready::All)
+            && let Some(written) = node.say_usual(memory, now, buffer)
+        {
+            Some(written)
+        } else {
+            node.write_next(memory, now, ready, buffer)?
+        };
+        Ok(written.map(|written| Draft(written.in_buffer(buffer))))
     }
 
     /// The ticket of the last write was dropped, for example with a future that was cancelled, and

@@ -13,6 +13,7 @@ impl Window {
     }
 
     /// The encoded configuration in force at `base`; empty before a node has joined.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn base_configuration<'m>(&self, memory: &'m [u8]) -> &'m [u8] {
         let both = self.configurations(memory);
         let len = usize::from(self.base_configuration_len);

@@ -6,14 +6,14 @@ use crate::entry::Entries;
 use crate::hollow::{HollowEntries, HollowRun};
 use crate::message::{
     Ack, Append, Body, Chunk, ChunkAck, ChunkData, Hollow, Message, PreVote, PreVoteReply, Quiet,
-    QuietReply, ReadReply, ReadRequest, Reject, Vote, VoteReply,
+    QuietReply, ReadReply, ReadRequest, Reject, Sender, Vote, VoteReply,
 };
 use crate::slices::copy;
 use crate::types::{EntryId, LogIndex, Round, Snapshot};
 
 /// How many bytes [`encode()`] makes of this message.
 pub fn encoded_len(message: &Message<'_>) -> usize {
-    match encode_open(message, &mut []) {
+    match encode_open(&mut { *message }, &mut []) {
         Err(EncodeError::BufferTooSmall { needed }) => needed,
         // No frame is empty, and there is no other error.
         Ok(_) | Err(_) => 0,
@@ -29,7 +29,7 @@ pub fn encoded_len(message: &Message<'_>) -> usize {
 pub fn encode<'f>(message: &Message<'_>, frame: &'f mut [u8]) -> Result<&'f [u8], EncodeError> {
     match wanted(message) {
         wanted @ 1.. => Err(EncodeError::ChunkData { wanted }),
-        0 => Ok(encode_open(message, frame)?),
+        0 => Ok(encode_open(&mut { *message }, frame)?),
     }
 }
 
@@ -56,7 +56,7 @@ pub fn encode_chunk<'f>(
     if data.len() != wanted {
         return Err(wrong);
     }
-    let frame = encode_open(message, frame)?;
+    let frame = encode_open(&mut { *message }, frame)?;
     let place = frame.len().checked_sub(wanted);
     let place = place.and_then(|place| frame.get_mut(place..));
     copy(place.ok_or(wrong)?, data).ok_or(wrong)?;
@@ -75,16 +75,15 @@ const fn wanted(message: &Message<'_>) -> usize {
 }
 
 /// Encodes all but the data that a chunk wants: its place, at the end of the frame, stays as it
-/// was.
+/// was. `message` is mutable because the same lines read and write; only a commit that is left unsaid changes, to zero.
 #[inline(never)]
 pub(crate) fn encode_open<'f>(
-    message: &Message<'_>,
+    message: &mut Message<'_>,
     frame: &'f mut [u8],
 ) -> Result<&'f mut [u8], EncodeError> {
-    let mut body = message.body;
-    let version_kind = (VERSION << 4) | kind(&body);
+    let version_kind = (VERSION << 4) | kind(&message.body);
     write(frame, version_kind, message.sender(), |pass| {
-        pass.body(&mut body);
+        pass.body(&mut message.body);
     })
 }
 
@@ -95,18 +94,27 @@ pub(crate) fn encode_open<'f>(
 ///
 /// [`DecodeError`]: the sender speaks another version, or the transport damaged the frame. Drop
 /// it and count it; a bad frame is never fatal.
+pub fn decode(frame: &[u8]) -> Result<Message<'_>, DecodeError> {
+    let mut message = Sender::default().says(Body::TimeoutNow);
+    decode_into(frame, &mut message)?;
+    Ok(message)
+}
+
+/// The same into a place of the caller: to move a message costs as much as to read it.
 // What it needs of the stack is free again when the message is looked at.
 #[inline(never)]
-pub fn decode(frame: &[u8]) -> Result<Message<'_>, DecodeError> {
+pub(crate) fn decode_into<'f>(
+    frame: &'f [u8],
+    message: &mut Message<'f>,
+) -> Result<(), DecodeError> {
     let (version_kind, sender, mut pass) = read(frame)?;
     if version_kind >> 4 != VERSION {
         return Err(DecodeError::UnknownVersion(version_kind >> 4));
     }
     let body = blank(version_kind & 0x0f).ok_or(DecodeError::UnknownKind(version_kind))?;
-    let mut message = sender.says(body);
+    *message = sender.says(body);
     pass.body(&mut message.body);
-    pass.finish(version_kind)?;
-    Ok(message)
+    pass.finish(version_kind)
 }
 
 const fn kind(body: &Body<'_>) -> u8 {
@@ -219,13 +227,10 @@ impl<'f> Pass<'f, '_> {
                 self.short(&mut it.attempt);
                 self.flag(&mut it.is_granted, FLAG_GRANTED);
                 // Nobody grants a vote to whom it says is out.
-                if !it.is_granted || it.removed_at.is_some() {
-                    self.option(
-                        &mut it.removed_at,
-                        FLAG_REMOVED,
-                        EntryId::ZERO,
-                        Self::entry_id,
-                    );
+                if (!it.is_granted || it.removed_at.is_some())
+                    && let Some(at) = self.option(&mut it.removed_at, FLAG_REMOVED, EntryId::ZERO)
+                {
+                    self.entry_id(at);
                 }
             }
             Body::Vote(it) => {
@@ -306,14 +311,14 @@ impl<'f> Pass<'f, '_> {
         self.short(&mut ack.room);
         self.index(&mut ack.verified);
         self.round(&mut ack.round);
-        self.option(&mut ack.reject, FLAG_REJECT, NO_REJECT, |pass, reject| {
-            pass.index(&mut reject.prev);
-            pass.entry_id(&mut reject.hint);
-        });
-        self.option(&mut ack.chunk, FLAG_CHUNK, NO_CHUNK, |pass, chunk| {
-            pass.index(&mut chunk.index);
-            pass.long(&mut chunk.stored);
-        });
+        if let Some(reject) = self.option(&mut ack.reject, FLAG_REJECT, NO_REJECT) {
+            self.index(&mut reject.prev);
+            self.entry_id(&mut reject.hint);
+        }
+        if let Some(chunk) = self.option(&mut ack.chunk, FLAG_CHUNK, NO_CHUNK) {
+            self.index(&mut chunk.index);
+            self.long(&mut chunk.stored);
+        }
     }
 
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]

@@ -161,6 +161,7 @@ impl<'f> Pass<'f, '_> {
     }
 
     #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     pub(super) fn entry_id(&mut self, id: &mut EntryId) {
         self.term(&mut id.term);
         self.index(&mut id.index);
@@ -168,6 +169,7 @@ impl<'f> Pass<'f, '_> {
 
     /// Its low half stands here, the rest in the header.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     pub(super) fn round(&mut self, round: &mut Round) {
         let number = round.value();
         self.round_high |= low_half(number >> 32);
@@ -186,19 +188,16 @@ impl<'f> Pass<'f, '_> {
         }
     }
 
-    /// A value that a flag announces; `blank` is one to read into.
-    pub(super) fn option<T>(
+    /// The value, if a flag announces one; `blank` is one to read into.
+    pub(super) fn option<'v, T>(
         &mut self,
-        value: &mut Option<T>,
+        value: &'v mut Option<T>,
         mask: u8,
         blank: T,
-        fields: impl FnOnce(&mut Self, &mut T),
-    ) {
+    ) -> Option<&'v mut T> {
         let mut is_some = value.is_some();
         self.flag(&mut is_some, mask);
-        if is_some {
-            fields(self, value.get_or_insert(blank));
-        }
+        is_some.then(|| value.get_or_insert(blank))
     }
 
     fn sender(&mut self, sender: &mut Sender) {

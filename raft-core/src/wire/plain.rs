@@ -71,26 +71,21 @@ impl<'f> PlainAppend<'f> {
         })
     }
 
-    /// The beginning of `buffer` that it takes, if it can be said in a plain frame.
-    #[inline(always)]
-    pub(crate) fn place<'b>(&self, buffer: &'b mut [u8]) -> Option<&'b mut [u8]> {
-        let place = buffer.get_mut(..APPEND_HEADER_BYTES + self.entries.len())?;
-        is_early(self.round).then_some(place)
-    }
-
-    /// Writes it into that place.
-    #[inline(always)]
-    pub(crate) fn write(&self, place: &mut [u8]) -> Option<()> {
-        let (fixed, rest) = place.split_first_chunk_mut::<APPEND_HEADER_BYTES>()?;
+    /// Writes it, if it fits and can be said in a plain frame; says how long it is.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
+    pub(crate) fn write(&self, frame: &mut [u8]) -> Option<usize> {
+        let (fixed, rest) = frame.split_first_chunk_mut::<APPEND_HEADER_BYTES>()?;
+        if !is_early(self.round) {
+            return None;
+        }
         put_head(fixed, KIND_APPEND, self.sender);
         put_at(fixed, 20, self.prev.term.value().to_le_bytes());
         put_at(fixed, 24, self.prev.index.value().to_le_bytes());
         put_at(fixed, 32, self.ahead.to_le_bytes());
         put_at(fixed, 36, low_half(self.round.value()).to_le_bytes());
-        if self.entries.is_empty() {
-            return Some(());
-        }
-        copy(rest, self.entries)
+        copy(rest.get_mut(..self.entries.len())?, self.entries)?;
+        Some(APPEND_HEADER_BYTES + self.entries.len())
     }
 }
 
@@ -128,11 +123,13 @@ impl PlainAck {
 }
 
 /// Four bytes at a place that the caller knows to exist: the check disappears in compilation.
+#[inline(always)]
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
     let place = bytes.get(at..).and_then(|bytes| bytes.first_chunk());
     place.map_or(0, |bytes| u32::from_le_bytes(*bytes))
 }
 
+#[inline(always)]
 fn u64_at(bytes: &[u8], at: usize) -> u64 {
     let place = bytes.get(at..).and_then(|bytes| bytes.first_chunk());
     place.map_or(0, |bytes| u64::from_le_bytes(*bytes))

@@ -10,7 +10,7 @@ use quorum::NodeId;
 
 use crate::configuration::Change;
 use crate::node::Node;
-use crate::node::outlet::Ready;
+use crate::node::outlet::{Draft, Ready};
 use crate::node::poll::Committed;
 use crate::raft::Raft;
 use crate::{Config, Event, Term, parts};
@@ -122,7 +122,7 @@ impl Group {
         let (mut buffer, mut other) = ([0; FRAME_BYTES], [0; FRAME_BYTES]);
         let mut probe = node.clone();
         let (twin, memory) = probe.parts();
-        let usual = twin.say_usual(memory, self.now, &mut other).1 > 0;
+        let usual = twin.say_usual(memory, self.now, &mut other).is_some();
         self.usual[1] += u32::from(usual && !was_silent);
         let draft = node
             .poll_draft(self.now, Ready::All, &mut buffer)
@@ -130,8 +130,9 @@ impl Group {
         let frame = draft.map(|draft| draft.fill(0, &[]).expect("an empty snapshot"));
         let expected = {
             let (node, memory) = general.parts();
-            node.poll_draft(memory, self.now, Ready::All, &mut other)
+            node.write_next(memory, self.now, Ready::All, &mut other)
         };
+        let expected = expected.map(|written| written.map(|it| Draft(it.in_buffer(&mut other))));
         let expected = expected
             .expect("room")
             .map(|draft| draft.fill(0, &[]).expect("an empty snapshot"));
@@ -161,9 +162,11 @@ impl Group {
         let mut probe = node.clone();
         let (twin, memory) = probe.parts();
         let usual = twin.take_usual(memory, self.now, from, &frame);
-        self.usual[0] += u32::from(usual);
+        self.usual[0] += u32::from(usual.is_some());
         let piece = node.handle_frame(self.now, from, &frame);
-        assert_eq!(piece, general.handle_any_frame(self.now, from, &frame));
+        let mut expected = None;
+        let done = general.handle_any_frame(self.now, from, &frame, &mut expected);
+        assert_eq!(piece, done.map(|()| expected));
         assert!(*node == general, "{node:#?}\n{general:#?}");
         let view: &Node = &node.node;
         let counted = view.agreed(&|slot| slot.progress.matched.value());
