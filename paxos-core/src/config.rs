@@ -109,8 +109,8 @@ impl<P: System, A: System> Config<P, A> {
     /// Whether a ballot is one of this epoch, and not too far ahead to take part in it, if `latest` is the latest one known.
     #[inline]
     pub(crate) fn is_near(&self, latest: Option<Ballot>, ballot: Ballot) -> bool {
-        let limit = || latest.map_or(0, Ballot::round).saturating_add(LEAP_MAX);
-        ballot.epoch() == self.epoch && (latest == Some(ballot) || ballot.round() <= limit())
+        let latest = latest.map_or(0, Ballot::round);
+        ballot.epoch() == self.epoch && ballot.round() <= latest.saturating_add(LEAP_MAX)
     }
 
     /// The latest ballot known, if it is of this epoch.

@@ -358,9 +358,10 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             head,
             Head::Promise { .. } | Head::Accepted { .. } | Head::Refused
         );
-        if !self.config.is_near(self.elector.latest(), ballot)
-            || (!is_answer && ballot.member() != from)
-        {
+        // Nearly every frame has the latest ballot, which is of this epoch.
+        let latest = self.elector.latest();
+        let is_near = latest == Some(ballot) || self.config.is_near(latest, ballot);
+        if !is_near || (!is_answer && ballot.member() != from) {
             return self.on_strange(from, ballot, is_answer);
         }
         match head {
