@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 
 use crate::tools::{self, Context, Scratch};
 
@@ -36,6 +36,7 @@ edition = "2024"
 [workspace]
 [profile.release]
 panic = "abort"
+opt-level = 0
 "#;
 
 const PROGRAM: &str = r#"#![no_std]
@@ -44,14 +45,16 @@ const PROGRAM: &str = r#"#![no_std]
 mod vectors;
 
 const GOOD: i32 = 42;
+const VACUOUS: i32 = 43;
 
 #[unsafe(no_mangle)]
 extern "C" fn _start() -> ! {
     let is_other = u16::from_ne_bytes([1, 2]) == 258 && size_of::<usize>() == 4;
-    exit(match vectors::check(SPOILED) {
-        Ok(()) if is_other => GOOD,
-        Ok(()) => 2,
-        Err(number) => 100 + number,
+    exit(match (vectors::check(false), vectors::check(true)) {
+        (Err(number), _) => 100 + number,
+        (_, Ok(())) => VACUOUS,
+        _ if is_other => GOOD,
+        _ => 2,
     })
 }
 
@@ -93,26 +96,23 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
         ),
     )?;
     for vectors in VECTORS {
-        let good = run(context, &scratch, vectors, "false")?;
-        ensure!(
-            good == Some(42),
-            "{vectors} ended with {good:?} on a big-endian processor of 32 bits; 100 + n is the n-th vector"
-        );
-        let spoiled = run(context, &scratch, vectors, "true")?;
-        if spoiled == Some(42) {
-            bail!("a spoiled vector of {vectors} was not noticed, so the gate is vacuous");
+        match run(context, &scratch, vectors)? {
+            Some(42) => {}
+            Some(43) => {
+                bail!("a spoiled vector of {vectors} was not noticed, so the gate is vacuous")
+            }
+            code => bail!(
+                "{vectors} ended with {code:?} on a big-endian processor of 32 bits; 100 + n is the n-th vector"
+            ),
         }
     }
     println!("   {TARGET}: all vectors hold, and a spoiled one does not");
     Ok(())
 }
 
-fn run(context: &Context, scratch: &Scratch, vectors: &str, spoiled: &str) -> Result<Option<i32>> {
+fn run(context: &Context, scratch: &Scratch, vectors: &str) -> Result<Option<i32>> {
     let vectors = format!("{:?}", context.root.join(vectors));
-    let program = PROGRAM
-        .replace("SPOILED", spoiled)
-        .replace("VECTORS", &vectors);
-    scratch.write("src/main.rs", &program)?;
+    scratch.write("src/main.rs", &PROGRAM.replace("VECTORS", &vectors))?;
     let target = context.target.join("big-endian");
     let mut cargo = context.cargo(&[
         "build",

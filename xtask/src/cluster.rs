@@ -11,9 +11,9 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 
 use crate::boards::FIRMWARE;
-use crate::gates;
 use crate::sysroot::{self, Sysroot};
 use crate::tools::{self, Context};
+use crate::unit;
 
 /// The firmware, as a package of that workspace.
 const STATION: &str = "station";
@@ -42,7 +42,7 @@ pub(crate) fn run(context: &Context, sysroot: &Sysroot) -> Result<()> {
     let picture = picture
         .to_str()
         .context("the build directory has a name that is no text")?;
-    let medium = gates::program(context, "medium")?;
+    let medium = unit::program(context, "medium")?;
     let history = |stations: &[String], more: &[&str]| history(&medium, stations, more);
     let on_boards = history(&mixed, &["--picture", picture])?;
     println!("   Cortex-M4, Cortex-M0, RISC-V and a process: {on_boards}");

@@ -1,7 +1,7 @@
 //! The gates: each is a word, a sentence and a function.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
@@ -19,6 +19,7 @@ use crate::promises;
 use crate::style;
 use crate::sysroot::{self, Sysroot};
 use crate::tools::{self, Context, Scratch};
+use crate::unit::{self, program};
 use crate::upgrade;
 
 /// One check of the repository.
@@ -48,7 +49,7 @@ pub(crate) const GATES: &[Gate] = &[
     Gate {
         word: "unit",
         what: "all tests, those of clocks and raft-core first without features",
-        run: unit,
+        run: unit::gate,
     },
     Gate {
         word: "upgrade",
@@ -184,7 +185,7 @@ const SIMULATE: &[&str] = &[
     "linear --histories 200000",
     "search --all --bound figure-8.terms=3 --bound unsynced.crashes=0 --bound reads.terms=1 \
      --bound membership.terms=1 --bound leases.members=2 --memory-mib 1024",
-    "paxos --seconds 300",
+    "paxos",
     "paxos-histories --seeds 4000",
     "prove register crash-points",
     "prove chain crash-points",
@@ -201,9 +202,6 @@ const DETERMINISM: &str = "determinism --seeds 2000";
 /// What threads and interrupt handlers share, in every interleaving.
 const LOOM: &str = "-p raft-core -p clocks -p resilience-core -p transports \
                     --features raft-core/status,clocks/atomic,resilience-core/atomic --test loom_*";
-
-/// Of `raft-core`, which has tools for tests.
-const SMALL_EXAMPLE: &str = "append_header";
 
 fn fmt(context: &Context) -> Result<()> {
     context.run(&mut context.cargo(&["fmt", "--all", "--check"]))?;
@@ -240,33 +238,6 @@ fn clippy(context: &Context) -> Result<()> {
     Ok(())
 }
 
-/// The first run is for core crates alone: built together, other members would switch features on. Those whose features only add
-/// an interface of others (`serde`, `defmt`) would be the same once more.
-fn unit(context: &Context) -> Result<()> {
-    let words = [
-        "test",
-        "--no-default-features",
-        "-p",
-        "clocks",
-        "-p",
-        "raft-core",
-    ];
-    context.stream(&mut context.cargo(&words))?;
-    without_parts(context)?;
-    context.stream(&mut context.cargo(&["test", "--features", &linkable_features(context)?]))
-}
-
-/// Groups of `raft-core` without the parts that flags of the compiler leave out.
-fn without_parts(context: &Context) -> Result<()> {
-    let program = context.target.join("without-parts");
-    let mut cargo = context.cargo(&["rustc", "-p", "raft-core", "--lib", "--profile", "test"]);
-    cargo.args(["--no-default-features", "--", "-Copt-level=0"]);
-    let parts = ["lanes", "events", "transfer", "lending"];
-    cargo.args(parts.map(|part| format!("--cfg=raft_core_no_{part}")));
-    context.run(cargo.arg(format!("--emit=link={}", program.display())))?;
-    context.stream(Command::new(program).arg("group_works_with_a_part"))
-}
-
 /// `kv storm` runs for hours if told to.
 fn storm(context: &Context) -> Result<()> {
     let kv = program(context, "kv")?;
@@ -297,21 +268,25 @@ fn doc(context: &Context) -> Result<()> {
 fn bare_metal(context: &Context) -> Result<()> {
     let sysroot = Sysroot::prepare(context)?;
     // What a crate needs of others is known before any code is made of it, so checking proves as much as building.
+    // `--release`, because macros are then built once, for this and for the firmware.
+    let check = |words: &[&str]| {
+        let mut cargo = sysroot.cargo(context, &["check", "--release"]);
+        cargo.args(words);
+        cargo
+    };
+    let kinds = sysroot::KINDS.map(|target| ["--target", target]);
     // Features only add code, so without them the poorest processor stands for all.
-    let poorest = vec!["--no-default-features", "--target", sysroot::CORTEX_M0];
-    let all = ["--all-features"]
-        .into_iter()
-        .chain(sysroot::every_target());
-    for words in [poorest, all.collect()] {
-        let mut cargo = sysroot.cargo(context, &["check"]);
-        context.run(cargo.args(words).args(packages()).args(EMBEDDED))?;
+    let poorest = ["--no-default-features", "--target", sysroot::CORTEX_M0];
+    let all = [&["--all-features"], kinds.as_flattened()].concat();
+    for words in [&poorest[..], &all] {
+        context.run(check(words).args(packages()).args(EMBEDDED))?;
     }
     println!(
         "   {} and what boards need besides compile without alloc for {}",
         CORE_CRATES.join(", "),
-        sysroot::TARGETS.join(", ")
+        sysroot::KINDS.join(", ")
     );
-    let mut cargo = sysroot.cargo(context, &["check", "--target", sysroot::CORTEX_M4]);
+    let mut cargo = check(&["--target", sysroot::CORTEX_M4]);
     context.run(cargo.current_dir(context.root.join(TEMPLATE)))?;
     println!("   and so does the template for a real board");
     alloc_is_absent(context, &sysroot)?;
@@ -352,12 +327,7 @@ fn ntp(context: &Context) -> Result<()> {
 
 fn simulate(context: &Context) -> Result<()> {
     context.needs_file(SIMULATOR_BINARY)?;
-    let mut cargo = context.cargo(&["build", "--release", "-p", "simulator"]);
-    if context.ci {
-        // Nobody profiles it there.
-        cargo.env("CARGO_PROFILE_RELEASE_DEBUG", "0");
-    }
-    context.run(&mut cargo)?;
+    context.run(&mut context.cargo(&["build", "--release", "-p", "simulator"]))?;
     let released = context.target.join("release/simulator");
     let command = |program: &Path, words: &str| {
         let mut command = Command::new(program);
@@ -392,22 +362,9 @@ fn simulate(context: &Context) -> Result<()> {
 
 /// Its own target directory, since the flag rebuilds every dependency.
 fn loom(context: &Context) -> Result<()> {
-    let mut cargo = context.cargo(&["test", "--release"]);
+    let mut cargo = context.cargo(&["test"]);
     cargo.args(LOOM.split(' ')).env("RUSTFLAGS", "--cfg loom");
-    tools::quick_to_build(&mut cargo);
     context.stream(cargo.env("CARGO_TARGET_DIR", context.target.join("loom")))
-}
-
-/// A program of the workspace, built as [`unit()`] builds it.
-///
-/// Cargo makes nearly everything once more for another choice of packages, because they ask for other features. What tests ask
-/// for counts only where something of theirs is built, so a small example is built as well.
-pub(crate) fn program(context: &Context, name: &str) -> Result<PathBuf> {
-    let features = linkable_features(context)?;
-    let words = ["build", "--features", &features, "--bin", name];
-    let mut cargo = context.cargo(&words);
-    context.run(cargo.args(["--example", SMALL_EXAMPLE]))?;
-    Ok(context.target.join("debug").join(name))
 }
 
 /// `-p quorum -p clocks ...`

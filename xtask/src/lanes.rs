@@ -1,13 +1,13 @@
-//! Two gates at a time, because half of them compile on all processors and the others compute on one.
+//! Three gates at a time, because many of them wait or compute on one processor, and none should be idle.
 //!
 //! Each runs as a process of its own, whose output is printed when it ends, so that the lines of two gates never mix.
-//! One lane builds in the workspace's folder, where cargo lets in one build at a time. The other one has the gates
-//! with folders of their own, and gets what the first one leaves of the processors, because tests with deadlines are among
-//! those. A lane that has no gates left takes those of the other.
+//! The first lane builds in the workspace's folder, where cargo lets in one build at a time, and has the tests with deadlines.
+//! The others have folders of their own, and get what the lanes before them leave of the processors. A lane that has no
+//! gates left takes those of another.
 
 use std::collections::VecDeque;
-use std::ffi::OsStr;
 use std::fmt;
+use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -18,17 +18,18 @@ use crate::tools::{self, Context};
 /// Tells a process that it runs one gate of several: its last line is a [`Report`], and others close the run.
 pub(crate) const ONE_OF_SEVERAL: &str = "--one-of-several";
 
-/// The gates that build in folders of their own, those that take longest first.
-const APART: [&str; 8] = [
-    "simulate",
-    "museum",
-    "fuzz",
-    "loom",
-    "promises",
-    "bare-metal",
-    "big-endian",
-    "outside",
+/// The gates of the lanes after the first, in their order, and what `nice` is told for them.
+///
+/// `simulate` and `boards` end with programs of the first lane, so they come when those are built. `bare-metal` is the last
+/// of all, because its many small programs keep every processor busy.
+const APART: [(&str, &[&str]); 2] = [
+    ("5", &["museum", "simulate", "boards"]),
+    (
+        "15",
+        &["fuzz", "outside", "big-endian", "loom", "bare-metal"],
+    ),
 ];
+const LANES: usize = 1 + APART.len();
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Outcome {
@@ -66,44 +67,58 @@ impl fmt::Display for Report {
 
 /// Runs the gates, and reports in the order in which they are given.
 pub(crate) fn run(context: &Context, gates: &[&'static Gate]) -> Vec<Report> {
-    let (apart, together) = lanes(gates);
-    let waiting = Mutex::new([together, apart]);
+    let waiting = Mutex::new(lanes(gates));
     let next = |lane: usize| {
         let mut waiting = waiting.lock().ok()?;
-        let own = waiting[lane].pop_front();
-        own.or_else(|| waiting[1 - lane].pop_front())
+        let mut lanes = [lane].into_iter().chain(0..LANES);
+        lanes.find_map(|lane| waiting[lane].pop_front())
     };
     // Asked now: a gate may build this program anew.
     let program = std::env::current_exe().unwrap_or_default();
-    let work = |lane, start: &[&str]| {
-        let mut reports = Vec::new();
-        while let Some(gate) = next(lane) {
-            let words = start.iter().map(OsStr::new);
-            let mut words = words.chain([program.as_os_str()]);
-            let mut command = Command::new(words.next().unwrap_or_default());
-            reports.push(run_apart(context, gate, command.args(words)));
-        }
-        reports
+    let work = |lane| {
+        let gates = std::iter::from_fn(|| next(lane));
+        let reports = gates.map(|gate| run_apart(context, gate, &mut command(&program, gate)));
+        reports.collect::<Vec<_>>()
     };
-    let patient: &[&str] = if tools::found("nice") { &["nice"] } else { &[] };
-    let mut reports = std::thread::scope(|scope| {
-        let other = scope.spawn(|| work(1, patient));
-        let mut reports = work(0, &[]);
-        reports.extend(other.join().expect("a lane only starts and waits"));
-        reports
+    let mut reports: Vec<_> = std::thread::scope(|scope| {
+        let lanes: [_; LANES] = std::array::from_fn(|lane| scope.spawn(move || work(lane)));
+        let ended = lanes.map(|lane| lane.join().expect("a lane only starts and waits"));
+        ended.into_iter().flatten().collect()
     });
     let place = |report: &Report| gates.iter().position(|gate| gate.word == report.word);
     reports.sort_by_key(place);
     reports
 }
 
-/// The gates with folders of their own, and the others.
-fn lanes(gates: &[&'static Gate]) -> (VecDeque<&'static Gate>, VecDeque<&'static Gate>) {
-    let place = |gate: &&'static Gate| APART.iter().position(|word| *word == gate.word);
-    let (mut apart, together): (Vec<_>, Vec<_>) =
-        gates.iter().partition(|gate| place(gate).is_some());
-    apart.sort_by_key(place);
-    (apart.into(), together.into())
+/// The lane of a gate and its place there; the first lane keeps the order that it is given.
+fn place(gate: &Gate) -> (usize, usize) {
+    let mut apart = (1..).zip(APART);
+    let found = apart.find_map(|(lane, (_, words))| {
+        Some((lane, words.iter().position(|word| *word == gate.word)?))
+    });
+    found.unwrap_or_default()
+}
+
+fn lanes(gates: &[&'static Gate]) -> [VecDeque<&'static Gate>; LANES] {
+    let mut gates = gates.to_vec();
+    gates.sort_by_key(|gate| place(gate));
+    let mut lanes: [VecDeque<_>; LANES] = Default::default();
+    for gate in gates {
+        lanes[place(gate).0].push_back(gate);
+    }
+    lanes
+}
+
+/// This program, with the share of the processors that the gate has in its own lane.
+fn command(program: &Path, gate: &Gate) -> Command {
+    match place(gate).0.checked_sub(1) {
+        Some(apart) if tools::found("nice") => {
+            let mut nice = Command::new("nice");
+            nice.args(["-n", APART[apart].0]).arg(program);
+            nice
+        }
+        _ => Command::new(program),
+    }
 }
 
 /// Runs a gate as a process of its own, which `command` begins.
@@ -150,11 +165,11 @@ mod tests {
     #[test]
     fn every_gate_is_in_one_lane() {
         let gates: Vec<_> = GATES.iter().collect();
-        let (apart, together) = lanes(&gates);
-        let words = |lane: &VecDeque<&Gate>| lane.iter().map(|gate| gate.word).collect::<Vec<_>>();
-        assert_eq!(words(&apart), APART);
-        assert_eq!(apart.len() + together.len(), gates.len());
-        assert!(words(&together).starts_with(&["fmt", "style", "clippy", "unit"]));
+        let words = |lane: VecDeque<&Gate>| lane.iter().map(|gate| gate.word).collect::<Vec<_>>();
+        let [first, apart @ ..] = lanes(&gates).map(words);
+        assert_eq!(apart, APART.map(|(_, words)| words));
+        assert_eq!(first.len() + apart.concat().len(), gates.len());
+        assert!(first.starts_with(&["fmt", "style", "clippy", "unit"]));
     }
 
     #[test]

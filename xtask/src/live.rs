@@ -14,9 +14,9 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::boards::FIRMWARE;
 use crate::boards::emulator::emulator;
-use crate::gates;
 use crate::sysroot::{CORTEX_M4, Sysroot};
 use crate::tools::{self, Context, Scratch};
+use crate::unit;
 
 /// Seconds that each meter has to count.
 const GOAL: &str = "8";
@@ -54,7 +54,7 @@ pub(crate) fn run(context: &Context, sysroot: &Sysroot) -> Result<()> {
         cargo.args(packages).env("DEFMT_LOG", "info");
         context.run(cargo.current_dir(context.root.join(FIRMWARE)))?;
     }
-    let server = gates::program(context, "gateway")?;
+    let server = unit::program(context, "gateway")?;
     let firmware = context.target.join("bare-metal").join(CORTEX_M4);
     let firmware = firmware.join("release");
     for program in ["counter", "sum"] {

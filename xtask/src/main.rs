@@ -1,4 +1,4 @@
-//! The gates of this repository, one word each: `cargo xtask test` runs them all, two at a time.
+//! The gates of this repository, one word each: `cargo xtask test` runs them all, three at a time.
 //!
 //! A gate passes, fails or is skipped with a reason and the way to get what it lacks. Where `CI=true` is set
 //! nothing may be skipped: there a skip is a failure. The last line on standard output counts gates.
@@ -23,6 +23,7 @@ mod source;
 mod style;
 mod sysroot;
 mod tools;
+mod unit;
 mod upgrade;
 
 use std::process::ExitCode;
@@ -144,7 +145,7 @@ fn chosen(words: &[String]) -> Option<Vec<&'static Gate>> {
 
 fn help() {
     eprintln!(
-        "cargo xtask [--verbose] WORD...\n\n  {:<11} every gate below, two at a time",
+        "cargo xtask [--verbose] WORD...\n\n  {:<11} every gate below, three at a time",
         "test"
     );
     for gate in GATES {

@@ -245,7 +245,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     let mutants = mutant::read_all(&context.root, MUTANTS)?;
     let copy = Copy::make(context, "museum", &mutants)?;
     let arms = Arms {
-        simulator: copy.simulator(context)?,
+        simulator: copy.quick_simulator(context)?,
         tests: Vec::new(),
     };
     let mut checkers = checkers(&arms.simulator)?;

@@ -32,6 +32,10 @@ pub(crate) const TARGETS: [&str; 7] = [
     WEB,
 ];
 
+/// One target of each kind that the crates tell apart: without compare-and-swap, with it, and with atomics of 64 bits. The gate
+/// `boards` builds them for the other processors.
+pub(crate) const KINDS: [&str; 3] = [CORTEX_M0, RISC_V_ATOMIC, WEB];
+
 const LIBRARIES: [&str; 2] = ["core", "compiler_builtins"];
 const DEBIAN_RUSTC: &str = "/usr/bin/rustc";
 const DEBIAN_SOURCE: &str = "/usr/lib/rustlib/src/rust/library/core";
@@ -184,7 +188,7 @@ impl Sysroot {
 }
 
 /// `--target thumbv6m-none-eabi --target ...`: cargo builds for all of them at the same time.
-pub(crate) fn every_target() -> impl Iterator<Item = &'static str> {
+fn every_target() -> impl Iterator<Item = &'static str> {
     TARGETS.into_iter().flat_map(|target| ["--target", target])
 }
 

@@ -2,8 +2,9 @@
 
 use std::ffi::OsStr;
 use std::fmt;
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::{self, Read};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -49,8 +50,9 @@ impl Context {
         if self.ci {
             // Nothing is built a second time there, so nothing has to be kept for it.
             command.env("CARGO_INCREMENTAL", "0");
-            // And nobody debugs: a panic says where it was all the same. Tests build a tenth faster.
+            // And nobody debugs: a panic says where it was all the same. Programs build a tenth faster.
             command.env("CARGO_PROFILE_DEV_DEBUG", "0");
+            command.env("CARGO_PROFILE_RELEASE_DEBUG", "0");
         }
         command
     }
@@ -249,7 +251,14 @@ pub(crate) fn debian(packages: &[&str]) -> Result<()> {
         .args(["install", "-y", "-q", "--no-install-recommends"])
         .args(packages);
     for command in [&mut update, &mut install] {
-        let (success, output) = capture(command.env("DEBIAN_FRONTEND", "noninteractive"))?;
+        command.env("DEBIAN_FRONTEND", "noninteractive");
+    }
+    // Another gate may have fetched the lists of packages a moment ago.
+    if succeeds(&mut install) {
+        return Ok(());
+    }
+    for command in [&mut update, &mut install] {
+        let (success, output) = capture(command)?;
         if !success {
             let last = output.lines().last().unwrap_or("no output");
             return skip(format!(
@@ -259,13 +268,6 @@ pub(crate) fn debian(packages: &[&str]) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// Makes the release profile of a `cargo` one for programs that run for seconds: linking them well would take longer.
-pub(crate) fn quick_to_build(cargo: &mut Command) {
-    for (setting, value) in [("LTO", "off"), ("CODEGEN_UNITS", "16"), ("DEBUG", "0")] {
-        cargo.env(format!("CARGO_PROFILE_RELEASE_{setting}"), value);
-    }
 }
 
 /// Waits until no other gate holds this file or directory, and holds it until the result is dropped.
@@ -332,6 +334,14 @@ impl Scratch {
             std::fs::create_dir_all(directory)?;
         }
         Ok(std::fs::write(path, text)?)
+    }
+
+    /// Writes a file that can be run, and says where it is.
+    pub(crate) fn script(&self, name: &str, text: &str) -> Result<PathBuf> {
+        self.write(name, text)?;
+        let path = self.0.join(name);
+        std::fs::set_permissions(&path, Permissions::from_mode(0o755))?;
+        Ok(path)
     }
 }
 

@@ -203,13 +203,24 @@ impl Copy {
             .env("CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS", "true")
             .env("CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS", "true")
             .env("RUSTFLAGS", "-Awarnings");
-        tools::quick_to_build(&mut cargo);
+        // Hunts take seconds: linking the programs well would take longer.
+        for (setting, value) in [("LTO", "off"), ("CODEGEN_UNITS", "16"), ("DEBUG", "0")] {
+            cargo.env(format!("CARGO_PROFILE_RELEASE_{setting}"), value);
+        }
         cargo
     }
 
     /// Builds the simulator with all mutants in it.
     pub(crate) fn simulator(&self, context: &Context) -> Result<PathBuf> {
         context.run(&mut self.cargo(&["build", "--release", "-p", "simulator"]))?;
+        Ok(self.built_simulator())
+    }
+
+    /// The same for a few short hunts: it is built sooner and runs slower.
+    pub(crate) fn quick_simulator(&self, context: &Context) -> Result<PathBuf> {
+        let mut cargo = self.cargo(&["build", "--release", "-p", "simulator"]);
+        cargo.args(["--config", r#"profile.release.package."*".opt-level=0"#]);
+        context.run(cargo.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "s"))?;
         Ok(self.built_simulator())
     }
 

@@ -2,9 +2,6 @@
 //!
 //! Cargo builds today's crates and has rustdoc run the examples in their sources. Here it is given the released sources instead.
 
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
-
 use anyhow::Result;
 
 use super::{CRATES, folder};
@@ -13,11 +10,13 @@ use crate::tools::{Context, Scratch};
 use crate::upgrade;
 
 /// Stands for rustdoc. Crates are named by paths below the repository, and may have stood elsewhere in the release.
+/// The other crates promise nothing, and the gate `unit` has run their examples.
 const RUSTDOC: &str = r#"#!/bin/sh
 for word; do
   shift
   case $word in
 CASES
+    */src/lib.rs) exit ;;
   esac
   set -- "$@" "$word"
 done
@@ -28,14 +27,11 @@ pub(super) fn run(context: &Context) -> Result<()> {
     let scratch = Scratch::new("examples")?;
     let released = scratch.path().join("released");
     upgrade::extract(context, &released)?;
-    // Crates that promise nothing run the examples of today.
     let cases = CRATES.map(|name| {
         let [now, then] = [&context.root, &released].map(|root| folder(root, name));
         format!("    {now}/src/lib.rs) word=$RELEASED/{then}/src/lib.rs ;;")
     });
-    scratch.write("rustdoc", &RUSTDOC.replace("CASES", &cases.join("\n")))?;
-    let rustdoc = scratch.path().join("rustdoc");
-    std::fs::set_permissions(&rustdoc, Permissions::from_mode(0o755))?;
+    let rustdoc = scratch.script("rustdoc", &RUSTDOC.replace("CASES", &cases.join("\n")))?;
     // With the features of the gate `unit`, which has built the crates.
     let features = gates::linkable_features(context)?;
     let mut cargo = context.cargo(&["test", "--doc", "--features", &features]);

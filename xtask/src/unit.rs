@@ -1,0 +1,63 @@
+//! The gate `unit`: every test that cargo runs, and how its programs are built.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::Result;
+
+use crate::gates::linkable_features;
+use crate::tools::{Context, Scratch};
+
+/// Of `raft-core`, which has tools for tests.
+const SMALL_EXAMPLE: &str = "append_header";
+
+/// Stands before the compiler. Cargo optimises a crate and its tests alike, and for many tests that takes longer than they run.
+const BEFORE_RUSTC: &str = r#"#!/bin/sh
+case "$*" in
+  # The crate once more, with tests that take moments.
+  */src/lib.rs*" --test "* | */src/main.rs*" --test "*) set -- "$@" -Copt-level=0 ;;
+  # Many tests, all of them short.
+  *" quorum/tests/"* | *" clocks/tests/"* | *" hashring/tests/"* | *" raft-core/tests/"* | *" proof-kit/tests/"* | \
+  *" coordination-core/tests/"* | *" resilience-core/tests/"*) set -- "$@" -Copt-level=s ;;
+esac
+exec $USUAL_WRAPPER "$@"
+"#;
+
+/// The first run is for core crates alone: built together, other members would switch features on. Those whose features only add
+/// an interface of others (`serde`, `defmt`) would be the same once more.
+pub(crate) fn gate(context: &Context) -> Result<()> {
+    let scratch = Scratch::new("unit")?;
+    let wrapper = scratch.script("before-rustc", BEFORE_RUSTC)?;
+    let usual = std::env::var_os("RUSTC_WRAPPER").unwrap_or_default();
+    let test = |words: &[&str]| {
+        let mut cargo = context.cargo(&["test"]);
+        cargo.env("RUSTC_WRAPPER", &wrapper);
+        context.stream(cargo.env("USUAL_WRAPPER", &usual).args(words))
+    };
+    test(&["--no-default-features", "-p", "clocks", "-p", "raft-core"])?;
+    without_parts(context)?;
+    test(&["--features", &linkable_features(context)?])
+}
+
+/// Groups of `raft-core` without the parts that flags of the compiler leave out.
+fn without_parts(context: &Context) -> Result<()> {
+    let program = context.target.join("without-parts");
+    let mut cargo = context.cargo(&["rustc", "-p", "raft-core", "--lib", "--profile", "test"]);
+    cargo.args(["--no-default-features", "--", "-Copt-level=0"]);
+    let parts = ["lanes", "events", "transfer", "lending"];
+    cargo.args(parts.map(|part| format!("--cfg=raft_core_no_{part}")));
+    context.run(cargo.arg(format!("--emit=link={}", program.display())))?;
+    context.stream(Command::new(program).arg("group_works_with_a_part"))
+}
+
+/// A program of the workspace, built as the [`gate`] builds it.
+///
+/// Cargo makes nearly everything once more for another choice of packages, because they ask for other features. What tests ask
+/// for counts only where something of theirs is built, so a small example is built as well.
+pub(crate) fn program(context: &Context, name: &str) -> Result<PathBuf> {
+    let features = linkable_features(context)?;
+    let words = ["build", "--features", &features, "--bin", name];
+    let mut cargo = context.cargo(&words);
+    context.run(cargo.args(["--example", SMALL_EXAMPLE]))?;
+    Ok(context.target.join("debug").join(name))
+}
