@@ -73,7 +73,7 @@ pub trait Checker: Sync {
 }
 
 /// All of them.
-pub const CHECKERS: &[&dyn Checker] = &[
+pub static CHECKERS: &[&dyn Checker] = &[
     &worlds::Worlds,
     &reference::Reference,
     &search::Search,

@@ -18,7 +18,7 @@ pub struct Protocol {
 }
 
 /// Members with `raft-driver`.
-pub const DRIVERS: Protocol = Protocol {
+pub static DRIVERS: Protocol = Protocol {
     name: "drivers",
     laws: laws::<Driven<Applied>, Laws>,
     work: |word| proof_kit::run::<Driven<Applied>, Laws>(word, &[]),

@@ -374,18 +374,10 @@ fn packages() -> impl Iterator<Item = &'static str> {
 
 /// `quorum/serde,raft-core/status,...`: every feature of the core crates with which a host binary links.
 pub(crate) fn linkable_features(context: &Context) -> Result<String> {
-    linkable_features_in(&context.root)
-}
-
-/// Those of a workspace that may lack some of the crates.
-pub(crate) fn linkable_features_in(root: &Path) -> Result<String> {
     let mut features = Vec::new();
     for name in CORE_CRATES {
-        let manifest = root.join(name).join("Cargo.toml");
-        if manifest.exists() {
-            let manifest = fs::read_to_string(manifest)?;
-            features.extend(feature_names(&manifest).map(|feature| format!("{name}/{feature}")));
-        }
+        let manifest = fs::read_to_string(context.root.join(name).join("Cargo.toml"))?;
+        features.extend(feature_names(&manifest).map(|feature| format!("{name}/{feature}")));
     }
     Ok(features.join(","))
 }

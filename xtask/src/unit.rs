@@ -12,15 +12,26 @@ use crate::tools::{Context, Scratch};
 const SMALL_EXAMPLE: &str = "append_header";
 
 /// Stands before the compiler. Cargo optimises a crate and its tests alike, and for many tests that takes longer than they run.
-const BEFORE_RUSTC: &str = r#"#!/bin/sh
+///
+/// Not `sh`, which drops variables with a hyphen in their names, such as `CARGO_BIN_EXE_tokio-udp`.
+const BEFORE_RUSTC: &str = r#"#!/usr/bin/env bash
+more=
 case "$*" in
-  # The crate once more, with tests that take moments.
-  */src/lib.rs*" --test "* | */src/main.rs*" --test "*) set -- "$@" -Copt-level=0 ;;
-  # Many tests, all of them short.
-  *" quorum/tests/"* | *" clocks/tests/"* | *" hashring/tests/"* | *" raft-core/tests/"* | *" proof-kit/tests/"* | \
-  *" coordination-core/tests/"* | *" resilience-core/tests/"*) set -- "$@" -Copt-level=s ;;
+  */src/lib.rs*" --test "* | */src/main.rs*" --test "*)
+    # The crate once more, with tests that take moments.
+    more=-Copt-level=0 ;;
+  *" --test "*)
+    # Many tests, all of them short.
+    case $CARGO_PKG_NAME in
+      quorum | clocks | hashring | raft-core | proof-kit | coordination-core | resilience-core) more=-Copt-level=s ;;
+    esac ;;
+  */src/lib.rs*)
+    # What the long tests spend their time in: in one piece, all of it can be inlined.
+    case $CARGO_PKG_NAME in
+      quorum | clocks | raft-core | raft-driver | paxos-core | pbft-core | flashlog | simulator) more=-Ccodegen-units=1 ;;
+    esac ;;
 esac
-exec $USUAL_WRAPPER "$@"
+exec $USUAL_WRAPPER "$@" $more
 "#;
 
 /// The first run is for core crates alone: built together, other members would switch features on. Those whose features only add

@@ -54,12 +54,9 @@ fn released(context: &Context) -> Result<PathBuf> {
     }
     let source = home.join("source");
     extract(context, &source)?;
-    let features = gates::linkable_features_in(&source)?;
-    let mut cargo = context.cargo(&["build", "--features", &features, "--bin", "kv"]);
-    // With a target that counts as a test, cargo chooses the features that it chooses for tests.
-    cargo.args(["--example", "append_header"]);
+    let mut cargo = context.cargo(&["build", "--bin", "kv"]);
     cargo.current_dir(&source).env("CARGO_TARGET_DIR", &home);
-    // So what others wrote is built already.
+    // So much of what others wrote is built already.
     context.run(cargo.env("CARGO_BUILD_BUILD_DIR", &context.target))?;
     Ok(program)
 }

@@ -143,7 +143,9 @@ pub struct Protocol {
 
 /// All of them: a machine of `paxos_core::register` for each key; `paxos_core::multi` with a small map behind it; and the same with
 /// commands that count only together with those before them.
-pub const PROTOCOLS: [Protocol; 3] = [
+///
+/// Not a constant: each crate that named one would compile all these functions again.
+pub static PROTOCOLS: [Protocol; 3] = [
     protocol::<Registers, _>("register"),
     protocol::<Log<Alone>, _>("log"),
     protocol::<Log<Chain>, _>("chain"),
