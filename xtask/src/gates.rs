@@ -221,15 +221,11 @@ fn fmt(context: &Context) -> Result<()> {
 }
 
 fn clippy(context: &Context) -> Result<()> {
-    // Without features all others are the same once more: the tests of kv switch on its only one.
-    let with_features = ["raft-driver", "device"].into_iter();
-    let with_features = with_features
-        .flat_map(|name| ["-p", name])
-        .chain(packages());
-    for words in [vec!["--all-features"], with_features.collect()] {
-        let mut cargo = context.cargo(&["clippy", "--all-targets"]);
-        context.run(cargo.args(words).args(["--", "-D", "warnings"]))?;
-    }
+    let mut cargo = context.cargo(&["clippy", "--all-targets", "--all-features"]);
+    context.run(cargo.args(["--", "-D", "warnings"]))?;
+    // With their default features. The core crates follow, and all others would be the same once more.
+    let mut cargo = context.cargo(&["clippy", "--lib", "-p", "raft-driver", "-p", "device"]);
+    context.run(cargo.args(["--", "-D", "warnings"]))?;
     for features in ["--no-default-features", "--all-features"] {
         let mut cargo = context.cargo(&["clippy", "--lib", features]);
         cargo.args(packages()).args(["--", "-D", "warnings"]);

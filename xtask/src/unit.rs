@@ -23,7 +23,7 @@ case "$*" in
   *" --test "*)
     # Many tests, all of them short.
     case $CARGO_PKG_NAME in
-      quorum | clocks | hashring | raft-core | proof-kit | coordination-core | resilience-core) more=-Copt-level=s ;;
+      quorum | clocks | raft-core | proof-kit) more=-Copt-level=s ;;
     esac ;;
   */src/lib.rs*)
     # What the long tests spend their time in: in one piece, all of it can be inlined.
@@ -45,7 +45,9 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
         cargo.env("RUSTC_WRAPPER", &wrapper);
         context.stream(cargo.env("USUAL_WRAPPER", &usual).args(words))
     };
-    test(&["--no-default-features", "-p", "clocks", "-p", "raft-core"])?;
+    // What must not compile does not depend on features, and is tried below.
+    let bare = "--no-default-features -p clocks -p raft-core -- --skip promises_cannot_be_forged";
+    test(&bare.split(' ').collect::<Vec<_>>())?;
     without_parts(context)?;
     test(&["--features", &linkable_features(context)?])
 }
