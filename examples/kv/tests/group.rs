@@ -5,7 +5,7 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::support::{Client, Node, for_both, leader, run, signal, trio, wait_for};
+use crate::support::{Client, Node, ask_leader, for_both, leader, run, signal, trio, wait_for};
 
 for_both! {
     three_processes_agree_and_survive_their_leader_and_a_restart;
@@ -224,9 +224,9 @@ fn a_removed_node_is_forgotten_and_may_come_back_as_a_new_one(protocol: &str) {
         let slots = client.call(&["CLUSTER", "SLOTS"]);
         (!slots.contains(&nodes[gone].client.port().to_string())).then_some(())
     });
-    let refused = client.call(&["RAFT.NODE", "REMOVE", &id]);
+    let refused = ask_leader(&nodes, &["RAFT.NODE", "REMOVE", &id]);
     assert!(refused.contains("is no member"), "{refused}");
-    assert_eq!(client.call(&["SET", "two", "agree"]), "+OK");
+    assert_eq!(ask_leader(&nodes, &["SET", "two", "agree"]), "+OK");
 
     nodes[gone].join(&nodes[leading]);
     nodes[gone].start();

@@ -1,6 +1,6 @@
 //! Who votes: a node is demoted and promoted again; a majority is lost, and one survivor goes on.
 
-use crate::support::{self, Node, for_both, form_group, refusal, run, trio, wait_for};
+use crate::support::{self, Node, ask_leader, for_both, form_group, refusal, run, trio, wait_for};
 
 for_both! {
     a_demoted_node_stays_a_learner_until_it_is_promoted;
@@ -109,7 +109,7 @@ fn a_demoted_node_stays_a_learner_until_it_is_promoted(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let nodes = trio(protocol, root.path());
     let leading = wait_for("a leader", || support::leader(&nodes));
-    let mut client = nodes[leading].connect();
+    let ask = |words: &[&str]| ask_leader(&nodes, words);
     let node = &nodes[(leading + 1) % 3];
     let id = node.id.to_string();
     let table = || {
@@ -119,21 +119,21 @@ fn a_demoted_node_stays_a_learner_until_it_is_promoted(protocol: &str) {
     };
     assert!(!table().contains("learner"));
     for _ in 0..2 {
-        assert_eq!(client.call(&["RAFT.NODE", "DEMOTE", &id]), "+OK");
+        assert_eq!(ask(&["RAFT.NODE", "DEMOTE", &id]), "+OK");
     }
     wait_for("the vote to be gone", || {
         table().contains("learner").then_some(())
     });
-    assert_eq!(client.call(&["SET", "still", "here"]), "+OK");
+    assert_eq!(ask(&["SET", "still", "here"]), "+OK");
     holds(node, "still", "here");
     assert!(
         table().contains("learner"),
         "level, and still without a vote"
     );
-    assert_eq!(client.call(&["RAFT.NODE", "PROMOTE", &id]), "+OK");
+    assert_eq!(ask(&["RAFT.NODE", "PROMOTE", &id]), "+OK");
     wait_for("the vote to be back", || {
         (!table().contains("learner")).then_some(())
     });
-    let unknown = client.call(&["RAFT.NODE", "DEMOTE", "77"]);
+    let unknown = ask(&["RAFT.NODE", "DEMOTE", "77"]);
     assert!(unknown.contains("is no member"), "{unknown}");
 }

@@ -301,6 +301,16 @@ pub fn leader(nodes: &[Node]) -> Option<usize> {
     nodes.iter().position(Node::leads)
 }
 
+/// What the leader answers, whichever node that is by now: with Paxos a change of members is followed by an election.
+#[track_caller]
+pub fn ask_leader(nodes: &[Node], words: &[&str]) -> String {
+    const ELSEWHERE: [&str; 4] = ["-MOVED ", "-CLUSTERDOWN ", "-TRYAGAIN ", "-UNCERTAIN "];
+    wait_for("an answer of the leader", || {
+        let answer = nodes[leader(nodes)?].connect().call(words);
+        (!ELSEWHERE.iter().any(|word| answer.starts_with(word))).then_some(answer)
+    })
+}
+
 /// A connection that says what came back in words.
 pub struct Client {
     stream: TcpStream,
