@@ -55,6 +55,11 @@ impl Sender {
             body,
         }
     }
+
+    /// A message that is made in its place: the caller has to replace its body.
+    pub(crate) const fn blank<'a>(self) -> Message<'a> {
+        self.says(Body::TimeoutNow)
+    }
 }
 
 /// The kinds of message.

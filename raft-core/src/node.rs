@@ -1,6 +1,7 @@
 //! The protocol's state, and the questions one may ask it. No protocol logic stands here:
 //!
 //! - by phase of a call: [`handle`], [`timeout`], [`poll`], [`command`], [`restore`], [`recover`];
+//! - for frames: [`due`] says what waits, [`outlet`] writes it, and [`lane`] is the straight way of the usual ones;
 //! - by concern: [`broadcast`], [`change`], [`election`], [`flow`], [`follow`], [`greeting`], [`hold`], [`lead`], [`lend`],
 //!   [`membership`], [`quiet`], [`read`], [`setback`], [`snapshot`], [`transfer`], [`witness`].
 //!
@@ -230,19 +231,19 @@ impl TimerKey for Timer {
     }
 }
 
-/// Whether it is known that nothing is to be said. It saves looking, and says nothing of what a node means.
+/// Something known that only saves time. It is no part of the state: nodes are equal whatever their hints are.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Silence(pub(crate) bool);
+pub(crate) struct Hint(pub(crate) bool);
 
-impl PartialEq for Silence {
+impl PartialEq for Hint {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-impl Eq for Silence {}
+impl Eq for Hint {}
 
-impl core::hash::Hash for Silence {
+impl core::hash::Hash for Hint {
     fn hash<H: core::hash::Hasher>(&self, _: &mut H) {}
 }
 
@@ -256,7 +257,8 @@ pub(crate) struct Node<S: ?Sized = Slots> {
     pub(crate) is_stalled: bool,
     /// That time is the last one seen when a command came, which is not told the time.
     pub(crate) is_dirty_untimed: bool,
-    pub(crate) is_silent: Silence,
+    /// Set where that is certain, so that `poll_draft` returns at once. Every call that may make a message due clears it.
+    pub(crate) nothing_to_send: Hint,
     /// The driver sends greetings.
     pub(crate) greets: bool,
     /// Where the next round of sends starts, so that no member is starved.

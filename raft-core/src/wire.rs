@@ -82,7 +82,7 @@ const COMMIT_UNSTATED: i32 = i32::MIN;
 pub enum EncodeError {
     /// The buffer is too small. A buffer of the configured `frame_bytes_max` never is.
     BufferTooSmall {
-        /// Bytes that the message takes.
+        /// Bytes that the message takes; from `poll_draft`, bytes that are enough for any message that is due.
         needed: usize,
     },
     /// A broadcast that names nobody, or carries something else than an append.

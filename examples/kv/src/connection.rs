@@ -192,6 +192,10 @@ impl Connection {
                 Some(Progress::Waiting) if self.end - self.start >= KEPT_BYTES_MAX => Pause::Asked,
                 Some(Progress::Waiting) | None => pause,
             };
+            if pause == Pause::NoRoom {
+                // Before sending, which may end this connection: the node knows only now what the request waits for.
+                node.stall(context.waker());
+            }
             self.recognise();
             let stream = &mut self.stream;
             let sent = self.outbox.poll_send(context, |context, bytes| {
@@ -214,11 +218,7 @@ impl Connection {
             match (self.state, pause) {
                 (State::Closing, _) if is_owed => return Poll::Pending,
                 (State::Closing, _) => return Poll::Ready(Ok(())),
-                (State::Open, Pause::NoRoom) => {
-                    node.stall(context.waker());
-                    return Poll::Pending;
-                }
-                (State::Open, Pause::Asked) => return Poll::Pending,
+                (State::Open, Pause::NoRoom | Pause::Asked) => return Poll::Pending,
                 (State::Open, Pause::Owed) if self.is_owed_much() => return Poll::Pending,
                 (State::Open, Pause::Owed) => continue,
                 (State::Open, Pause::NothingLeft) => {}

@@ -72,7 +72,7 @@ impl Node {
             }
             return Ok(());
         }
-        let mut message = Sender::default().says(Body::TimeoutNow);
+        let mut message = Sender::default().blank();
         decode_into(frame, &mut message)?;
         Ok(self.handle_message(memory, now, from, &message, piece)?)
     }

@@ -11,8 +11,8 @@
 use clocks::Instant;
 use quorum::{Member, MemberSet, NodeId};
 
-use super::outlet::Written;
-use super::{Node, Role, Silence, Timer};
+use super::outlet::{Ready, Written};
+use super::{Hint, Node, Role, Timer};
 use crate::flight::Flight;
 use crate::parts;
 use crate::slot::Flow;
@@ -25,7 +25,7 @@ impl Node {
         now >= self.now && !self.is_dirty_untimed && self.fault.is_none()
     }
 
-    /// Takes a frame if it is as usual; else nothing changes.
+    /// Takes a frame if it is as usual. `None` leaves it to the general way.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(
         all(target_pointer_width = "64", not(debug_assertions)),
@@ -78,9 +78,10 @@ impl Node {
         let is_news = end > owed.verified || append.round > owed.round;
         owed.round = owed.round.max(append.round);
         owed.verified = end;
-        let ahead = before.index.since(self.commit).cast_signed() + i64::from(append.ahead);
-        if ahead > 0 {
-            self.commit = self.commit.plus(ahead.cast_unsigned()).min(end);
+        let uncommitted = before.index.since(self.commit).cast_signed();
+        let newly_committed = uncommitted + i64::from(append.commit_after_prev);
+        if newly_committed > 0 {
+            self.commit = self.commit.plus(newly_committed.cast_unsigned()).min(end);
         }
         self.now = now;
         self.sticky_until = now.saturating_add(self.current.stickiness);
@@ -88,7 +89,7 @@ impl Node {
         if end > before.index {
             self.mark_dirty();
         }
-        self.is_silent.0 &= !is_news;
+        self.nothing_to_send.0 &= !is_news;
         Some(())
     }
 
@@ -137,12 +138,12 @@ impl Node {
             self.append_due.insert(member);
         }
         self.now = now;
-        self.is_silent.0 &= !has_news;
+        self.nothing_to_send.0 &= !has_news;
         if ack.verified > progress.matched {
             progress.matched = ack.verified;
             if ack.verified > self.commit {
-                self.is_silent = Silence(false);
-                // What is wrong then the general way finds too, and says so.
+                self.nothing_to_send = Hint(false);
+                // After a fault the node has stopped. The general way then gets the frame, and returns the fault.
                 self.maybe_commit(memory)
                     .map_err(|fault| self.fail(fault))
                     .ok()?;
@@ -161,31 +162,32 @@ impl Node {
         &mut self,
         memory: &[u8],
         now: Instant,
+        ready: Ready<'_>,
         buffer: &mut [u8],
     ) -> Option<Written> {
         let is_usual =
             self.is_usual_time(now) && self.vault.is_term_durable() && !self.owes_reply();
         let (to, len) = match &self.role {
-            Role::Follower(_) if is_usual => self.say_ack(buffer),
-            Role::Leader(_) if is_usual => self.say_append(memory, buffer),
+            Role::Follower(_) if is_usual => self.say_ack(ready, buffer),
+            Role::Leader(_) if is_usual => self.say_append(memory, ready, buffer),
             _ => None,
         }?;
         self.now = now;
-        // An acknowledgement says all that there is to say.
-        self.is_silent = Silence(self.append_due.is_empty());
-        let wanted = None;
-        Some(Written { to, len, wanted })
+        // A follower has no appends due, so it is done. A leader is done when all are served.
+        self.nothing_to_send = Hint(self.append_due.is_empty());
+        Some(Written::whole(to, len))
     }
 
     #[inline(always)]
-    fn say_ack(&mut self, buffer: &mut [u8]) -> Option<(NodeId, usize)> {
+    fn say_ack(&mut self, ready: Ready<'_>, buffer: &mut [u8]) -> Option<(NodeId, usize)> {
         let Role::Follower(Some(owed)) = &mut self.role else {
             return None;
         };
         let verified = self.vault.log_durable().at_most(owed.verified);
         let is_due = verified.get() > owed.verified_sent || owed.round > owed.round_sent;
         let room = self.window.room();
-        if !is_due || owed.reject.is_some() || owed.chunk.is_some() || room == 0 {
+        let is_plain = owed.reject.is_none() && owed.chunk.is_none() && room > 0;
+        if !is_due || !is_plain || !ready.has(owed.leader.node) {
             return None;
         }
         let len = PlainAck::write(self.vault.sender(), verified, room, owed.round, buffer)?;
@@ -198,10 +200,16 @@ impl Node {
 
     /// All that the next member lacks of the log, or what is news to it.
     #[inline(always)]
-    fn say_append(&mut self, memory: &[u8], buffer: &mut [u8]) -> Option<(NodeId, usize)> {
+    fn say_append(
+        &mut self,
+        memory: &[u8],
+        ready: Ready<'_>,
+        buffer: &mut [u8],
+    ) -> Option<(NodeId, usize)> {
         let Role::Leader(office) = &mut self.role else {
             return None;
         };
+        // In turn: the first member that is due from the cursor on, else the first of all.
         let before = (1_u64 << (self.cursor & 63)).wrapping_sub(1);
         let later = self.append_due.difference(MemberSet::from_bits(before));
         let turn = if later.is_empty() {
@@ -217,14 +225,14 @@ impl Node {
         };
         let (prev, last) = (progress.next.previous(), self.window.last().index);
         let is_witness = parts::WITNESSES && slot.standing.is_witness();
-        if is_witness || prev < office.first {
+        if is_witness || prev < office.first || !ready.has(slot.identity.node) {
             return None;
         }
+        let commit_after_prev = self.commit.value().wrapping_sub(prev.value()).cast_signed();
         let mut append = PlainAppend {
             sender: self.vault.sender(),
             prev: EntryId::new(prev, self.vault.term()),
-            ahead: i32::try_from(self.commit.value().wrapping_sub(prev.value()).cast_signed())
-                .ok()?,
+            commit_after_prev: i32::try_from(commit_after_prev).ok()?,
             round: office.round,
             entries: &[],
         };

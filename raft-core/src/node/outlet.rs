@@ -7,7 +7,7 @@ use core::mem::replace;
 
 use quorum::NodeId;
 
-use super::{Node, Silence};
+use super::{Hint, Node};
 use crate::configuration::configuration_bytes_max;
 use crate::message::{Body, Chunk, ChunkData, Transmit};
 use crate::parts;
@@ -133,6 +133,12 @@ pub(crate) struct Written {
 }
 
 impl Written {
+    /// A frame that lacks no piece of the snapshot.
+    pub(super) const fn whole(to: NodeId, len: usize) -> Self {
+        let wanted = None;
+        Self { to, len, wanted }
+    }
+
     #[inline]
     pub(crate) fn in_buffer(self, buffer: &mut [u8]) -> Outgoing<'_> {
         let Written { to, len, wanted } = self;
@@ -146,7 +152,7 @@ impl Node {
     fn blank<'m>(&self) -> Transmit<'m> {
         Transmit {
             to: self.config.id,
-            message: self.sender().says(Body::TimeoutNow),
+            message: self.sender().blank(),
         }
     }
 
@@ -203,7 +209,8 @@ impl Node {
         }
         let frame_bytes = self.config.frame_bytes_max.min(buffer.len());
         self.observe_again(now);
-        let greets = replace(&mut self.greets, true);
+        // The first `poll_draft` turns greetings on. `poll_frame` turns them off around this call.
+        let greeted_before = replace(&mut self.greets, true);
         let mut out = self.blank();
         if self
             .poll_out(memory, ready, frame_bytes, &mut out)
@@ -219,19 +226,18 @@ impl Node {
                 _ => None,
             };
             // This only saves time in the next call, so a build without lanes does without it.
-            self.is_silent = Silence(parts::LANES && greets && !self.owes_message());
+            self.nothing_to_send = Hint(parts::LANES && greeted_before && !self.owes_message());
             return Ok(Some(Written { to, len, wanted }));
         }
-        if greets
+        if greeted_before
             && !self.reply_due.is_empty()
             && self.vault.is_term_durable()
             && let Some((to, greeting)) = self.next_greeting(ready)
         {
             let len = encode_greeting(self.sender(), &greeting, buffer)?.len();
-            let wanted = None;
-            return Ok(Some(Written { to, len, wanted }));
+            return Ok(Some(Written::whole(to, len)));
         }
-        self.is_silent = Silence(greets && matches!(ready, Ready::All));
+        self.nothing_to_send = Hint(greeted_before && matches!(ready, Ready::All));
         Ok(None)
     }
 }

@@ -359,7 +359,7 @@ impl Node {
 
     #[inline]
     pub(crate) fn poll_persist<'m>(&'m mut self, memory: &'m [u8]) -> Option<Write<'m>> {
-        // Most calls end here.
+        // Most calls end here: every change that needs a write calls `mark_dirty`.
         self.dirty_since?;
         let last = self.window.last().index;
         if self.vault.has_outstanding() || self.fault.is_some() || !self.vault.is_dirty(last) {

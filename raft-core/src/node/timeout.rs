@@ -10,7 +10,7 @@
 
 use clocks::{Instant, TimerKey};
 
-use super::{Node, Silence, Timer};
+use super::{Hint, Node, Timer};
 use crate::error::Fault;
 use crate::event::Event;
 
@@ -20,7 +20,7 @@ impl Node {
         let earlier = self.put_back;
         self.observe(now);
         if now < self.now {
-            self.is_silent = Silence(false);
+            self.nothing_to_send = Hint(false);
             self.maybe_begin_anew(earlier, now);
         }
         // Every timer that fires is armed again, later than now, or stays silent until something
@@ -29,7 +29,7 @@ impl Node {
             let Some(timer) = self.timers.pop_expired(self.now) else {
                 break;
             };
-            self.is_silent = Silence(false);
+            self.nothing_to_send = Hint(false);
             match timer {
                 Timer::Election => self.on_election_timeout(),
                 Timer::Heartbeat => self.on_heartbeat_timeout(),

@@ -4,7 +4,7 @@ use clocks::{Duration, Instant, Jitter, TimerTable};
 use heapless::Vec;
 use quorum::{Joint, MemberSet, NodeId};
 
-use super::{Current, Node, Role, Silence};
+use super::{Current, Hint, Node, Role};
 use crate::config::Config;
 use crate::durable::Vault;
 use crate::event::Events;
@@ -56,7 +56,7 @@ pub(crate) fn vacant<const N: usize>() -> Node<Vec<Slot, N>> {
         ask_due: MemberSet::EMPTY,
         reply_due: MemberSet::EMPTY,
         cursor: 0,
-        is_silent: Silence(false),
+        nothing_to_send: Hint(false),
         reads: Reads::new(),
         events: Events::default(),
         fault: None,

@@ -37,9 +37,12 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     ///
     /// # Errors
     ///
-    /// [`EncodeError::BufferTooSmall`] if `buffer` cannot hold an entry or a configuration that is due to a
-    /// member that is ready, or has fewer than [`FRAME_BYTES_MIN`](crate::wire::FRAME_BYTES_MIN) bytes. Nothing
-    /// changed: call again with as many bytes as the error names, which is never more than `frame_bytes_max`.
+    /// [`EncodeError::BufferTooSmall`] if `buffer` may be too short for what a member that is ready needs next, even
+    /// one that does not answer at the moment. Nothing changed, and nothing leaves for anybody until you call again with
+    /// as many bytes as the error names, or without that member in `ready`.
+    ///
+    /// A buffer is never refused if it has `frame_bytes_max` bytes. Nor if it has [`FRAME_BYTES_MIN`](crate::wire::FRAME_BYTES_MIN),
+    /// holds an append with the longest entry, and holds a piece of the snapshot with the longest configuration.
     #[cfg_attr(
         all(target_pointer_width = "64", not(debug_assertions)),
         inline(always)
@@ -51,13 +54,12 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         buffer: &'f mut [u8],
     ) -> Result<Option<Draft<'f>>, EncodeError> {
         let node: &mut Node = &mut self.node;
-        if node.is_silent.0 {
+        if node.nothing_to_send.0 {
             return Ok(None);
         }
         let memory = self.memory.as_mut();
         let written = if parts::LANES
-            && matches!(ready, Ready::All)
-            && let Some(written) = node.say_usual(memory, now, buffer)
+            && let Some(written) = node.say_usual(memory, now, ready, buffer)
         {
             Some(written)
         } else {

@@ -95,7 +95,7 @@ pub(crate) fn encode_open<'f>(
 /// [`DecodeError`]: the sender speaks another version, or the transport damaged the frame. Drop
 /// it and count it; a bad frame is never fatal.
 pub fn decode(frame: &[u8]) -> Result<Message<'_>, DecodeError> {
-    let mut message = Sender::default().says(Body::TimeoutNow);
+    let mut message = Sender::default().blank();
     decode_into(frame, &mut message)?;
     Ok(message)
 }

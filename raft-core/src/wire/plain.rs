@@ -13,7 +13,7 @@ pub(crate) struct PlainAppend<'f> {
     pub(crate) sender: Sender,
     pub(crate) prev: EntryId,
     /// How far the commit lies beyond `prev`.
-    pub(crate) ahead: i32,
+    pub(crate) commit_after_prev: i32,
     pub(crate) round: Round,
     pub(crate) entries: &'f [u8],
 }
@@ -50,7 +50,7 @@ fn put_head(frame: &mut [u8], kind: u8, sender: Sender) {
 }
 
 /// Whether a plain frame can name this round.
-const fn is_early(round: Round) -> bool {
+const fn fits_32_bits(round: Round) -> bool {
     round.value() >> 32 == 0
 }
 
@@ -58,16 +58,18 @@ impl<'f> PlainAppend<'f> {
     #[inline(always)]
     pub(crate) fn read(frame: &'f [u8]) -> Option<Self> {
         let (fixed, entries) = frame.split_first_chunk::<APPEND_HEADER_BYTES>()?;
-        let ahead = u32_at(fixed, 32).cast_signed();
-        (u32_at(fixed, 0) == tag(KIND_APPEND) && ahead != COMMIT_UNSTATED).then(|| PlainAppend {
-            sender: sender(fixed),
-            prev: EntryId::new(
-                LogIndex::new(u64_at(fixed, 24)),
-                Term::new(u32_at(fixed, 20)),
-            ),
-            ahead,
-            round: Round::new(u64::from(u32_at(fixed, 36))),
-            entries,
+        let commit_after_prev = u32_at(fixed, 32).cast_signed();
+        (u32_at(fixed, 0) == tag(KIND_APPEND) && commit_after_prev != COMMIT_UNSTATED).then(|| {
+            PlainAppend {
+                sender: sender(fixed),
+                prev: EntryId::new(
+                    LogIndex::new(u64_at(fixed, 24)),
+                    Term::new(u32_at(fixed, 20)),
+                ),
+                commit_after_prev,
+                round: Round::new(u64::from(u32_at(fixed, 36))),
+                entries,
+            }
         })
     }
 
@@ -76,13 +78,13 @@ impl<'f> PlainAppend<'f> {
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     pub(crate) fn write(&self, frame: &mut [u8]) -> Option<usize> {
         let (fixed, rest) = frame.split_first_chunk_mut::<APPEND_HEADER_BYTES>()?;
-        if !is_early(self.round) {
+        if !fits_32_bits(self.round) {
             return None;
         }
         put_head(fixed, KIND_APPEND, self.sender);
         put_at(fixed, 20, self.prev.term.value().to_le_bytes());
         put_at(fixed, 24, self.prev.index.value().to_le_bytes());
-        put_at(fixed, 32, self.ahead.to_le_bytes());
+        put_at(fixed, 32, self.commit_after_prev.to_le_bytes());
         put_at(fixed, 36, low_half(self.round.value()).to_le_bytes());
         copy(rest.get_mut(..self.entries.len())?, self.entries)?;
         Some(APPEND_HEADER_BYTES + self.entries.len())
@@ -111,7 +113,7 @@ impl PlainAck {
         frame: &mut [u8],
     ) -> Option<usize> {
         let fixed = frame.first_chunk_mut::<ACK_BYTES_MIN>()?;
-        if !is_early(round) {
+        if !fits_32_bits(round) {
             return None;
         }
         put_head(fixed, KIND_ACK, sender);

@@ -30,7 +30,7 @@ enum Call {
 const CALLS: [(Call, &str); 5] = [
     (Call::Propose, "`propose`"),
     (Call::Persist, "`poll_persist`, `handle_persisted`"),
-    (Call::Transmit, "`poll_frame`"),
+    (Call::Transmit, "`poll_draft`"),
     (Call::Receive, "`handle_frame`"),
     (Call::Apply, "`poll_committed`, `poll_event`"),
 ];

@@ -117,20 +117,26 @@ impl Group {
 
     /// Takes the next frame both ways.
     fn speak(&mut self, at: usize) -> bool {
+        let some = [NodeId::new(1 + self.chance.next_u64() % 3)];
+        let ready = match self.below(8) {
+            0 => Ready::Only(&some),
+            1 => Ready::Except(&some),
+            _ => Ready::All,
+        };
         let node = &mut self.nodes[at];
-        let (mut general, was_silent) = (node.clone(), node.node.is_silent.0);
+        let (mut general, was_silent) = (node.clone(), node.node.nothing_to_send.0);
         let (mut buffer, mut other) = ([0; FRAME_BYTES], [0; FRAME_BYTES]);
         let mut probe = node.clone();
         let (twin, memory) = probe.parts();
-        let usual = twin.say_usual(memory, self.now, &mut other).is_some();
+        let usual = twin
+            .say_usual(memory, self.now, ready, &mut other)
+            .is_some();
         self.usual[1] += u32::from(usual && !was_silent);
-        let draft = node
-            .poll_draft(self.now, Ready::All, &mut buffer)
-            .expect("room");
+        let draft = node.poll_draft(self.now, ready, &mut buffer).expect("room");
         let frame = draft.map(|draft| draft.fill(0, &[]).expect("an empty snapshot"));
         let expected = {
             let (node, memory) = general.parts();
-            node.write_next(memory, self.now, Ready::All, &mut other)
+            node.write_next(memory, self.now, ready, &mut other)
         };
         let expected = expected.map(|written| written.map(|it| Draft(it.in_buffer(&mut other))));
         let expected = expected
