@@ -37,6 +37,8 @@ pub(crate) use plain::{PlainAck, PlainAppend};
 
 /// The version that the first byte of a frame names.
 pub const VERSION: u8 = 1;
+/// The latest [`version`] that this build reads. Only greetings have it.
+pub const VERSION_MAX: u8 = crate::capacity::VERSION_LATEST;
 /// Bytes that every frame has.
 pub const HEADER_BYTES: usize = 20;
 /// Bytes of an append without entries.
@@ -75,6 +77,12 @@ const FLAG_HOLLOW: u8 = 1;
 
 /// The append says nothing about the commit: it lies too far from `prev` to be expressed.
 const COMMIT_UNSTATED: i32 = i32::MIN;
+
+/// The version that a frame names; none for no bytes. A transport that knows what its peer reads can hold back the newer ones.
+#[must_use]
+pub fn version(frame: &[u8]) -> Option<u8> {
+    frame.first().map(|first| first >> 4)
+}
 
 /// Why a message could not be encoded; nothing was lost, the message can be encoded again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

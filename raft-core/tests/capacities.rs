@@ -134,7 +134,9 @@ fn loan_that_a_member_cannot_take() {
     ask(&mut small, &mut buffer);
     small.say(1, 2, append((0, 0), 0, 1, &[]));
     let frames = std::iter::from_fn(|| ask(&mut small, &mut buffer));
-    let greeting = frames.into_iter().find(|frame| frame[0] >> 4 == 2);
+    let greeting = frames
+        .into_iter()
+        .find(|frame| raft_core::wire::version(frame) == Some(2));
 
     let past = Past::new(1).set(|builder| builder.lending());
     let mut solo = past.log(&[1; 10]).commit(10).applied(10).lead();

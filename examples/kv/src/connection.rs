@@ -114,6 +114,8 @@ enum Pause {
     Owed,
     /// The log has no room.
     NoRoom,
+    /// This node has to catch up.
+    Behind,
     /// A request that may wait for streams is on its way.
     Asked,
 }
@@ -192,10 +194,6 @@ impl Connection {
                 Some(Progress::Waiting) if self.end - self.start >= KEPT_BYTES_MAX => Pause::Asked,
                 Some(Progress::Waiting) | None => pause,
             };
-            if pause == Pause::NoRoom {
-                // Before sending, which may end this connection: the node knows only now what the request waits for.
-                node.stall(context.waker());
-            }
             self.recognise();
             let stream = &mut self.stream;
             let sent = self.outbox.poll_send(context, |context, bytes| {
@@ -218,7 +216,15 @@ impl Connection {
             match (self.state, pause) {
                 (State::Closing, _) if is_owed => return Poll::Pending,
                 (State::Closing, _) => return Poll::Ready(Ok(())),
-                (State::Open, Pause::NoRoom | Pause::Asked) => return Poll::Pending,
+                (State::Open, Pause::NoRoom) => {
+                    node.stall(context.waker());
+                    return Poll::Pending;
+                }
+                (State::Open, Pause::Behind) => {
+                    node.postpone(context.waker());
+                    return Poll::Pending;
+                }
+                (State::Open, Pause::Asked) => return Poll::Pending,
                 (State::Open, Pause::Owed) if self.is_owed_much() => return Poll::Pending,
                 (State::Open, Pause::Owed) => continue,
                 (State::Open, Pause::NothingLeft) => {}
@@ -369,6 +375,7 @@ impl Connection {
                     Served::Blocked(blocked) => self.blocked = Some(blocked),
                     // The decoder starts over with the same request.
                     Served::NoRoom => break Pause::NoRoom,
+                    Served::Behind => break Pause::Behind,
                 }
                 self.start += consumed;
                 taken += 1;

@@ -62,6 +62,9 @@ use reads::Reads;
 /// How long until reads that could not be asked about are tried again.
 const READ_RETRY_DELAY: core::time::Duration = core::time::Duration::from_millis(10);
 
+/// How exactly it is known when the leader was heard last.
+const HEARING_INTERVAL: clocks::Duration = clocks::Duration::from_millis(10);
+
 /// With less than this share of its window free, a node may be sent nothing although there is more.
 const HOLDING_BACK_SHARE: usize = 8;
 
@@ -181,8 +184,12 @@ impl Engine {
             }
             Err(stopped @ FrameError::Faulted(_)) => bail!(stopped),
         }
-        // Whether this node is ready for clients shows in what its leader says.
-        if self.raft.leader() == Some(from)
+        // Whether this node is ready for clients shows in what its leader says. Once it has caught up, few frames have to be read for that.
+        let is_recent =
+            |(leader, at)| leader == from && now.saturating_since(at) < HEARING_INTERVAL;
+        let is_known = self.readiness == Readiness::CaughtUp && self.heard.is_some_and(is_recent);
+        if !is_known
+            && self.raft.leader() == Some(from)
             && let Ok(message) = wire::decode(frame)
             && message.term == self.raft.term()
         {

@@ -39,6 +39,8 @@ pub struct Metrics {
     pub connections: IntCounter,
     /// Requests taken.
     pub commands: IntCounter,
+    /// Turns of the engine.
+    pub turns: IntCounter,
     /// Frames of peers that could not be decoded.
     pub bad_frames: IntCounter,
     /// Messages that the Raft node did not want.
@@ -81,6 +83,7 @@ impl Metrics {
         Ok(Self {
             connections: counter("kv_connections_total", "Clients that have connected.")?,
             commands: counter("kv_commands_total", "Requests taken.")?,
+            turns: counter("kv_turns_total", "Turns of the engine.")?,
             bad_frames: counter("raft_bad_frames_total", "Damaged frames of peers.")?,
             dropped: counter("raft_dropped_messages_total", "Messages of peers dropped.")?,
             candidacies: counter("raft_candidacies_total", "Candidacies of this node.")?,
@@ -109,6 +112,7 @@ impl Metrics {
         let counters = [
             &self.connections,
             &self.commands,
+            &self.turns,
             &self.bad_frames,
             &self.dropped,
             &self.candidacies,

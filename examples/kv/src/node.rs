@@ -197,13 +197,14 @@ impl Node {
         }
     }
 
-    /// Wakes a connection when its request may succeed.
+    /// Wakes a connection when there may be room for its request.
     pub fn stall(&self, waker: &Waker) {
-        let waiting = match self.effort.take_postponed() {
-            true => &self.postponed,
-            false => &self.stalled,
-        };
-        waiting.borrow_mut().push(waker.clone());
+        self.stalled.borrow_mut().push(waker.clone());
+    }
+
+    /// Wakes a connection when this node may have caught up.
+    pub(crate) fn postpone(&self, waker: &Waker) {
+        self.postponed.borrow_mut().push(waker.clone());
     }
 
     fn wake_postponed(&self) {
@@ -375,6 +376,7 @@ impl Node {
             })
             .await;
             self.is_due.set(false);
+            self.look(|engine| engine.metrics().turns.inc());
             let pumped = self.engine.borrow_mut().pump();
             let has_room = pumped?;
             if let Some(failure) = self.failure.borrow_mut().take() {

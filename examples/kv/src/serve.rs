@@ -29,6 +29,8 @@ pub(crate) enum Served {
     Yes(Next),
     /// There is no room for it now: hand it over again later.
     NoRoom,
+    /// This node has to catch up first: hand it over again then.
+    Behind,
     /// The client waits for entries of streams.
     Blocked(Box<Blocked>),
 }

@@ -22,7 +22,7 @@ use std::rc::Rc;
 use std::time::Instant as Clock;
 
 use quorum::NodeId;
-use raft_core::Identity;
+use raft_core::{Identity, wire};
 
 use crate::version::Version;
 use handshake::Hello;
@@ -127,8 +127,7 @@ impl Link {
     /// Queues a frame of `raft-core`, unless it is of a version that the peer does not read. That can only be a greeting, which
     /// may get lost. The first release would report each one as a damaged frame.
     pub fn push_frame(&self, frame: &[u8]) {
-        let version = frame.first().map(|first| first >> 4);
-        if version <= Some(self.reads_frames.get()) {
+        if wire::version(frame) <= Some(self.reads_frames.get()) {
             self.push_parts(&[frame]);
         }
     }

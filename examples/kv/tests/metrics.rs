@@ -28,7 +28,7 @@ fn fetch(address: SocketAddr, path: &str) -> Option<(u16, String)> {
     Some((status, text.to_owned()))
 }
 
-fn sample(address: SocketAddr, name: &str) -> Option<f64> {
+pub(crate) fn sample(address: SocketAddr, name: &str) -> Option<f64> {
     let (_, text) = fetch(address, "/metrics")?;
     let mut lines = text.lines();
     lines.find_map(|line| line.strip_prefix(name)?.trim().parse().ok())

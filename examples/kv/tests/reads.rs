@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::support::{Client, Node, for_both, leader, signal, trio, trio_with, wait_for};
+use crate::support::{
+    Client, Node, for_both, is_excuse, leader, signal, trio, trio_with, wait_for,
+};
 
 for_both! {
     a_leader_with_a_lease_asks_nobody_and_one_without_does;
@@ -131,12 +133,6 @@ impl Drop for Over<'_> {
     fn drop(&mut self) {
         self.0.store(true, SeqCst);
     }
-}
-
-/// What a client that asks the wrong node, or at the wrong time, is told.
-fn is_excuse(answer: &str) -> bool {
-    let words = ["-MOVED ", "-CLUSTERDOWN ", "-TRYAGAIN ", "-UNCERTAIN "];
-    words.iter().any(|word| answer.starts_with(word))
 }
 
 fn no_read_is_older_than_what_was_acknowledged_before_it_while_leaders_change_all_the_time(

@@ -1,6 +1,9 @@
 //! Subscribers and watchers in a group. `recorded.rs` has the replies of their commands.
 
-use crate::support::{Client, Node, for_both, form_group, leader, signal, trio, wait_for};
+use crate::metrics::sample;
+use crate::support::{
+    Client, Node, for_both, form_group, free_addresses, leader, signal, trio, wait_for,
+};
 
 for_both! {
     a_watcher_goes_on_at_another_node_and_misses_nothing;
@@ -181,16 +184,15 @@ fn a_node_without_its_group_does_not_keep_subscribers_waiting_for_ever() {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio("raft", root.path());
     nodes.iter_mut().for_each(Node::kill);
+    let [metrics] = free_addresses();
+    nodes[0].options = vec!["--metrics".into(), metrics.to_string()];
     nodes[0].start();
     let mut client = nodes[0].connect();
     assert!(client.call(&["SUBSCRIBE", "news"]).starts_with("-LOADING "));
     assert_eq!(client.answer(), "", "closed");
-    // A subscriber that waits must not keep the engine turning: that took all of the five seconds.
-    let process = nodes[0].process.as_ref().unwrap().id();
-    if let Ok(times) = std::fs::read_to_string(format!("/proc/{process}/stat")) {
-        let hundredths: u64 = times.split(' ').nth(13).unwrap().parse().unwrap();
-        assert!(hundredths < 100, "busy for {hundredths}0 ms");
-    }
+    // A subscriber that waits must not keep the engine turning. Timers ask for some hundred turns.
+    let turns = wait_for("metrics", || sample(metrics, "kv_turns_total"));
+    assert!((1.0..2_000.0).contains(&turns), "{turns} turns");
 }
 
 #[test]

@@ -12,7 +12,6 @@ const TURN_TIME_MAX: Duration = Duration::from_millis(20);
 #[derive(Debug, Default)]
 pub(crate) struct Effort {
     spent: Cell<Duration>,
-    is_postponed: Cell<bool>,
 }
 
 impl Effort {
@@ -24,16 +23,6 @@ impl Effort {
     /// One took so long.
     pub(crate) fn spend(&self, time: Duration) {
         self.spent.update(|spent| spent + time);
-    }
-
-    /// The request that is being served waits for this node to catch up, not for room.
-    pub(crate) fn postpone(&self) {
-        self.is_postponed.set(true);
-    }
-
-    /// Whether one has been postponed since this was last asked.
-    pub(super) fn take_postponed(&self) -> bool {
-        self.is_postponed.take()
     }
 
     /// The engine has had its turn.

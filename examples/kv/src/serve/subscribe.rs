@@ -36,9 +36,8 @@ impl Service<'_> {
         let is_behind = !has_caught_up || names.iter().any(|name| name.after > Some(now));
         if is_behind && progress.since.get_or_insert_with(Instant::now).elapsed() < WAITING_TIME_MAX
         {
-            self.node.effort.postpone();
             self.client.subscribing.set(progress);
-            return Served::NoRoom;
+            return Served::Behind;
         }
         if !has_caught_up {
             // Client libraries subscribe again after a broken connection, but not after an error.

@@ -237,20 +237,10 @@ impl<'a> Faults<'a> {
 
     /// Removes all keys, as far as this node can.
     async fn clear(&self, index: usize) {
-        let call = self.clients.now();
-        // A history that is checked meanwhile may show it already.
-        self.clients.histories().clear(call, None);
+        self.clients.histories().begin_clear(self.clients.now());
         let answer = self.ask(index, &["FLUSHALL"]).await;
-        let end = self.clients.now();
-        let mut histories = self.clients.histories();
-        match answer.as_deref() {
-            Some("OK") => {
-                histories.retract_clear();
-                histories.clear(call, Some(end));
-            }
-            Some(refusal) if !refusal.starts_with("UNCERTAIN") => histories.retract_clear(),
-            Some(_) | None => {}
-        }
+        let now = self.clients.now();
+        self.clients.histories().end_clear(now, answer.as_deref());
     }
 
     /// Asks for a node to be removed. Returns whether it is.

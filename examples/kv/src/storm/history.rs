@@ -177,17 +177,20 @@ impl Histories {
         Some(history)
     }
 
-    /// Notes a `FLUSHALL`.
-    pub fn clear(&mut self, call: u64, end: Option<u64>) {
-        let deed = together(&["FLUSHALL"], "+OK");
-        let over = end.unwrap_or(u64::MAX);
-        let done = Timed { deed, call, end };
+    /// Notes a `FLUSHALL` before it is sent: a history that is checked meanwhile may show it already.
+    pub fn begin_clear(&mut self, call: u64) {
+        let (deed, end) = (together(&["FLUSHALL"], "+OK"), None);
+        let (done, over) = (Timed { deed, call, end }, u64::MAX);
         self.clears.push(Clear { done, over });
     }
 
-    /// Takes back the latest `FLUSHALL`, once more is known of it.
-    pub fn retract_clear(&mut self) {
-        self.clears.pop();
+    /// The latest `FLUSHALL` was answered, or will not be.
+    pub fn end_clear(&mut self, now: u64, answer: Option<&str>) {
+        match (answer, self.clears.last_mut()) {
+            (Some("OK"), Some(clear)) => (clear.done.end, clear.over) = (Some(now), now),
+            (Some(refusal), _) if !refusal.starts_with("UNCERTAIN") => drop(self.clears.pop()),
+            _ => {}
+        }
     }
 
     /// Whatever was on its way has arrived or is lost by now.
@@ -283,5 +286,33 @@ mod tests {
         };
         assert_eq!(taken_at(60), Judgement::Explained);
         assert!(matches!(taken_at(20), Judgement::Contradiction(_)));
+    }
+
+    #[test]
+    fn a_flushall_on_its_way_explains_a_missing_key_and_a_refused_one_does_not() {
+        // What became of it, if that is known when the history is checked.
+        let is_explained = |outcome: Option<(u64, Option<&str>)>| {
+            let mut histories = Histories::default();
+            let mut chance = Random::new(1, proof_kit::random::Stream::Workload);
+            let errand = Errand {
+                wishes: Vec::new(),
+                is_last: true,
+                ..histories.begin(0, &mut chance).unwrap()
+            };
+            let deeds = told(&[("SET a 1", "+OK", 10, 11), ("EXISTS a", ":0", 20, 21)]);
+            let [set, look] = <[Done; 2]>::try_from(deeds).unwrap();
+            histories.note(errand.object, set);
+            histories.begin_clear(5);
+            if let Some((now, answer)) = outcome {
+                histories.end_clear(now, answer);
+            }
+            judge(&histories.end(&errand, Some(look)).unwrap()) == Judgement::Explained
+        };
+        assert!(is_explained(None));
+        for answer in [None, Some("OK"), Some("UNCERTAIN whether")] {
+            assert!(is_explained(Some((15, answer))), "{answer:?}");
+        }
+        assert!(!is_explained(Some((15, Some("MOVED 0 elsewhere:1")))));
+        assert!(!is_explained(Some((6, Some("OK")))), "over before the SET");
     }
 }

@@ -30,8 +30,6 @@ const VERSION: u8 = 1;
 const BODY_BYTES_MAX: usize = 1024;
 const ACCEPT: u8 = 0;
 const REFUSE: u8 = 1;
-/// The latest version of the frames of `raft-core` that this program reads: that of greetings.
-const FRAMES_VERSION: u8 = 2;
 /// The first byte of everybody who speaks TLS.
 const TLS_HANDSHAKE: u8 = 0x16;
 
@@ -210,7 +208,7 @@ pub fn answer(checked: &Result<u64, Refusal>) -> Vec<u8> {
     match checked {
         Ok(known) => {
             let said = [ACCEPT, 10, Version::LATEST.number()];
-            [&said[..], &known.to_le_bytes(), &[FRAMES_VERSION]].concat()
+            [&said[..], &known.to_le_bytes(), &[wire::VERSION_MAX]].concat()
         }
         Err(refusal) => {
             let mut bytes = vec![REFUSE];

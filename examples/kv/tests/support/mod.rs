@@ -301,13 +301,19 @@ pub fn leader(nodes: &[Node]) -> Option<usize> {
     nodes.iter().position(Node::leads)
 }
 
+/// What a client that asks the wrong node, or at the wrong time, is told.
+pub fn is_excuse(answer: &str) -> bool {
+    let words = ["-MOVED ", "-CLUSTERDOWN ", "-TRYAGAIN ", "-UNCERTAIN "];
+    words.iter().any(|word| answer.starts_with(word))
+}
+
 /// What the leader answers, whichever node that is by now: with Paxos a change of members is followed by an election.
+/// That can also end a term while a write is under way, so a write may take place twice.
 #[track_caller]
 pub fn ask_leader(nodes: &[Node], words: &[&str]) -> String {
-    const ELSEWHERE: [&str; 4] = ["-MOVED ", "-CLUSTERDOWN ", "-TRYAGAIN ", "-UNCERTAIN "];
     wait_for("an answer of the leader", || {
         let answer = nodes[leader(nodes)?].connect().call(words);
-        (!ELSEWHERE.iter().any(|word| answer.starts_with(word))).then_some(answer)
+        (!is_excuse(&answer)).then_some(answer)
     })
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::waiting::waiter;
 use super::{push, say, wait_until};
-use crate::support::{Client, Node, for_both, leader, trio_with, wait_for};
+use crate::support::{Client, Node, for_both, is_excuse, leader, trio_with, wait_for};
 
 for_both! {
     a_queue_loses_nothing_when_its_leader_and_a_consumer_die;
@@ -25,8 +25,7 @@ fn at_leader(nodes: &[Node]) -> (usize, Client) {
 fn ask(nodes: &[Node], request: &str) -> String {
     wait_for(request, || {
         let reply = say(&mut nodes[leader(nodes)?].connect(), request);
-        let elsewhere = ["-MOVED", "-CLUSTERDOWN", "-TRYAGAIN", "-UNCERTAIN"];
-        (!elsewhere.iter().any(|word| reply.starts_with(word))).then_some(reply)
+        (!is_excuse(&reply)).then_some(reply)
     })
 }
 

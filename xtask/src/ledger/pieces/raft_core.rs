@@ -69,6 +69,7 @@ pub(super) const PIECES: &[Piece] = &[
         "raft-core",
         "Message<'static>",
         &[
+            "wire::version",
             "wire::encoded_len",
             "wire::encode",
             "wire::decode",
