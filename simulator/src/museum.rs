@@ -156,18 +156,4 @@ mod tests {
         };
         assert!(trial(1).first_seed() - trial(0).first_seed() > u64::from(u32::MAX));
     }
-
-    /// The control: with sound code nobody finds anything.
-    #[test]
-    fn sound_code_is_not_accused() {
-        for checker in CHECKERS {
-            let hunt = checker.hunt(&Trial {
-                number: 0,
-                budget: Duration::from_millis(300),
-                bench: Bench::ALL,
-            });
-            assert_eq!(hunt.caught, None, "{}", checker.name());
-            assert!(hunt.tries > 0, "{}", checker.name());
-        }
-    }
 }

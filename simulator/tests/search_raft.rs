@@ -3,7 +3,8 @@
 use simulator::search::explore::{Limits, explore};
 use simulator::search::raft::{Budget, Caught, Profile, RaftSpace, Sabotage, hunt_report, profile};
 
-fn small(name: &str, bounds: &[(&str, u8)]) -> Profile {
+/// A small world with these bounds.
+pub(crate) fn small(name: &str, bounds: &[(&str, u8)]) -> Profile {
     let profile = profile(name, 1).expect("there is such a profile");
     let with = |profile: Profile, bound: &(&str, u8)| profile.with(bound.0, bound.1);
     let changed = bounds.iter().try_fold(profile, with);

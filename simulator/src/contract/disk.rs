@@ -40,7 +40,7 @@ impl State for Applied {
 type Machine<D> =
     Node<Applied, D, Vec<u8>, Vec<u8>, [Place<Vec<u8>>; 8], MEMBERS_MAX, FRAME_BYTES_MAX>;
 
-/// A node with the disk that `open` makes of a medium. [`examine`](super::examine) it:
+/// A node with the disk that `open` makes of a medium. [`examine`](super::examine()) it:
 ///
 /// ```
 /// use raft_driver::Flash;

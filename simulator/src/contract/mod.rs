@@ -15,7 +15,7 @@
 //! - implement [`Rig`] for the driver as it is, or [`Store`] for its journal alone (then
 //!   [`Driver`] is the loop around it);
 //! - run it on [`Files`], on a [`Flash`], or on a [`Medium`] of one's own;
-//! - call [`examine`]. A [`Breach`] says which [`Duty`] was not done, what was seen, and where;
+//! - call [`examine`](examine()). A [`Breach`] says which [`Duty`] was not done, what was seen, and where;
 //!   [`replay`] goes there again.
 //!
 //! [`Journal`] is a store that keeps the contract, and an example of one. A [`Flaw`] breaks it in

@@ -1,4 +1,4 @@
-//! The search for a shorter story, see [`shrink`](crate::scenario::shrink).
+//! The search for a shorter story, see [`shrink`](crate::scenario::shrink()).
 
 use crate::oracle::{Bench, Oracle};
 use crate::scenario::{Effort, Knobs, Played, Scenario, simplify};

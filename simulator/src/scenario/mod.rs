@@ -7,7 +7,7 @@
 //! nothing any more is passed over. It runs on the same hosts, drivers, disks and oracles as the
 //! world of a seed.
 //!
-//! - [`record`] makes the scenario of a seed that fails.
+//! - [`record`](record()) makes the scenario of a seed that fails.
 //! - [`shrink()`] makes it short: fewer hosts, faults, proposals, arrivals, and the same oracle.
 //! - [`Scenario::with_restart`] lets a host crash and come back at any point of it.
 //! - [`Scenario::parse`] and `Display` are its text, [`Scenario::play`] runs it.

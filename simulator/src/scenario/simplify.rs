@@ -1,4 +1,4 @@
-//! Making single lines and options of a story simpler, see [`shrink`](crate::scenario::shrink).
+//! Making single lines and options of a story simpler, see [`shrink`](crate::scenario::shrink()).
 
 use crate::scenario::minimise::Minimiser;
 use crate::scenario::{Knobs, Scenario};

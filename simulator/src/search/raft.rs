@@ -21,6 +21,7 @@
 //! leader, or past every deadline. A node crashes with any part of its unsynced write kept, and
 //! comes back through `Recovered` and `restore`. Bounds are those of the profile.
 
+mod audit;
 mod changing;
 mod clockwork;
 mod coverage;
@@ -51,6 +52,7 @@ mod words;
 
 use std::time::Duration;
 
+pub use audit::audit;
 pub use coverage::Coverage;
 pub use group::{Action, RaftSpace, State};
 pub use profile::{Ending, Profile, Reduction, profile, profiles};

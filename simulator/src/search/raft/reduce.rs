@@ -24,7 +24,7 @@
 //!   swift frames are lost all at once, by one step, and not one by one in all ways.
 //!
 //! The first four are bisimulations up to what is left out: states that become one had the same
-//! ways on. The test below holds that against every state of closed worlds; and without the
+//! ways on. [`audit`](super::audit()) holds that against every state of closed worlds; and without the
 //! reductions the same situations are reached.
 
 use super::frames::Kind;
@@ -191,6 +191,3 @@ impl Past {
         terms.filter(|term| *term > first).min().unwrap_or(u32::MAX)
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -2,22 +2,16 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use super::super::group::FRAMES_MAX;
-use super::*;
-use crate::search::raft::{Profile, Sabotage, profile};
+use super::group::{Action, FRAMES_MAX, NONE, RaftSpace, State};
+use super::profile::{Profile, Reduction};
+use super::sabotage::Sabotage;
+use super::step::Input;
+use crate::search::space::{Space, Step};
 
 /// A world, explored without reductions, with a look at what they would make of it.
 struct Both {
     space: RaftSpace,
     reduction: Reduction,
-}
-
-/// A small world with these bounds.
-fn small(name: &str, bounds: &[(&str, u8)]) -> Profile {
-    let profile = profile(name, 1).expect("there is such a profile");
-    let with = |profile: Profile, bound: &(&str, u8)| profile.with(bound.0, bound.1);
-    let changed = bounds.iter().try_fold(profile, with);
-    changed.expect("there are such bounds")
 }
 
 impl Both {
@@ -135,7 +129,13 @@ impl Both {
 
 /// Of states that become one, all have the same ways on; what is taken for dead does nothing and
 /// stays dead; and the same situations are met with the reductions as without.
-fn check(profile: Profile) -> (usize, usize) {
+///
+/// Returns how many states there are without the reductions, and how many with them. The world must be small enough to close.
+///
+/// # Panics
+///
+/// If one of these does not hold.
+pub fn audit(profile: Profile) -> (usize, usize) {
     let mut both = Both::new(profile);
     let plain = both.states(false);
     let mut ways: HashMap<u64, (State, BTreeSet<u64>)> = HashMap::new();
@@ -178,64 +178,4 @@ fn check(profile: Profile) -> (usize, usize) {
         ways.contains_key(&print)
     }));
     (plain.len(), reduced.len())
-}
-
-#[test]
-fn elections_are_reduced_soundly() {
-    let counts = check(small("elections", &[("crashes", 0)]));
-    assert!(counts.0 > counts.1, "{counts:?}");
-}
-
-#[test]
-fn swift_elections_are_reduced_soundly() {
-    let counts = check(small("figure-8", &[("terms", 2)]));
-    assert!(counts.0 > 10 * counts.1, "{counts:?}");
-}
-
-#[test]
-fn slow_disks_are_reduced_soundly() {
-    let counts = check(small("unsynced", &[("crashes", 0)]));
-    assert!(counts.0 > counts.1, "{counts:?}");
-}
-
-#[test]
-fn reads_are_reduced_soundly() {
-    let counts = check(small("reads", &[("terms", 1), ("frames", 1)]));
-    assert!(counts.0 > counts.1, "{counts:?}");
-}
-
-#[test]
-fn answers_to_earlier_lives_are_reduced_soundly() {
-    let bounds = [("frames", 1), ("proposals", 0), ("reads", 1)];
-    let counts = check(small("earlier-lives", &bounds));
-    assert!(counts.0 > counts.1, "{counts:?}");
-}
-
-#[test]
-fn orders_to_stand_are_reduced_soundly() {
-    let counts = check(small("transfer", &[("proposals", 0)]));
-    assert!(counts.0 > counts.1, "{counts:?}");
-}
-
-#[test]
-fn clocks_are_reduced_soundly() {
-    let counts = check(small("leases", &[("members", 2), ("terms", 1)]));
-    assert!(counts.0 > counts.1, "{counts:?}");
-}
-
-#[test]
-fn renamed_groups_go_on_alike() {
-    let mut profile = small("elections", &[("crashes", 0)]);
-    profile.reduction = Reduction::None;
-    check(profile);
-}
-
-/// The check has teeth: a reduction that goes too far, votes left out while somebody may ask for
-/// one, is noticed.
-#[test]
-#[should_panic(expected = "different ways on")]
-fn a_reduction_that_goes_too_far_is_noticed() {
-    let mut profile = small("elections", &[("crashes", 0)]);
-    profile.reduction = Reduction::Rash;
-    check(profile);
 }

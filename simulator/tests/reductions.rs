@@ -1,0 +1,65 @@
+//! The reductions of the search lose nothing, in each kind of world.
+
+use simulator::search::raft::{Reduction, audit};
+
+use crate::search_raft::small;
+
+#[test]
+fn elections_are_reduced_soundly() {
+    let counts = audit(small("elections", &[("crashes", 0)]));
+    assert!(counts.0 > counts.1, "{counts:?}");
+}
+
+#[test]
+fn swift_elections_are_reduced_soundly() {
+    let counts = audit(small("figure-8", &[("terms", 2)]));
+    assert!(counts.0 > 10 * counts.1, "{counts:?}");
+}
+
+#[test]
+fn slow_disks_are_reduced_soundly() {
+    let counts = audit(small("unsynced", &[("crashes", 0)]));
+    assert!(counts.0 > counts.1, "{counts:?}");
+}
+
+#[test]
+fn reads_are_reduced_soundly() {
+    let counts = audit(small("reads", &[("terms", 1), ("frames", 1)]));
+    assert!(counts.0 > counts.1, "{counts:?}");
+}
+
+#[test]
+fn answers_to_earlier_lives_are_reduced_soundly() {
+    let bounds = [("frames", 1), ("proposals", 0), ("reads", 1)];
+    let counts = audit(small("earlier-lives", &bounds));
+    assert!(counts.0 > counts.1, "{counts:?}");
+}
+
+#[test]
+fn orders_to_stand_are_reduced_soundly() {
+    let counts = audit(small("transfer", &[("proposals", 0)]));
+    assert!(counts.0 > counts.1, "{counts:?}");
+}
+
+#[test]
+fn clocks_are_reduced_soundly() {
+    let counts = audit(small("leases", &[("members", 2), ("terms", 1)]));
+    assert!(counts.0 > counts.1, "{counts:?}");
+}
+
+#[test]
+fn renamed_groups_go_on_alike() {
+    let mut profile = small("elections", &[("crashes", 0)]);
+    profile.reduction = Reduction::None;
+    audit(profile);
+}
+
+/// The check has teeth: a reduction that goes too far, votes left out while somebody may ask for
+/// one, is noticed.
+#[test]
+#[should_panic(expected = "different ways on")]
+fn a_reduction_that_goes_too_far_is_noticed() {
+    let mut profile = small("elections", &[("crashes", 0)]);
+    profile.reduction = Reduction::Rash;
+    audit(profile);
+}
