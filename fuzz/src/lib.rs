@@ -46,6 +46,10 @@
 //! Inputs in the corpus whose name is in words are histories in which a fault of raft-core, once found or
 //! seeded, showed: `tests/hostile.rs` of that crate tells most of them.
 
+// It has the counters, which the tests need as well when they are built for fuzzing.
+#[cfg(fuzzing)]
+use libfuzzer_sys as _;
+
 mod bytes;
 mod clock_stamps;
 mod clock_values;

@@ -1,67 +1,70 @@
 //! The fuzz targets: their committed corpora, then some new inputs.
+//!
+//! One build by the usual compiler serves both. What is fuzzed forbids unsafe code, so it needs no sanitizer, and only those need
+//! a nightly compiler.
 
 use std::fs;
-use std::process::Command;
+use std::path::Path;
 
 use anyhow::{Result, ensure};
 
-use crate::tools::{self, Context, skip};
+use crate::tools::{self, Context};
 
-const CORPUS_TEST: &str = "fuzz/tests/corpus.rs";
-const CORPUS: &[&str] = &["test", "--manifest-path", "fuzz/Cargo.toml"];
+const MANIFEST: &str = "fuzz/Cargo.toml";
 /// Each input is a whole history of a group.
 const FUZZ_RUNS: u32 = 3_000;
+/// Makes a program tell libFuzzer which ways it takes and what it compares, as `cargo fuzz` does.
+const FLAGS: &str = "--cfg fuzzing -Cpasses=sancov-module \
+                     -Cllvm-args=-sanitizer-coverage-level=4 \
+                     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters \
+                     -Cllvm-args=-sanitizer-coverage-pc-table \
+                     -Cllvm-args=-sanitizer-coverage-trace-compares \
+                     -Cllvm-args=-simplifycfg-branch-fold-threshold=0";
 
-/// The corpora run as ordinary tests; new inputs need a nightly compiler and cargo-fuzz.
 pub(crate) fn gate(context: &Context) -> Result<()> {
-    context.needs_file(CORPUS_TEST)?;
-    context.stream(&mut context.cargo(CORPUS))?;
-
-    context.needs_file("fuzz/Cargo.toml")?;
-    let nightly = |arguments: &[&str]| {
-        let mut command = Command::new("rustup");
-        command
-            .args(["run", "nightly", "cargo"])
-            .args(arguments)
-            .current_dir(&context.root);
-        command
+    // libFuzzer is built from its source.
+    tools::program("c++", "g++")?;
+    let cargo = |word, flags| {
+        let mut cargo = context.cargo(&[word, "--manifest-path", MANIFEST, "--profile", "guided"]);
+        // With a target, macros are built without the flags.
+        cargo
+            .args(["--target", "host-tuple"])
+            .env("RUSTFLAGS", flags);
+        cargo
     };
-    if !tools::succeeds(&mut nightly(&["--version"])) {
-        return skip(
-            "corpora replayed, but new inputs need a nightly compiler; rustup toolchain install nightly",
-        );
-    }
-    if !tools::succeeds(&mut nightly(&["fuzz", "--version"])) {
-        println!("   installing cargo-fuzz");
-        // It only calls cargo, so nobody waits for it.
-        let words = ["install", "cargo-fuzz", "--locked", "--debug"];
-        if !tools::succeeds(&mut context.cargo(&words)) {
-            return skip(
-                "corpora replayed, but new inputs need cargo-fuzz; cargo install cargo-fuzz --locked",
-            );
-        }
-    }
-    let (success, targets) = tools::capture(&mut nightly(&["fuzz", "list"]))?;
-    ensure!(
-        success && !targets.trim().is_empty(),
-        "no fuzz targets: {targets}"
-    );
-    for target in targets.split_whitespace() {
+    // Without libFuzzer the programs replay files.
+    context.run(&mut cargo("check", ""))?;
+    context.stream(&mut cargo("test", FLAGS))?;
+    let targets = targets(&context.root)?;
+    ensure!(!targets.is_empty(), "no fuzz targets");
+    for target in targets {
         // What is found goes to a directory that git ignores, empty at first, so that every run is the same run;
         // the committed corpus is only read.
         let found = format!("fuzz/corpus-work/{target}");
         if context.root.join(&found).exists() {
             fs::remove_dir_all(context.root.join(&found))?;
         }
-        fs::create_dir_all(context.root.join(&found))?;
-        // What is fuzzed forbids unsafe code, so a sanitizer would only cost time.
-        let mut cargo = nightly(&["fuzz", "run", "--sanitizer", "none", target, &found]);
-        let committed = format!("fuzz/corpus/{target}");
-        if context.root.join(&committed).exists() {
-            cargo.arg(committed);
+        let failing = format!("fuzz/artifacts/{target}/");
+        for folder in [&found, &failing] {
+            fs::create_dir_all(context.root.join(folder))?;
         }
-        context.run(cargo.args(["--", &format!("-runs={FUZZ_RUNS}"), "-seed=1"]))?;
+        let mut run = cargo("run", FLAGS);
+        run.args(["--bin", &target, "--", &found]);
+        run.arg(format!("fuzz/corpus/{target}"));
+        run.arg(format!("-artifact_prefix={failing}"));
+        context.run(run.args([&format!("-runs={FUZZ_RUNS}"), "-seed=1"]))?;
         println!("   {target}: {FUZZ_RUNS} inputs");
     }
     Ok(())
+}
+
+/// Each has a file of its name.
+fn targets(root: &Path) -> Result<Vec<String>> {
+    let mut names = Vec::new();
+    for file in fs::read_dir(root.join("fuzz/fuzz_targets"))? {
+        let name = file?.file_name();
+        names.extend(name.to_string_lossy().strip_suffix(".rs").map(Into::into));
+    }
+    names.sort();
+    Ok(names)
 }
