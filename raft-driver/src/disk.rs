@@ -63,7 +63,7 @@ pub trait Disk<S> {
     /// The medium failed.
     fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, Self::Error>;
 
-    /// Stores the state as a snapshot that stands for the log up to `last`, and says its name. [`save`](crate::save) does most of it.
+    /// Stores the state as a snapshot that stands for the log up to `last`, and says its name. [`save`] does most of it.
     ///
     /// # Errors
     ///

@@ -245,17 +245,12 @@ fn storm(context: &Context) -> Result<()> {
     Ok(())
 }
 
+/// With private items: what is wrong without them is a warning with them too.
 fn doc(context: &Context) -> Result<()> {
-    let mut private = context.cargo(&[
-        "doc",
-        "--no-deps",
-        "--all-features",
-        "--document-private-items",
-    ]);
-    private.args(packages());
-    // Last, so that what stays on disk is what a user would see.
-    let mut public = context.cargo(&["doc", "--no-deps", "--all-features"]);
-    for cargo in [&mut private, &mut public] {
+    // A library last, because a program may have its name. With an example, what `clippy` has checked of others is not checked again.
+    for targets in ["--bins", "--lib"] {
+        let mut cargo = context.cargo(&["doc", "--no-deps", "--all-features", targets]);
+        cargo.args(["--document-private-items", "--example", unit::SMALL_EXAMPLE]);
         context.run(cargo.env("RUSTDOCFLAGS", "-D warnings"))?;
     }
     Ok(())
@@ -264,7 +259,7 @@ fn doc(context: &Context) -> Result<()> {
 fn bare_metal(context: &Context) -> Result<()> {
     let sysroot = Sysroot::prepare(context)?;
     // What a crate needs of others is known before any code is made of it, so checking proves as much as building.
-    // `--release`, because macros are then built once, for this and for the firmware.
+    // `--release`, so that the firmware can share macros with this, where it asks for the same features.
     let check = |words: &[&str]| {
         let mut cargo = sysroot.cargo(context, &["check", "--release"]);
         cargo.args(words);

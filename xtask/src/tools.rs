@@ -53,6 +53,8 @@ impl Context {
             // And nobody debugs: a panic says where it was all the same. Programs build a tenth faster.
             command.env("CARGO_PROFILE_DEV_DEBUG", "0");
             command.env("CARGO_PROFILE_RELEASE_DEBUG", "0");
+            // The compiler spends a tenth of its time in the kernel, much of it on small pages.
+            command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
         }
         command
     }

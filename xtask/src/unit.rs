@@ -9,7 +9,7 @@ use crate::gates::linkable_features;
 use crate::tools::{Context, Scratch};
 
 /// Of `raft-core`, which has tools for tests.
-const SMALL_EXAMPLE: &str = "append_header";
+pub(crate) const SMALL_EXAMPLE: &str = "append_header";
 
 /// Stands before the compiler. Cargo optimises a crate and its tests alike, and for many tests that takes longer than they run.
 ///
@@ -20,11 +20,13 @@ case "$*" in
   */src/lib.rs*" --test "* | */src/main.rs*" --test "*)
     # The crate once more, with tests that take moments.
     more=-Copt-level=0 ;;
-  *" --test "*)
-    # Many tests, all of them short.
-    case $CARGO_PKG_NAME in
-      quorum | clocks | raft-core | proof-kit) more=-Copt-level=s ;;
-    esac ;;
+  *" opt-level="[12]" "*" --test "*)
+    # Little more than inlining: the other passes take longer than they save.
+    more="-Copt-level=1 -Cno-prepopulate-passes"
+    more+=" -Cpasses=always-inline,function(sroa,simplifycfg),cgscc(inline,function(sroa,early-cse,simplifycfg)),globaldce" ;;
+  *" simulator/examples/"* | *" raft-driver/examples/"*)
+    # They only have to build.
+    more=-Copt-level=0 ;;
   */src/lib.rs*)
     # What the long tests spend their time in: in one piece, all of it can be inlined.
     case $CARGO_PKG_NAME in

@@ -39,21 +39,26 @@ name = "pieces"
 edition = "2024"
 [dependencies]
 quorum.path = "../quorum"
-clocks = { path = "../clocks", features = ["lamport", "vector", "version", "itc", "hybrid", "bounded", "sync", "atomic", "trace"] }
-hashring.path = "../hashring"
-membership-core.path = "../membership-core"
-resilience-core = { path = "../resilience-core", features = ["atomic"] }
-coordination-core = { path = "../coordination-core", features = ["lock", "paxos", "saga", "election", "deadlock"] }
-replication-core = { path = "../replication-core", features = ["crdt", "reconcile", "quorum_register", "chain", "causal"] }
+clocks.path = "../clocks"
+hashring = { path = "../hashring", optional = true }
+membership-core = { path = "../membership-core", optional = true }
+resilience-core = { path = "../resilience-core", optional = true, features = ["atomic"] }
+coordination-core = { path = "../coordination-core", optional = true, features = ["lock", "paxos", "saga", "election", "deadlock"] }
+replication-core = { path = "../replication-core", optional = true, features = ["crdt", "reconcile", "quorum_register", "chain", "causal"] }
 raft-core = { path = "../raft-core", features = ["status"], default-features = false }
-paxos-core.path = "../paxos-core"
-pbft-core.path = "../pbft-core"
-pbft-driver.path = "../pbft-driver"
+paxos-core = { path = "../paxos-core", optional = true }
+pbft-core = { path = "../pbft-core", optional = true }
+pbft-driver = { path = "../pbft-driver", optional = true }
 raft-driver = { path = "../raft-driver", features = ["flash"], default-features = false }
 flashlog.path = "../flashlog"
 embedded-storage = "0.3"
 [features]
-default = ["raft-core/default", "raft-driver/default"]
+# Only Raft is measured without these, so the others are not built a second time.
+default = [
+  "raft-core/default", "raft-driver/default",
+  "clocks/lamport", "clocks/vector", "clocks/version", "clocks/itc", "clocks/hybrid", "clocks/bounded", "clocks/sync", "clocks/atomic", "clocks/trace",
+  "hashring", "membership-core", "resilience-core", "coordination-core", "replication-core", "paxos-core", "pbft-core", "pbft-driver",
+]
 "#;
 
 const PROGRAM: &str = r#"#![no_std]
