@@ -290,6 +290,7 @@ mod tests {
 
     #[test]
     fn a_flushall_on_its_way_explains_a_missing_key_and_a_refused_one_does_not() {
+        const MILLISECOND: u64 = 1_000_000;
         // What became of it, if that is known when the history is checked.
         let is_explained = |outcome: Option<(u64, Option<&str>)>| {
             let mut histories = Histories::default();
@@ -302,9 +303,9 @@ mod tests {
             let deeds = told(&[("SET a 1", "+OK", 10, 11), ("EXISTS a", ":0", 20, 21)]);
             let [set, look] = <[Done; 2]>::try_from(deeds).unwrap();
             histories.note(errand.object, set);
-            histories.begin_clear(5);
+            histories.begin_clear(5 * MILLISECOND);
             if let Some((now, answer)) = outcome {
-                histories.end_clear(now, answer);
+                histories.end_clear(now * MILLISECOND, answer);
             }
             judge(&histories.end(&errand, Some(look)).unwrap()) == Judgement::Explained
         };
