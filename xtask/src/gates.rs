@@ -73,7 +73,7 @@ pub(crate) const GATES: &[Gate] = &[
     },
     Gate {
         word: "doc",
-        what: "the documentation builds without warnings",
+        what: "the documentation has no warnings",
         run: doc,
     },
     Gate {
@@ -174,6 +174,10 @@ const OTHER_WORKSPACES: [&str; 3] = ["examples/firmware", TEMPLATE, "fuzz"];
 /// What one copies for a real board. There is none here, so it is only compiled.
 const TEMPLATE: &str = "examples/nrf52840";
 
+/// Gives all warnings, and writes no pages. The variable is for rustdoc alone: cargo would build much anew because of it.
+const RUSTDOC: &str =
+    "#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc -Zunstable-options --check \"$@\"\n";
+
 const SIMULATOR_BINARY: &str = "simulator/src/main.rs";
 /// A smoke of every kind of proof; a campaign runs the same words for hours.
 const SIMULATE: &[&str] = &[
@@ -206,16 +210,9 @@ const LOOM: &str = "-p raft-core -p clocks -p resilience-core -p transports \
 fn fmt(context: &Context) -> Result<()> {
     context.run(&mut context.cargo(&["fmt", "--all", "--check"]))?;
     for workspace in OTHER_WORKSPACES {
-        let manifest = format!("{workspace}/Cargo.toml");
-        if context.root.join(&manifest).exists() {
-            context.run(&mut context.cargo(&[
-                "fmt",
-                "--all",
-                "--check",
-                "--manifest-path",
-                &manifest,
-            ]))?;
-        }
+        // Without `--all`, which would also take the crates above once more.
+        let mut cargo = context.cargo(&["fmt", "--check"]);
+        context.run(cargo.current_dir(context.root.join(workspace)))?;
     }
     Ok(())
 }
@@ -247,11 +244,17 @@ fn storm(context: &Context) -> Result<()> {
 
 /// With private items: what is wrong without them is a warning with them too.
 fn doc(context: &Context) -> Result<()> {
-    // A library last, because a program may have its name. With an example, what `clippy` has checked of others is not checked again.
+    let scratch = Scratch::new("doc")?;
+    let rustdoc = scratch.script("rustdoc", RUSTDOC)?;
+    // Apart, because a program may have the name of its library. With an example, cargo takes what `clippy` has checked of others.
     for targets in ["--bins", "--lib"] {
         let mut cargo = context.cargo(&["doc", "--no-deps", "--all-features", targets]);
         cargo.args(["--document-private-items", "--example", unit::SMALL_EXAMPLE]);
-        context.run(cargo.env("RUSTDOCFLAGS", "-D warnings"))?;
+        context.run(
+            cargo
+                .env("RUSTDOC", &rustdoc)
+                .env("RUSTDOCFLAGS", "-D warnings"),
+        )?;
     }
     Ok(())
 }

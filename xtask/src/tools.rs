@@ -50,10 +50,12 @@ impl Context {
         if self.ci {
             // Nothing is built a second time there, so nothing has to be kept for it.
             command.env("CARGO_INCREMENTAL", "0");
+            // Other crates keep the processors busy, and a crate in one piece is less work.
+            command.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "1");
             // And nobody debugs: a panic says where it was all the same. Programs build a tenth faster.
             command.env("CARGO_PROFILE_DEV_DEBUG", "0");
             command.env("CARGO_PROFILE_RELEASE_DEBUG", "0");
-            // The compiler spends a tenth of its time in the kernel, much of it on small pages.
+            // With huge pages the compiler is 4 % faster.
             command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
         }
         command

@@ -20,10 +20,13 @@ case "$*" in
   */src/lib.rs*" --test "* | */src/main.rs*" --test "*)
     # The crate once more, with tests that take moments.
     more=-Copt-level=0 ;;
-  *" opt-level="[12]" "*" --test "*)
-    # Little more than inlining: the other passes take longer than they save.
-    more="-Copt-level=1 -Cno-prepopulate-passes"
-    more+=" -Cpasses=always-inline,function(sroa,simplifycfg),cgscc(inline,function(sroa,early-cse,simplifycfg)),globaldce" ;;
+  *" --test "*)
+    # Many short tests. Inlining alone makes them fast enough, and takes half the time of the optimiser.
+    case $CARGO_PKG_NAME in
+      quorum | clocks | hashring | raft-core | resilience-core | coordination-core | replication-core | proof-kit)
+        more="-Copt-level=0 -Ccodegen-units=1"
+        more+=" -Cpasses=always-inline,function(sroa,simplifycfg),cgscc(inline,function(sroa,early-cse,simplifycfg)),globaldce" ;;
+    esac ;;
   *" simulator/examples/"* | *" raft-driver/examples/"*)
     # They only have to build.
     more=-Copt-level=0 ;;

@@ -10,7 +10,7 @@ use crate::tools::{self, Context, Scratch};
 use crate::upgrade;
 
 /// How many the release has.
-const EXAMPLES: usize = 1;
+const EXAMPLES: usize = 152;
 
 /// Stands for rustdoc. Crates are named by paths below the repository, and may have stood elsewhere in the release.
 /// The other crates promise nothing, and the gate `unit` has run their examples.
