@@ -231,7 +231,8 @@ fn short_buffer_carries_fewer_configurations_to_a_witness() {
     let now = world.now.saturating_add(Duration::from_millis(20));
     world.now = now;
     world.raft(1).handle_timeout(now).unwrap();
-    assert_eq!(needed(&mut world, Ready::Except(&[]), 72), Some(SHORTEST));
+    let witness = Ready::Only(&[NodeId::new(3)]);
+    assert_eq!(needed(&mut world, witness, 72), Some(SHORTEST));
     speak_through(&mut world, SHORTEST);
     assert_eq!(world.raft(3).last(), world.raft(1).last());
 }
