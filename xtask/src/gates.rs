@@ -12,6 +12,7 @@ use crate::clients;
 use crate::course;
 use crate::fuzz;
 use crate::ledger;
+use crate::lints;
 use crate::museum;
 use crate::outside;
 use crate::playground;
@@ -44,7 +45,7 @@ pub(crate) const GATES: &[Gate] = &[
     Gate {
         word: "clippy",
         what: "no warnings, without and with all features",
-        run: clippy,
+        run: lints::clippy,
     },
     Gate {
         word: "unit",
@@ -74,7 +75,7 @@ pub(crate) const GATES: &[Gate] = &[
     Gate {
         word: "doc",
         what: "the documentation has no warnings",
-        run: doc,
+        run: lints::doc,
     },
     Gate {
         word: "promises",
@@ -153,30 +154,10 @@ const EMBEDDED: [&str; 6] = ["-p", "flashlog", "-p", "transports", "-p", "device
 /// Features whose symbols only a firmware's logger defines: a host binary that uses them does not link.
 const UNLINKABLE_FEATURES: [&str; 1] = ["defmt"];
 
-/// What the core crates must not do outside their tests: panic, or convert a number to a type that may not hold it.
-/// An exception is `#[expect(clippy::name, reason = "...")]` where it stands.
-const CORE_LINTS: [&str; 11] = [
-    "clippy::allow_attributes_without_reason",
-    "clippy::cast_possible_truncation",
-    "clippy::cast_possible_wrap",
-    "clippy::cast_sign_loss",
-    "clippy::expect_used",
-    "clippy::float_arithmetic",
-    "clippy::indexing_slicing",
-    "clippy::panic",
-    "clippy::string_slice",
-    "clippy::unreachable",
-    "clippy::unwrap_used",
-];
-
 /// Workspaces of their own, in which cargo has to be called separately.
 const OTHER_WORKSPACES: [&str; 3] = ["examples/firmware", TEMPLATE, "fuzz"];
 /// What one copies for a real board. There is none here, so it is only compiled.
 const TEMPLATE: &str = "examples/nrf52840";
-
-/// Gives all warnings, and writes no pages. The variable is for rustdoc alone: cargo would build much anew because of it.
-const RUSTDOC: &str =
-    "#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc -Zunstable-options --check \"$@\"\n";
 
 const SIMULATOR_BINARY: &str = "simulator/src/main.rs";
 /// A smoke of every kind of proof; a campaign runs the same words for hours.
@@ -217,20 +198,6 @@ fn fmt(context: &Context) -> Result<()> {
     Ok(())
 }
 
-fn clippy(context: &Context) -> Result<()> {
-    let mut cargo = context.cargo(&["clippy", "--all-targets", "--all-features"]);
-    context.run(cargo.args(["--", "-D", "warnings"]))?;
-    // With their default features. The core crates follow, and all others would be the same once more.
-    let mut cargo = context.cargo(&["clippy", "--lib", "-p", "raft-driver", "-p", "device"]);
-    context.run(cargo.args(["--", "-D", "warnings"]))?;
-    for features in ["--no-default-features", "--all-features"] {
-        let mut cargo = context.cargo(&["clippy", "--lib", features]);
-        cargo.args(packages()).args(["--", "-D", "warnings"]);
-        context.run(cargo.args(CORE_LINTS.into_iter().flat_map(|lint| ["-D", lint])))?;
-    }
-    Ok(())
-}
-
 /// `kv storm` runs for hours if told to.
 fn storm(context: &Context) -> Result<()> {
     let kv = program(context, "kv")?;
@@ -238,23 +205,6 @@ fn storm(context: &Context) -> Result<()> {
         let mut storm = Command::new(&kv);
         storm.args(["storm", "--seconds", "20", "--protocol", protocol]);
         context.stream(storm.env("RUST_LOG", "warn"))?;
-    }
-    Ok(())
-}
-
-/// With private items: what is wrong without them is a warning with them too.
-fn doc(context: &Context) -> Result<()> {
-    let scratch = Scratch::new("doc")?;
-    let rustdoc = scratch.script("rustdoc", RUSTDOC)?;
-    // Apart, because a program may have the name of its library. With an example, cargo takes what `clippy` has checked of others.
-    for targets in ["--bins", "--lib"] {
-        let mut cargo = context.cargo(&["doc", "--no-deps", "--all-features", targets]);
-        cargo.args(["--document-private-items", "--example", unit::SMALL_EXAMPLE]);
-        context.run(
-            cargo
-                .env("RUSTDOC", &rustdoc)
-                .env("RUSTDOCFLAGS", "-D warnings"),
-        )?;
     }
     Ok(())
 }
@@ -362,7 +312,7 @@ fn loom(context: &Context) -> Result<()> {
 }
 
 /// `-p quorum -p clocks ...`
-fn packages() -> impl Iterator<Item = &'static str> {
+pub(crate) fn packages() -> impl Iterator<Item = &'static str> {
     CORE_CRATES.into_iter().flat_map(|name| ["-p", name])
 }
 

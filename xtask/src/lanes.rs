@@ -7,13 +7,15 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use anyhow::Result;
+
 use crate::gates::Gate;
-use crate::tools::{self, Context};
+use crate::tools::{self, Context, Scratch};
 
 /// Tells a process that it runs one gate of several: its last line is a [`Report`], and others close the run.
 pub(crate) const ONE_OF_SEVERAL: &str = "--one-of-several";
@@ -66,15 +68,15 @@ impl fmt::Display for Report {
 }
 
 /// Runs the gates, and reports in the order in which they are given.
-pub(crate) fn run(context: &Context, gates: &[&'static Gate]) -> Vec<Report> {
+pub(crate) fn run(context: &Context, gates: &[&'static Gate]) -> Result<Vec<Report>> {
     let waiting = Mutex::new(lanes(gates));
     let next = |lane: usize| {
         let mut waiting = waiting.lock().ok()?;
         let mut lanes = [lane].into_iter().chain(0..LANES);
         lanes.find_map(|lane| waiting[lane].pop_front())
     };
-    // Asked now: a gate may build this program anew.
-    let program = std::env::current_exe().unwrap_or_default();
+    let scratch = Scratch::new("lanes")?;
+    let program = copy_of(&std::env::current_exe()?, &scratch)?;
     let work = |lane| {
         let gates = std::iter::from_fn(|| next(lane));
         let reports = gates.map(|gate| run_apart(context, gate, &mut command(&program, gate)));
@@ -87,7 +89,14 @@ pub(crate) fn run(context: &Context, gates: &[&'static Gate]) -> Vec<Report> {
     });
     let place = |report: &Report| gates.iter().position(|gate| gate.word == report.word);
     reports.sort_by_key(place);
-    reports
+    Ok(reports)
+}
+
+/// Gates run from a copy of this program: one of them builds it anew, while others still start it or lock its file.
+fn copy_of(program: &Path, scratch: &Scratch) -> Result<PathBuf> {
+    let copy = scratch.path().join("xtask");
+    std::fs::copy(program, &copy)?;
+    Ok(copy)
 }
 
 /// The lane of a gate and its place there; the first lane keeps the order that it is given.
@@ -170,6 +179,17 @@ mod tests {
         assert_eq!(apart, APART.map(|(_, words)| words));
         assert_eq!(first.len() + apart.concat().len(), gates.len());
         assert!(first.starts_with(&["fmt", "style", "clippy", "unit"]));
+    }
+
+    #[test]
+    fn program_was_built_anew_while_a_gate_still_needed_it() {
+        let scratch = Scratch::new("built-anew").unwrap();
+        let program = scratch.script("built", "the first").unwrap();
+        let copy = copy_of(&program, &scratch).unwrap();
+        let mode = |path| std::fs::metadata(path).unwrap().permissions();
+        assert_eq!(mode(&copy), mode(&program));
+        std::fs::remove_file(&program).unwrap();
+        assert_eq!(std::fs::read_to_string(&copy).unwrap(), "the first");
     }
 
     #[test]

@@ -13,6 +13,7 @@ mod fuzz;
 mod gates;
 mod lanes;
 mod ledger;
+mod lints;
 mod live;
 mod museum;
 mod mutants;
@@ -118,8 +119,15 @@ fn main() -> ExitCode {
     };
     let start = Instant::now();
     let reports = match gates[..] {
-        [gate] => vec![run(&context, gate)],
+        [gate] => Ok(vec![run(&context, gate)]),
         _ => lanes::run(&context, &gates),
+    };
+    let reports = match reports {
+        Ok(reports) => reports,
+        Err(error) => {
+            eprintln!("the gates cannot begin: {error:#}");
+            return ExitCode::FAILURE;
+        }
     };
     if is_one_of_several {
         reports.iter().for_each(|report| println!("{report}"));
