@@ -46,7 +46,7 @@
 //! Inputs in the corpus whose name is in words are histories in which a fault of raft-core, once found or
 //! seeded, showed: `tests/hostile.rs` of that crate tells most of them.
 
-// It has the counters, which the tests need as well when they are built for fuzzing.
+// Code that is built for fuzzing calls libFuzzer, so the tests have to link it too.
 #[cfg(fuzzing)]
 use libfuzzer_sys as _;
 

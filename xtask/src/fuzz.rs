@@ -1,7 +1,6 @@
 //! The fuzz targets: their committed corpora, then some new inputs.
 //!
-//! One build by the usual compiler serves both. What is fuzzed forbids unsafe code, so it needs no sanitizer, and only those need
-//! a nightly compiler.
+//! One build by the stable compiler serves both. Only sanitizers need a nightly one, and what is fuzzed forbids unsafe code.
 
 use std::fs;
 use std::path::Path;

@@ -1,14 +1,12 @@
 //! The gates `clippy` and `doc`: what the compiler's tools warn of. Both check the crates in the same way, so that happens once.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use anyhow::Result;
 
 use crate::gates::{self, CORE_CRATES};
 use crate::museum::hash;
-use crate::tools::{Context, Scratch};
+use crate::tools::{self, Context, Scratch};
 use crate::unit;
 
 /// What the core crates must not do outside their tests: panic, or convert a number to a type that may not hold it.
@@ -69,12 +67,7 @@ fn cargo(context: &Context, words: &[&str]) -> Result<Command> {
     let script = script();
     let path = context.target.join(format!("clippy-{:x}", hash([&script])));
     if !path.exists() {
-        // Another gate may be about to run it, so it appears whole.
-        let draft = path.with_extension(std::process::id().to_string());
-        fs::create_dir_all(&context.target)?;
-        fs::write(&draft, script)?;
-        fs::set_permissions(&draft, Permissions::from_mode(0o755))?;
-        fs::rename(draft, &path)?;
+        tools::script(&path, &script)?;
     }
     let mut cargo = context.cargo(words);
     cargo.env("RUSTC_WORKSPACE_WRAPPER", path);
@@ -92,7 +85,6 @@ fn script() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tools;
 
     #[test]
     fn only_core_crates_outside_their_tests_must_not_panic() {

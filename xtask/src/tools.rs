@@ -311,6 +311,17 @@ fn cannot_start(command: &Command) -> String {
     format!("cannot start `{}`", line(command))
 }
 
+/// Writes a file that can be run, making the directories that lead to it. It appears whole: another gate may be about to run it.
+pub(crate) fn script(path: &Path, text: &str) -> Result<()> {
+    if let Some(directory) = path.parent() {
+        std::fs::create_dir_all(directory)?;
+    }
+    let draft = path.with_extension(std::process::id().to_string());
+    std::fs::write(&draft, text)?;
+    std::fs::set_permissions(&draft, Permissions::from_mode(0o755))?;
+    Ok(std::fs::rename(draft, path)?)
+}
+
 /// A directory outside the repository that disappears when dropped.
 pub(crate) struct Scratch(PathBuf);
 
@@ -342,9 +353,8 @@ impl Scratch {
 
     /// Writes a file that can be run, and says where it is.
     pub(crate) fn script(&self, name: &str, text: &str) -> Result<PathBuf> {
-        self.write(name, text)?;
         let path = self.0.join(name);
-        std::fs::set_permissions(&path, Permissions::from_mode(0o755))?;
+        script(&path, text)?;
         Ok(path)
     }
 }
