@@ -102,4 +102,4 @@ measure "redis-benchmark -t set -r 100000 -c 50 -P 16 -d 64 -n $pipelined"
 measure "redis-benchmark -t set -r 100000 -c 50 -P 1 -d 64 -n $single"
 measure "redis-benchmark -t get -r 100000 -c 50 -P 16 -d 64 -n $pipelined"
 measure "redis-benchmark -t get -r 100000 -c 50 -P 1 -d 64 -n $single"
-if command -v python3 >/dev/null; then python3 examples/kv/transactions.py "$port" "$runs"; fi
+if command -v python3 >/dev/null; then python3 servers/kv/transactions.py "$port" "$runs"; fi

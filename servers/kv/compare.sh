@@ -23,7 +23,7 @@ clean_up() {
 trap clean_up EXIT
 
 echo "kv"
-RUNS="$runs" REQUESTS="${REQUESTS:-300000}" examples/kv/bench.sh
+RUNS="$runs" REQUESTS="${REQUESTS:-300000}" servers/kv/bench.sh
 
 echo
 echo "etcd $(etcd --version | sed -n 's/^etcd Version: //p')"

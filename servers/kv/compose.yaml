@@ -1,4 +1,4 @@
-# Three nodes on one machine: docker compose -f examples/kv/compose.yaml up
+# Three nodes on one machine: docker compose -f servers/kv/compose.yaml up
 # Then, from the same machine: redis-cli -c -p 7001 set greeting hello
 #
 # The nodes find each other by name, and clients are sent to the published ports of 127.0.0.1. For clients on other machines set

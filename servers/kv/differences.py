@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Sends the same random commands about hashes and streams to kv and to redis-server, and prints where the replies differ.
 
-    examples/kv/differences.py KV [ROUNDS]
+    servers/kv/differences.py KV [ROUNDS]
 
 KV is the program; redis-server 8 has to be on the path. Both are started here, on loopback. Each round has its number as seed, and
 ends with a backup of kv, which is exported into redis-server and compared once more. The differences that the README names are left out.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures scripts beside single writes, and 10,000 watchers of one key beside those of redis-server. Needs Linux.
 
-    examples/kv/live.py KV [PROTOCOL]
+    servers/kv/live.py KV [PROTOCOL]
 
 KV is the program; redis-benchmark and redis-server have to be on the path. All servers are started here, on loopback.
 """

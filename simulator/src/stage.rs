@@ -1,7 +1,7 @@
 //! A world in which nothing happens by chance but delays, and the caller decides what goes wrong: for experiments.
 //!
 //! It is the world of the histories with every fault switched off: the same hosts, drivers and disks, and all oracles
-//! look on. See `examples/lab` for what one can do with it.
+//! look on. See `learn/lab` for what one can do with it.
 
 mod deeds;
 mod story;

@@ -1,6 +1,6 @@
 //! Client libraries that people use do their everyday work with a group of kv servers, and hold their locks in a storm.
 //!
-//! What they do stands in `examples/kv/tests/clients`, a short script for each language. The libraries are installed once, below
+//! What they do stands in `servers/kv/tests/clients`, a short script for each language. The libraries are installed once, below
 //! the build output. Their versions are fixed, so that a new one breaks nothing here before somebody has looked at it.
 
 use std::fs;
@@ -12,7 +12,7 @@ use anyhow::Result;
 use crate::gates;
 use crate::tools::{self, Context, skip};
 
-const SCRIPTS: &str = "examples/kv/tests/clients";
+const SCRIPTS: &str = "servers/kv/tests/clients";
 const PYTHON: [&str; 3] = ["redis==8.2.1", "limits==5.8.0", "throttled-py==3.5.0"];
 const NODE: [&str; 5] = [
     "ioredis@6.2.0",

@@ -1,6 +1,6 @@
 //! The playground: one HTML file in which visitors break a group, and the gate that visits it.
 //!
-//! The group of `examples/playground` is compiled for browsers and stands in the page itself, so the file opens from disk and needs
+//! The group of `learn/playground` is compiled for browsers and stands in the page itself, so the file opens from disk and needs
 //! no network.
 
 mod compiler;
@@ -19,7 +19,7 @@ use crate::gates::linkable_features;
 use crate::sysroot::WEB;
 use crate::tools::{self, Context, Scratch};
 
-const HOME: &str = "examples/playground";
+const HOME: &str = "learn/playground";
 /// What the visitor does.
 const VISIT: &str = "tests/visit.js";
 /// A visit takes seconds.

@@ -34,7 +34,7 @@ const CRATES: [&str; 10] = [
     "resp",
     SIMULATOR,
 ];
-/// Of this one only what its documentation and `examples/lab` tell others to use.
+/// Of this one only what its documentation and `learn/lab` tell others to use.
 const SIMULATOR: &str = "simulator";
 const SIMULATOR_MODULES: [&str; 5] = [
     "simulator::contract",

@@ -1,7 +1,7 @@
 //! Groups of kv servers that are upgraded from the first release while they are written to.
 //!
 //! The release is built from the repository's history, once. The tests that run it beside today's program are those of
-//! `examples/kv/tests/upgrade.rs`.
+//! `servers/kv/tests/upgrade.rs`.
 
 use std::fs;
 use std::path::{Path, PathBuf};

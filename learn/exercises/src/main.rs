@@ -48,7 +48,7 @@ fn main() -> ExitCode {
         }
         Err(wrong) => {
             println!(
-                "Your {name} is wrong:\n\n{}\n\nChange examples/exercises/yours/{name}.rs and try again.",
+                "Your {name} is wrong:\n\n{}\n\nChange learn/exercises/yours/{name}.rs and try again.",
                 wrong.trim_end()
             );
             ExitCode::FAILURE
