@@ -412,3 +412,8 @@ fn replay<P: Process, J: Judge<P>>((story, group): Told<P>) -> Result<String, St
         Some(law) => Err(format!("FAILED: {said}, but the story expects {law}")),
     }
 }
+
+#[test]
+fn command_line_is_as_promised() {
+    command_lines::check::<Command>("proof-kit");
+}

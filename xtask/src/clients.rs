@@ -9,7 +9,6 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::gates;
 use crate::tools::{self, Context, skip};
 
 const SCRIPTS: &str = "servers/kv/tests/clients";
@@ -40,9 +39,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
         rust,
     ];
 
-    // With the features of the gate `unit`, which has built it.
-    let features = gates::linkable_features(context)?;
-    let mut cargo = context.cargo(&["test", "--features", &features, "--test", "all"]);
+    let mut cargo = context.cargo(&["test", "--test", "all"]);
     cargo.args(["clients::", "--", "--ignored", "--nocapture"]);
     let locks = format!(
         "{python} {}\nnode {}",

@@ -8,7 +8,6 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::gates;
 use crate::tools::{self, Context};
 
 const PAGE: &str = "docs/curriculum.md";
@@ -19,8 +18,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     let page = fs::read_to_string(context.root.join(PAGE))?;
     let lines: Vec<&str> = commands(&page).collect();
     ensure!(!lines.is_empty(), "{PAGE} has no commands");
-    let features = gates::linkable_features(context)?;
-    let words = ["build", "--features", &features, "--bins", "--examples"];
+    let words = ["build", "--bins", "--examples"];
     context.run(&mut context.cargo(&words))?;
     for line in &lines {
         let (program, arguments) = program(line).with_context(|| format!("{PAGE}: {line}"))?;

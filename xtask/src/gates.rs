@@ -1,6 +1,5 @@
 //! The gates: each is a word, a sentence and a function.
 
-use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -49,8 +48,13 @@ pub(crate) const GATES: &[Gate] = &[
     },
     Gate {
         word: "unit",
-        what: "all tests, those of clocks and raft-core first without features",
+        what: "`cargo test`: all tests, with all features",
         run: unit::gate,
+    },
+    Gate {
+        word: "features",
+        what: "the tests of clocks and raft-core without their optional parts",
+        run: unit::without_features,
     },
     Gate {
         word: "upgrade",
@@ -129,7 +133,7 @@ pub(crate) const GATES: &[Gate] = &[
     },
     Gate {
         word: "outside",
-        what: "the core crates package, and their first examples run as a stranger's crates",
+        what: "every library packages, and its README's first example runs outside the repository",
         run: outside::gate,
     },
 ];
@@ -150,9 +154,6 @@ pub(crate) const CORE_CRATES: [&str; 10] = [
 
 /// What runs on boards besides.
 const EMBEDDED: [&str; 6] = ["-p", "flashlog", "-p", "transports", "-p", "device"];
-
-/// Features whose symbols only a firmware's logger defines: a host binary that uses them does not link.
-const UNLINKABLE_FEATURES: [&str; 1] = ["defmt"];
 
 /// Workspaces of their own, in which cargo has to be called separately.
 const OTHER_WORKSPACES: [&str; 3] = ["examples/firmware", TEMPLATE, "fuzz"];
@@ -263,9 +264,7 @@ fn alloc_is_absent(context: &Context, sysroot: &Sysroot) -> Result<()> {
 
 fn ntp(context: &Context) -> Result<()> {
     tools::program("chronyd", "chrony")?;
-    // With the features of `unit`, which has built it.
-    let features = linkable_features(context)?;
-    let words = ["test", "--features", &features, "--test", "chrony"];
+    let words = ["test", "--test", "chrony"];
     context.stream(context.cargo(&words).args(["--", "--ignored"]))
 }
 
@@ -283,8 +282,7 @@ fn simulate(context: &Context) -> Result<()> {
     }
     // Not before: beside this gate, `unit` is building both.
     let checked = program(context, "simulator")?;
-    let features = linkable_features(context)?;
-    context.run(&mut context.cargo(&["build", "--features", &features, "--example", "lock"]))?;
+    context.run(&mut context.cargo(&["build", "--example", "lock"]))?;
     println!("   a lock that is lent for a while, the protocol of proof-kit's first page:");
     context.stream(&mut Command::new(
         context.target.join("debug/examples/lock"),
@@ -314,42 +312,4 @@ fn loom(context: &Context) -> Result<()> {
 /// `-p quorum -p clocks ...`
 pub(crate) fn packages() -> impl Iterator<Item = &'static str> {
     CORE_CRATES.into_iter().flat_map(|name| ["-p", name])
-}
-
-/// `quorum/serde,raft-core/status,...`: every feature of the core crates with which a host binary links.
-pub(crate) fn linkable_features(context: &Context) -> Result<String> {
-    let mut features = Vec::new();
-    for name in CORE_CRATES {
-        let manifest = fs::read_to_string(context.root.join(name).join("Cargo.toml"))?;
-        features.extend(feature_names(&manifest).map(|feature| format!("{name}/{feature}")));
-    }
-    Ok(features.join(","))
-}
-
-fn feature_names(manifest: &str) -> impl Iterator<Item = &str> {
-    let names = features(manifest).map(|(name, _)| name);
-    names.filter(|name| *name != "default" && !UNLINKABLE_FEATURES.contains(name))
-}
-
-/// The features in a manifest, each with what it switches on.
-pub(crate) fn features(manifest: &str) -> impl Iterator<Item = (&str, &str)> {
-    let section = manifest
-        .lines()
-        .skip_while(|line| line.trim() != "[features]")
-        .skip(1);
-    let features = section
-        .take_while(|line| !line.starts_with('['))
-        .filter_map(|line| line.split_once(" = "));
-    features.filter(|(name, _)| !name.starts_with('#'))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn features_are_read_from_the_manifest_except_those_that_do_not_link() {
-        let manifest = "[features]\ndefault = []\n# A = comment\nstatus = []\ndefmt = [\"dep:defmt\"]\n\n[dependencies]\nheapless = \"1\"\n";
-        assert_eq!(feature_names(manifest).collect::<Vec<_>>(), ["status"]);
-    }
 }

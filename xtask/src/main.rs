@@ -26,6 +26,7 @@ mod sysroot;
 mod tools;
 mod unit;
 mod upgrade;
+mod workspace;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -138,23 +139,25 @@ fn main() -> ExitCode {
 
 /// The gates that the words name, in the order of the table; `None` when a word is unknown or there is none.
 fn chosen(words: &[String]) -> Option<Vec<&'static Gate>> {
-    let known = |word: &String| word == "test" || GATES.iter().any(|gate| gate.word == word);
-    if words.is_empty() || !words.iter().all(known) {
+    let names = |word: &str, gate: &Gate| match word {
+        "test" => true,
+        "checks" => gate.word != "unit",
+        _ => gate.word == word,
+    };
+    let is_known = |word: &String| GATES.iter().any(|gate| names(word, gate));
+    if words.is_empty() || !words.iter().all(is_known) {
         return None;
     }
-    let all = words.iter().any(|word| word == "test");
-    Some(
-        GATES
-            .iter()
-            .filter(|gate| all || words.iter().any(|word| word == gate.word))
-            .collect(),
-    )
+    let is_named = |gate: &&Gate| words.iter().any(|word| names(word, gate));
+    Some(GATES.iter().filter(is_named).collect())
 }
 
 fn help() {
+    eprintln!("cargo xtask [--verbose] WORD...\n");
+    eprintln!("  {:<11} every step below, three at a time", "test");
     eprintln!(
-        "cargo xtask [--verbose] WORD...\n\n  {:<11} every gate below, three at a time",
-        "test"
+        "  {:<11} the same without `unit`, to follow `cargo test`",
+        "checks"
     );
     for gate in GATES {
         eprintln!("  {:<11} {}", gate.word, gate.what);
@@ -259,7 +262,7 @@ mod tests {
 
     /// Scripts have them. Their flags are tested where they are read.
     const RELEASED: &str = "test fmt style clippy unit doc bare-metal big-endian boards ntp simulate museum loom fuzz \
-         outside campaign ledger mutants on-target";
+         outside campaign ledger mutants on-target upgrade storm clients course promises playground";
 
     #[test]
     fn released_words_are_taken() {
@@ -277,6 +280,9 @@ mod tests {
         };
         assert_eq!(words(&["unit", "fmt"]), Some(vec!["fmt", "unit"]));
         assert_eq!(words(&["test"]).map(|all| all.len()), Some(GATES.len()));
+        let mut all_but_unit = words(&["test"]).unwrap();
+        all_but_unit.retain(|word| *word != "unit");
+        assert_eq!(words(&["checks"]), Some(all_but_unit));
         assert_eq!(words(&["fmt", "nonsense"]), None);
         assert_eq!(words(&[]), None);
     }

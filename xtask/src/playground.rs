@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use crate::gates::linkable_features;
 use crate::sysroot::WEB;
 use crate::tools::{self, Context, Scratch};
 
@@ -162,9 +161,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
         println!("   in a window of {window} node {story}");
         versions = found.to_owned();
     }
-    // With the features of `unit`, which has built it.
-    let features = linkable_features(context)?;
-    let words = ["test", "--features", &features, "--test", "playground"];
+    let words = ["test", "--test", "playground"];
     let mut cargo = context.cargo(&words);
     cargo.env("PLAYGROUND_VERSIONS", &versions);
     context.run(cargo.args(["--", "--ignored"]))?;

@@ -1,13 +1,13 @@
-//! What programs elsewhere rest on: `cargo xtask promises`.
+//! The compatibility check: `cargo xtask promises`.
 //!
-//! `xtask/promises` lists everything public that the first release offers, a line for each item. Whatever stands there has
-//! to stand in the list of today as well. Deprecated items count as there, new ones are no break, and a corrected result is
-//! none either. The lists need no history of the repository. What is promised of command lines stands there too, and is
-//! compared by a test in each program. The examples in the documentation of that release are run besides.
+//! `xtask/promises` lists the public API of every released library, one line per item, and the
+//! command line of every released program. Each line must still hold. Deprecating or adding an item
+//! is no break. The examples in each release's documentation are also run against today's crates.
 //!
-//! `cargo-semver-checks` looks at less (it does not compare the types of arguments), and installing it takes longer than
-//! any gate.
+//! `cargo-semver-checks` sees less (it does not compare the types of arguments), and takes longer to
+//! install than any CI step takes to run.
 
+mod commands;
 mod control;
 mod examples;
 mod surface;
@@ -18,32 +18,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
 
-use crate::gates;
 use crate::tools::{Context, skip};
+use crate::workspace::{self, Package};
 
-/// The crates that others use.
-const CRATES: [&str; 10] = [
-    "quorum",
-    "clocks",
-    "hashring",
-    "raft-core",
-    "paxos-core",
-    "flashlog",
-    "device",
-    "transports",
-    "resp",
-    SIMULATOR,
-];
-/// Of this one only what its documentation and `learn/lab` tell others to use.
+/// The simulator re-exports modules of proof-kit, and its list has their items under its own paths.
 const SIMULATOR: &str = "simulator";
-const SIMULATOR_MODULES: [&str; 5] = [
-    "simulator::contract",
-    "simulator::linear",
-    "simulator::stage",
-    "simulator::world::clock",
-    "simulator::world::random",
-];
-/// What `simulator` offers of another crate, and under which name.
 const KIT: &str = "proof-kit";
 const OFFERED_AGAIN: [(&str, &str); 3] = [
     ("proof_kit::linear", "simulator::linear"),
@@ -51,20 +30,23 @@ const OFFERED_AGAIN: [(&str, &str); 3] = [
     ("proof_kit::random", "simulator::world::random"),
 ];
 const LISTS: &str = "xtask/promises";
-/// The test that programs have, and `xtask/promises/commands.rs` does.
-const COMMAND_LINES: &str = "command_line_is_as_promised";
 const USAGE: &str = "`cargo xtask promises` compares, `--write` adds what is new, before a release";
 
-/// The gate.
+/// The CI step.
 pub(crate) fn gate(context: &Context) -> Result<()> {
-    let offers = offers(context)?;
+    let libraries = workspace::libraries(context)?;
+    describe(context, &libraries)?;
     control::run()?;
     let mut count = 0;
     let mut broken = Vec::new();
-    for (name, offered) in &offers {
+    let released = listed(&context.root.join(LISTS))?;
+    for name in &released {
+        let Some(library) = libraries.iter().find(|library| library.name == *name) else {
+            bail!("{name} was released, and is no longer a library of the workspace");
+        };
         let promised = promised(context, name)?;
         count += promised.len();
-        broken.extend(missing(&promised, offered));
+        broken.extend(missing(&promised, &offered(context, library)?));
     }
     for line in &broken {
         println!("   {line}");
@@ -75,13 +57,14 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
         broken.len()
     );
     println!(
-        "   {count} public items of {} crates are as promised",
-        CRATES.len()
+        "   {count} public items of {} libraries are as promised",
+        released.len()
     );
-    examples::run(context)
+    commands::check(context)?;
+    examples::run(context, &libraries)
 }
 
-/// The command; without arguments it is the gate.
+/// The command; without arguments it is the CI step.
 pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     match arguments {
         [] => gate(context),
@@ -92,7 +75,11 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
 
 /// Adds what is new. What is promised already stays as it is.
 fn write_lists(context: &Context) -> Result<()> {
-    for (name, mut offered) in offers(context)? {
+    let libraries = workspace::libraries(context)?;
+    describe(context, &libraries)?;
+    for library in &libraries {
+        let name = &library.name;
+        let mut offered = offered(context, library)?;
         let promised = promised(context, name).unwrap_or_default();
         let broken = missing(&promised, &offered);
         ensure!(
@@ -102,15 +89,22 @@ fn write_lists(context: &Context) -> Result<()> {
         );
         offered.extend(promised);
         let lines: Vec<String> = offered.into_iter().collect();
-        fs::create_dir_all(context.root.join(LISTS))?;
         fs::write(list(context, name), lines.join("\n") + "\n")?;
     }
-    // Command lines are compared by a test in each program.
-    let features = gates::linkable_features(context)?;
-    let words = ["test", "--features", &features, "--bins", COMMAND_LINES];
-    context.run(context.cargo(&words).env("WRITE_PROMISES", "1"))?;
+    commands::write(context)?;
     println!("   {LISTS} is written");
     Ok(())
+}
+
+/// The names of the lists in a folder.
+fn listed(folder: &Path) -> Result<BTreeSet<String>> {
+    let mut names = BTreeSet::new();
+    for entry in fs::read_dir(folder)? {
+        let file = entry?.file_name();
+        let name = file.to_str().and_then(|file| file.strip_suffix(".txt"));
+        names.extend(name.map(str::to_owned));
+    }
+    Ok(names)
 }
 
 fn list(context: &Context, name: &str) -> PathBuf {
@@ -118,46 +112,51 @@ fn list(context: &Context, name: &str) -> PathBuf {
 }
 
 fn promised(context: &Context, name: &str) -> Result<BTreeSet<String>> {
-    context.needs_file(&format!("{LISTS}/{name}.txt"))?;
     let text = fs::read_to_string(list(context, name))?;
     Ok(text.lines().map(str::to_owned).collect())
 }
 
-/// What each crate offers now, with all its features.
-fn offers(context: &Context) -> Result<Vec<(&'static str, BTreeSet<String>)>> {
-    let target = context.target.join("promises");
+/// Has rustdoc describe the libraries in JSON, with all their features.
+fn describe(context: &Context, libraries: &[Package]) -> Result<()> {
     let mut cargo = context.cargo(&["doc", "--no-deps", "--lib", "--all-features"]);
     cargo
-        .args(
-            CRATES
-                .into_iter()
-                .chain([KIT])
-                .flat_map(|name| ["-p", name]),
-        )
-        .env("CARGO_TARGET_DIR", &target)
+        .args(workspace::selection(libraries))
+        .env("CARGO_TARGET_DIR", context.target.join("promises"))
         .env("RUSTDOCFLAGS", "-Zunstable-options --output-format=json")
-        // Only so does a released compiler write descriptions for programs.
+        // A stable compiler writes JSON only with this.
         .env("RUSTC_BOOTSTRAP", "1");
-    context.run(&mut cargo)?;
-    let described = |name: &str| {
-        let file = format!("doc/{}.json", name.replace('-', "_"));
-        read(&target.join(file))
-    };
-    let offers = CRATES.into_iter().map(|name| {
-        let mut lines = described(name)?;
-        if name == SIMULATOR {
-            // A module that is not offered again has no line that begins with its name there.
-            let is_offered = |name: &str| lines.contains(&format!("pub use {name}"));
-            let names = OFFERED_AGAIN.into_iter();
-            let names: Vec<_> = names.filter(|(_, name)| is_offered(name)).collect();
-            lines.extend(described(KIT)?);
-            lines = lines.iter().map(|line| renamed(line, &names)).collect();
+    context.run(&mut cargo)
+}
+
+/// Where [`describe`] leaves the description of a library.
+fn description(context: &Context, name: &str) -> PathBuf {
+    let file = format!("promises/doc/{}.json", name.replace('-', "_"));
+    context.target.join(file)
+}
+
+/// What a library offers now: its items, its features, and the folders in which it can be found.
+fn offered(context: &Context, library: &Package) -> Result<BTreeSet<String>> {
+    let mut lines = read(&description(context, &library.name))?;
+    if library.name == SIMULATOR {
+        let is_offered = |name: &str| lines.contains(&format!("pub use {name}"));
+        let names = OFFERED_AGAIN.into_iter();
+        let names: Vec<_> = names.filter(|(_, name)| is_offered(name)).collect();
+        let modules: Vec<_> = names.iter().map(|(_, name)| *name).collect();
+        let kit = read(&description(context, KIT))?;
+        let kit = kit.iter().map(|line| renamed(line, &names));
+        let own = lines.iter().map(|line| renamed(line, &names));
+        lines = own
+            .chain(kit.filter(|line| is_of(&modules, line)))
+            .collect();
+    }
+    lines.extend(features(library));
+    let home = context.root.join(&library.folder).canonicalize()?;
+    for folder in [library.name.clone(), format!("examples/{}", library.name)] {
+        if context.root.join(&folder).canonicalize().ok().as_ref() == Some(&home) {
+            lines.insert(format!("folder {folder}"));
         }
-        lines.extend(features(context, name)?);
-        lines.retain(|line| name != SIMULATOR || is_of(&SIMULATOR_MODULES, line));
-        Ok((name, lines))
-    });
-    offers.collect()
+    }
+    Ok(lines)
 }
 
 /// The line with the second name of each pair in place of the first.
@@ -177,27 +176,20 @@ fn is_of(modules: &[&str], line: &str) -> bool {
     path.is_some_and(|path| modules.iter().any(|module| path.starts_with(module)))
 }
 
-/// A line for each feature of a crate, and for each that is there without being asked for.
-fn features(context: &Context, name: &str) -> Result<Vec<String>> {
+/// A line for each feature of a library, for each that is on by default, and for each that another
+/// turns on.
+fn features(library: &Package) -> Vec<String> {
     let mut lines = Vec::new();
-    let manifest = folder(&context.root, name) + "/Cargo.toml";
-    for (feature, on) in gates::features(&fs::read_to_string(context.root.join(manifest))?) {
+    for (feature, enabled) in &library.features {
+        let own = enabled.iter().filter(|it| !it.contains([':', '/']));
         if feature == "default" {
-            let names = on.split('"').skip(1).step_by(2);
-            lines.extend(names.map(|name| format!("feature {name} by default")));
+            lines.extend(own.map(|name| format!("feature {name} by default")));
         } else {
             lines.push(format!("feature {feature}"));
+            lines.extend(own.map(|name| format!("feature {name} with {feature}")));
         }
     }
-    Ok(lines)
-}
-
-/// Some crates stand at the root, the others among the examples.
-fn folder(root: &Path, name: &str) -> String {
-    match root.join(name).exists() {
-        true => name.to_owned(),
-        false => format!("examples/{name}"),
-    }
+    lines
 }
 
 fn read(description: &Path) -> Result<BTreeSet<String>> {

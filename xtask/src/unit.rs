@@ -1,60 +1,28 @@
-//! The gate `unit`: every test that cargo runs, and how its programs are built.
+//! The CI steps `unit` and `features`, and the programs that `cargo test` has built.
 
 use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::Result;
 
-use crate::gates::linkable_features;
-use crate::tools::{Context, Scratch};
+use crate::tools::Context;
 
-/// Of `raft-core`, which has tools for tests.
+/// An example of `raft-core` that builds quickly.
 pub(crate) const SMALL_EXAMPLE: &str = "append_header";
 
-/// Stands before the compiler. Cargo optimises a crate and its tests alike, and for many tests that takes longer than they run.
-///
-/// Not `sh`, which drops variables with a hyphen in their names, such as `CARGO_BIN_EXE_tokio-udp`.
-const BEFORE_RUSTC: &str = r#"#!/usr/bin/env bash
-more=
-case "$*" in
-  */src/lib.rs*" --test "* | */src/main.rs*" --test "*)
-    # The crate once more, with tests that take moments.
-    more=-Copt-level=0 ;;
-  *" --test "*)
-    # Many short tests. Inlining alone makes them fast enough, and takes half the time of the optimiser.
-    case $CARGO_PKG_NAME in
-      quorum | clocks | hashring | raft-core | resilience-core | coordination-core | replication-core | proof-kit)
-        more="-Copt-level=0 -Ccodegen-units=1"
-        more+=" -Cpasses=always-inline,function(sroa,simplifycfg),cgscc(inline,function(sroa,early-cse,simplifycfg)),globaldce" ;;
-    esac ;;
-  *" simulator/examples/"* | *" raft-driver/examples/"*)
-    # They only have to build.
-    more=-Copt-level=0 ;;
-  */src/lib.rs*)
-    # What the long tests spend their time in: in one piece, all of it can be inlined.
-    case $CARGO_PKG_NAME in
-      quorum | clocks | raft-core | raft-driver | paxos-core | pbft-core | flashlog | simulator) more=-Ccodegen-units=1 ;;
-    esac ;;
-esac
-exec $USUAL_WRAPPER "$@" $more
-"#;
-
-/// The first run is for core crates alone: built together, other members would switch features on. Those whose features only add
-/// an interface of others (`serde`, `defmt`) would be the same once more.
+/// The README's test command. `test-support/all-features` turns every feature on for it.
 pub(crate) fn gate(context: &Context) -> Result<()> {
-    let scratch = Scratch::new("unit")?;
-    let wrapper = scratch.script("before-rustc", BEFORE_RUSTC)?;
-    let usual = std::env::var_os("RUSTC_WRAPPER").unwrap_or_default();
-    let test = |words: &[&str]| {
-        let mut cargo = context.cargo(&["test"]);
-        cargo.env("RUSTC_WRAPPER", &wrapper);
-        context.stream(cargo.env("USUAL_WRAPPER", &usual).args(words))
-    };
-    // What must not compile does not depend on features, and is tried below.
-    let bare = "--no-default-features -p clocks -p raft-core -- --skip promises_cannot_be_forged";
-    test(&bare.split(' ').collect::<Vec<_>>())?;
-    without_parts(context)?;
-    test(&["--features", &linkable_features(context)?])
+    context.stream(&mut context.cargo(&["test"]))
+}
+
+/// Tests the crates whose behaviour depends on features without them. They are selected alone,
+/// because other members would turn features on.
+pub(crate) fn without_features(context: &Context) -> Result<()> {
+    let mut cargo = context.cargo(&["test", "--no-default-features"]);
+    cargo.args(["-p", "clocks", "-p", "raft-core"]);
+    // The compile-fail tests do not depend on features.
+    context.stream(cargo.args(["--", "--skip", "promises_cannot_be_forged"]))?;
+    without_parts(context)
 }
 
 /// Groups of `raft-core` without the parts that flags of the compiler leave out.
@@ -68,14 +36,40 @@ fn without_parts(context: &Context) -> Result<()> {
     context.stream(Command::new(program).arg("group_works_with_a_part"))
 }
 
-/// A program of the workspace, built as the [`gate`] builds it.
+/// A program of the workspace, built as `cargo test` builds it.
 ///
-/// Cargo makes nearly everything once more for another choice of packages, because they ask for other features. What tests ask
-/// for counts only where something of theirs is built, so a small example is built as well.
+/// Another choice of features would rebuild nearly everything. Cargo counts the features of
+/// dev-dependencies only if it builds a test or an example, so a small example is built as well.
 pub(crate) fn program(context: &Context, name: &str) -> Result<PathBuf> {
-    let features = linkable_features(context)?;
-    let words = ["build", "--features", &features, "--bin", name];
-    let mut cargo = context.cargo(&words);
-    context.run(cargo.args(["--example", SMALL_EXAMPLE]))?;
+    context.run(&mut context.cargo(&["build", "--bin", name, "--example", SMALL_EXAMPLE]))?;
     Ok(context.target.join("debug").join(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workspace;
+
+    /// `defmt` links only with a firmware's logger, and `_quorate` turns nothing on.
+    const LEFT_OUT: [&str; 3] = ["default", "defmt", "_quorate"];
+
+    #[test]
+    fn cargo_test_turns_on_every_feature_of_every_library() {
+        let context = Context::from_environment(false).unwrap();
+        let packages = workspace::packages(&context).unwrap();
+        let holder = packages.iter().find(|it| it.name == "all-features");
+        let dependencies = holder.unwrap().metadata["dependencies"].as_array().unwrap();
+        let mut missing = Vec::new();
+        for library in workspace::libraries(&context).unwrap() {
+            let dependency = dependencies.iter().find(|it| it["name"] == library.name);
+            let enabled = dependency.and_then(|it| it["features"].as_array());
+            for feature in library.features.keys() {
+                let is_on = enabled.is_some_and(|all| all.iter().any(|it| it == feature));
+                if !is_on && !LEFT_OUT.contains(&feature.as_str()) {
+                    missing.push(format!("{}/{feature}", library.name));
+                }
+            }
+        }
+        assert_eq!(missing, [""; 0], "add these to test-support/all-features");
+    }
 }

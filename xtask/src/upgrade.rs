@@ -9,11 +9,13 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::gates;
 use crate::tools::{self, Context, skip};
 
 /// The first release: what it stored and sent is read for ever.
-const RELEASED: &str = "8e32618ed5f25337aef5d506e95139556def59f9";
+pub(crate) const RELEASES: [&str; 2] = [
+    "8e32618ed5f25337aef5d506e95139556def59f9",
+    "a278bbd834889ee61be642079a4a2274688bf5b7",
+];
 /// In which order three nodes are replaced.
 const QUICK: &str = "231";
 const ALL: &str = "123 132 213 231 312 321";
@@ -38,9 +40,7 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
 
 fn run(context: &Context, orders: &str) -> Result<()> {
     let released = released(context)?;
-    // With the features of the gate `unit`, which has built it.
-    let features = gates::linkable_features(context)?;
-    let mut cargo = context.cargo(&["test", "--features", &features, "--test", "all"]);
+    let mut cargo = context.cargo(&["test", "--test", "all"]);
     cargo.args(["upgrade::", "--", "--ignored", "--nocapture"]);
     context.stream(cargo.env("KV_RELEASED", released).env("KV_ORDERS", orders))
 }
@@ -53,7 +53,7 @@ fn released(context: &Context) -> Result<PathBuf> {
         return Ok(program);
     }
     let source = home.join("source");
-    extract(context, &source)?;
+    extract(context, RELEASES[0], &source)?;
     let mut cargo = context.cargo(&["build", "--bin", "kv"]);
     cargo.current_dir(&source).env("CARGO_TARGET_DIR", &home);
     // So much of what others wrote is built already.
@@ -62,25 +62,23 @@ fn released(context: &Context) -> Result<PathBuf> {
 }
 
 /// Lays out the sources of the release, to be built beside today's.
-pub(crate) fn extract(context: &Context, source: &Path) -> Result<()> {
+pub(crate) fn extract(context: &Context, release: &str, source: &Path) -> Result<()> {
     let git = |words: &[&str]| {
         let mut git = Command::new("git");
         tools::succeeds(git.args(words).current_dir(&context.root))
     };
-    let is_known = || git(&["cat-file", "-e", RELEASED]);
+    let is_known = || git(&["cat-file", "-e", release]);
     // A shallow clone has to ask for it.
-    let is_fetched = || git(&["fetch", "--depth", "1", "origin", RELEASED]) && is_known();
+    let is_fetched = || git(&["fetch", "--depth", "1", "origin", release]) && is_known();
     if !(is_known() || is_fetched()) {
         return skip(format!(
-            "the history does not go back to {RELEASED}; git fetch --unshallow"
+            "the history does not go back to {release}; git fetch --unshallow"
         ));
     }
     fs::create_dir_all(source)?;
     let archive = source.with_extension("tar");
     let mut git = Command::new("git");
-    git.args(["archive", "--output"])
-        .arg(&archive)
-        .arg(RELEASED);
+    git.args(["archive", "--output"]).arg(&archive).arg(release);
     context.run(git.current_dir(&context.root))?;
     let mut tar = Command::new("tar");
     context.run(tar.arg("-xf").arg(&archive).arg("-C").arg(source))?;

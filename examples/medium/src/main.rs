@@ -41,3 +41,8 @@ fn main() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn command_line_is_as_promised() {
+    command_lines::check::<Arguments>("medium");
+}

@@ -202,12 +202,7 @@ fn connect(
     Ok(socket)
 }
 
-#[cfg(test)]
-#[path = "../../../xtask/promises/commands.rs"]
-mod promises;
-
 #[test]
 fn command_line_is_as_promised() {
-    const LIST: &str = "../../xtask/promises/commands/ntp.txt";
-    promises::check::<Arguments>(&format!("{}/{LIST}", env!("CARGO_MANIFEST_DIR")));
+    command_lines::check::<Arguments>("ntp");
 }

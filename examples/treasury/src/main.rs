@@ -70,3 +70,8 @@ impl Clock {
         time::Duration::from_micros(micros.max(1))
     }
 }
+
+#[test]
+fn command_line_is_as_promised() {
+    command_lines::check::<Word>("treasury");
+}

@@ -84,12 +84,7 @@ fn main() -> anyhow::Result<()> {
     }
 }
 
-#[cfg(test)]
-#[path = "../../../xtask/promises/commands.rs"]
-mod promises;
-
 #[test]
 fn command_line_is_as_promised() {
-    const LIST: &str = "../../xtask/promises/commands/lab.txt";
-    promises::check::<Arguments>(&format!("{}/{LIST}", env!("CARGO_MANIFEST_DIR")));
+    command_lines::check::<Arguments>("lab");
 }

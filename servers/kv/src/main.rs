@@ -485,12 +485,7 @@ fn any_seed() -> u64 {
         .map_or(0, |time| time.subsec_micros().into())
 }
 
-#[cfg(test)]
-#[path = "../../../xtask/promises/commands.rs"]
-mod promises;
-
 #[test]
 fn command_line_is_as_promised() {
-    const LIST: &str = "../../xtask/promises/commands/kv.txt";
-    promises::check::<Arguments>(&format!("{}/{LIST}", env!("CARGO_MANIFEST_DIR")));
+    command_lines::check::<Arguments>("kv");
 }

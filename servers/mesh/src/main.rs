@@ -43,3 +43,8 @@ fn main() -> ExitCode {
         }
     }
 }
+
+#[test]
+fn command_line_is_as_promised() {
+    command_lines::check::<Command>("mesh");
+}

@@ -1,6 +1,7 @@
-//! Whether a command line goes on taking what it took in the first release: its words, flags and values.
+//! Checks that a program still accepts its released subcommands, flags and values.
 //!
-//! Programs include this file in their tests. `cargo xtask promises --write` adds what is new to the lists beside it.
+//! Each program calls [`check`] from a test named `command_line_is_as_promised`. The lists are in
+//! `xtask/promises/commands`, and `cargo xtask promises --write` adds what is new to them.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,8 +14,15 @@ const WRITE: &str = "WRITE_PROMISES";
 /// What every program has.
 const HELP: &str = "help";
 
-/// Compares a program with its list.
-pub(crate) fn check<Arguments: CommandFactory>(list: &str) {
+const LISTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../xtask/promises/commands");
+
+/// Compares a program's command line with the list of that name.
+///
+/// # Panics
+///
+/// If a line of the list no longer holds, or if there is no list.
+pub fn check<Arguments: CommandFactory>(program: &str) {
+    let list = &format!("{LISTS}/{program}.txt");
     let mut command = Arguments::command();
     command.build();
     let mut offered = BTreeSet::new();

@@ -1,19 +1,19 @@
-//! The examples in the documentation of the first release: programs of that day, which today's crates have to run.
+//! Runs the examples in each release's documentation against today's crates.
 //!
-//! Cargo builds today's crates and has rustdoc run the examples in their sources. Here it is given the released sources instead.
+//! `cargo test --doc` builds today's crates and starts rustdoc on their sources. A script that
+//! stands in for rustdoc passes the released sources instead.
 
 use anyhow::{Result, ensure};
 
-use super::{CRATES, folder};
-use crate::gates;
 use crate::tools::{self, Context, Scratch};
-use crate::upgrade;
+use crate::upgrade::{self, RELEASES};
+use crate::workspace::Package;
 
-/// How many the release has.
-const EXAMPLES: usize = 152;
+/// How many examples each of [`RELEASES`] has. A release does not change, so another number means
+/// that a crate was skipped.
+const EXAMPLES: [usize; RELEASES.len()] = [152, 0];
 
-/// Stands for rustdoc. Crates are named by paths below the repository, and may have stood elsewhere in the release.
-/// The other crates promise nothing, and the gate `unit` has run their examples.
+/// Crates without a case were not released as libraries, and are skipped.
 const RUSTDOC: &str = r#"#!/bin/sh
 for word; do
   shift
@@ -26,28 +26,31 @@ done
 exec rustdoc "$@"
 "#;
 
-pub(super) fn run(context: &Context) -> Result<()> {
-    let scratch = Scratch::new("examples")?;
-    let released = scratch.path().join("released");
-    upgrade::extract(context, &released)?;
-    let cases = CRATES.map(|name| {
-        let [now, then] = [&context.root, &released].map(|root| folder(root, name));
-        format!("    {now}/src/lib.rs) word=$RELEASED/{then}/src/lib.rs ;;")
-    });
-    let rustdoc = scratch.script("rustdoc", &RUSTDOC.replace("CASES", &cases.join("\n")))?;
-    // With the features of the gate `unit`, which has built the crates.
-    let features = gates::linkable_features(context)?;
-    let mut cargo = context.cargo(&["test", "--doc", "--features", &features]);
-    cargo.env("RUSTDOC", rustdoc).env("RELEASED", released);
-    let (success, output) = tools::capture(&mut cargo)?;
-    ensure!(success, "an example of the first release fails:\n{output}");
-    // The release does not change, so fewer mean that a crate was passed over.
-    let is_passed = |line: &&str| line.contains("/released/") && line.ends_with(" ... ok");
-    let passed = output.lines().filter(is_passed).count();
-    ensure!(
-        passed == EXAMPLES,
-        "{passed} examples of the first release ran, of {EXAMPLES}:\n{output}"
-    );
-    println!("   the {EXAMPLES} examples of the first release run");
+pub(super) fn run(context: &Context, libraries: &[Package]) -> Result<()> {
+    for (release, expected) in RELEASES.into_iter().zip(EXAMPLES) {
+        let scratch = Scratch::new("examples")?;
+        let released = scratch.path().join("released");
+        upgrade::extract(context, release, &released)?;
+        let case = |Package { name, folder, .. }: &Package| {
+            let folders = [name.clone(), format!("examples/{name}")];
+            let then = folders.iter().find(|it| released.join(it).exists())?;
+            Some(format!(
+                "    {folder}/src/lib.rs) word=$RELEASED/{then}/src/lib.rs ;;"
+            ))
+        };
+        let cases: Vec<_> = libraries.iter().filter_map(case).collect();
+        let rustdoc = scratch.script("rustdoc", &RUSTDOC.replace("CASES", &cases.join("\n")))?;
+        let mut cargo = context.cargo(&["test", "--doc"]);
+        cargo.env("RUSTDOC", rustdoc).env("RELEASED", released);
+        let (success, output) = tools::capture(&mut cargo)?;
+        ensure!(success, "an example of {release:.8} fails:\n{output}");
+        let is_passed = |line: &&str| line.contains("/released/") && line.ends_with(" ... ok");
+        let passed = output.lines().filter(is_passed).count();
+        ensure!(
+            passed == expected,
+            "{passed} examples of {release:.8} ran, of {expected}:\n{output}"
+        );
+        println!("   the {expected} examples of {release:.8} run");
+    }
     Ok(())
 }
