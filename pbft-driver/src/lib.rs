@@ -7,4 +7,6 @@ mod node;
 mod snapshot;
 
 pub use node::{Failure, Node, Output};
+pub use pbft_core;
+pub use raft_driver;
 pub use snapshot::Saved;

@@ -43,4 +43,5 @@ pub use {
 // What the types above are made of, so that users need no other dependency.
 pub use clocks::{Duration, Instant};
 pub use quorum::NodeId;
+pub use raft_core::Change;
 pub use raft_core::{Config, Entry, EntryId, Event, GroupId, Raft, Ready, Snapshot};
