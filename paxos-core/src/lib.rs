@@ -1,7 +1,87 @@
 #![no_std]
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
-#![doc = include_str!("../README.md")]
+//! Single-decree Paxos, Multi-Paxos, CASPaxos and leader election as sans-IO state machines.
+//!
+//! You pass in messages and the time; they tell you what to store, what to send and what was
+//! chosen. The crate is part of Quorate. It is `no_std`, never allocates and has no `unsafe` code.
+//!
+//! Here two of three nodes propose different values, and all three learn the same one:
+//!
+//! ```
+//! use paxos_core::clocks::{Duration, Instant};
+//! use paxos_core::quorum::{MemberSet, systems::Sizes};
+//! use paxos_core::synod::{Memory, Synod};
+//! use paxos_core::{Config, Epoch};
+//!
+//! let members = MemberSet::first(3);
+//! let rule = Sizes { read: 2, write: 2 }.among(members)?; // the quorums of phases 1 and 2
+//! let mut nodes = Vec::new();
+//! for me in members.iter() {
+//!     let (learners, timeout) = (MemberSet::EMPTY, Duration::from_millis(50));
+//!     let config = Config::new(me, Epoch::FIRST, rule, learners, timeout)?;
+//!     let seed = me.index() as u64; // take it from an entropy source at every start
+//!     nodes.push((me, Synod::restore(config, Memory::BLANK, seed, Instant::ZERO)));
+//! }
+//! nodes[0].1.propose(Instant::ZERO, "left")?;
+//! nodes[2].1.propose(Instant::ZERO, "right")?;
+//!
+//! for millisecond in 1..=5_000 {
+//!     let now = Instant::from_micros(millisecond * 1_000);
+//!     let mut network = Vec::new();
+//!     for (me, node) in &mut nodes {
+//!         node.handle_timeout(now); // not needed before node.poll_timeout()
+//!         if let Some(write) = node.poll_persist() {
+//!             let _fact = write.fact(); // encode it with clocks::Canonical, store it, and fsync
+//!             let ticket = write.into_ticket();
+//!             node.handle_persisted(now, &ticket)?;
+//!         }
+//!         while let Some(transmit) = node.poll_transmit() {
+//!             network.push((*me, transmit));
+//!         }
+//!     }
+//!     for (from, transmit) in network {
+//!         let to = &mut nodes[transmit.to.index()].1;
+//!         to.handle_message(now, from, transmit.message)?;
+//!     }
+//! }
+//! let chosen = nodes[0].1.chosen();
+//! assert!(chosen.is_some()); // "left" or "right"
+//! assert!(nodes.iter().all(|(_, node)| node.chosen() == chosen));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # Main types
+//!
+//! | You need | Algorithm | Type |
+//! |---|---|---|
+//! | one permanent decision | single-decree Paxos | [`synod::Synod`] |
+//! | a small value that changes, without a log | CASPaxos | [`register::Register`] |
+//! | a leader, even under partial connectivity | ballot leader election | [`elect::Election`] |
+//! | a replicated log | Multi-Paxos | [`multi::Multi`] |
+//! | the roles, to build another protocol | | [`synod::Acceptor`], [`synod::Proposer`], [`synod::Learner`] |
+//!
+//! Each node takes a [`Config`] with an [`Epoch`], which numbers the configurations, and any quorum
+//! system of the re-exported [`quorum`] crate, including flexible quorums. A message that rests on
+//! a [`Write`] is offered only after its [`Ticket`] is returned. Before you write an event loop,
+//! read "The driver's contract" in the README.
+//!
+//! # Features
+//!
+//! Both are off by default.
+//!
+//! - `serde`: `Serialize` and `Deserialize` for plain data types.
+//! - `defmt`: `defmt::Format`, for logging on embedded targets.
+//!
+//! # Limits
+//!
+//! - There is no ready-made driver: storage, transport and state transfer are yours to write. For a
+//!   replicated log with all of that included, use the `raft-driver` crate.
+//! - Paxos tolerates crashes, not Byzantine members. A member that restarts with empty or older
+//!   storage can break agreement, and the library does not detect that.
+//! - Frames carry no cluster id. The transport must authenticate senders and keep other groups out.
+//! - A Multi-Paxos leader whose disk stalls does not step down.
+//! - A group has at most 64 members, which change only from one epoch to the next.
 
 mod ballot;
 mod config;
@@ -21,3 +101,8 @@ pub use ballot::{Ballot, Epoch};
 pub use config::{Config, ConfigError};
 pub use durable::{ForeignTicket, Ticket, Write};
 pub use enter::EnterError;
+
+/// The examples of the README run as doctests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -1,7 +1,61 @@
 #![no_std]
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
-#![doc = include_str!("../README.md")]
+//! A Byzantine fault tolerant (PBFT) node for your own state machine, with the write-ahead log,
+//! snapshots and state transfer included.
+//!
+//! It is part of Quorate and runs a replica of [`pbft_core`]. You provide the transport, a
+//! [`Service`](pbft_core::Service) and the [`Keys`](pbft_core::Keys). The crate is `no_std`, never
+//! allocates, starts no threads and has no `unsafe` code.
+//!
+//! This is the body of the event loop. The README has a complete program with four nodes.
+//!
+//! ```
+//! use pbft_driver::pbft_core::{Instant, Keys, Party, Service};
+//! use pbft_driver::raft_driver::Disk;
+//! use pbft_driver::{Failure, Node, Output, Saved};
+//!
+//! /// Call this when a frame arrives, and without a frame at `node.poll_timeout()`.
+//! fn turn<S: Service, D: Disk<Saved<S, 4, 16>>, K: Keys>(
+//!     node: &mut Node<S, D, K, Vec<u8>, 1, 8, 4, 16>,
+//!     now: Instant,
+//!     frame: Option<&[u8]>,
+//!     mut send: impl FnMut(Party, &[u8]),
+//! ) -> Result<(), Failure<D::Error>> {
+//!     let out = &mut |output: Output<'_>| {
+//!         if let Output::Send(to, frame) = output {
+//!             send(to, frame);
+//!         }
+//!     };
+//!     if let Some(frame) = frame {
+//!         node.handle_frame(now, frame, out)?;
+//!     }
+//!     node.serve(now, out)
+//! }
+//! ```
+//!
+//! # Main types
+//!
+//! | Type | Purpose |
+//! |---|---|
+//! | [`Node`] | A replica with its service and storage. [`Node::start`] resumes from the disk. |
+//! | [`Output`] | Frames to send, executed requests and refused frames. |
+//! | [`Failure`] | Why a node did not start, or has stopped. Start it again from its disk. |
+//! | [`Saved`] | Adapts a service to any [`Disk`](raft_driver::Disk): files, flash or your own. |
+//!
+//! # Features
+//!
+//! Both are off by default. For a ready-made disk, also depend on `raft-driver` with its feature
+//! `std` (`Files`) or `flash` (`Flash`).
+//!
+//! - `serde`: `Serialize` and `Deserialize` for plain data types.
+//! - `defmt`: `defmt::Format`, for logging on embedded targets.
+//!
+//! # Limits
+//!
+//! - The limits of [`pbft_core`] apply: a fixed group of at most 13 replicas, and a small state.
+//! - A node needs a buffer of [`Node::BUFFER_BYTES`].
+//! - [`Node::start`] returns the node by value, and needs more stack than any other call.
 
 mod node;
 mod snapshot;
@@ -10,3 +64,8 @@ pub use node::{Failure, Node, Output};
 pub use pbft_core;
 pub use raft_driver;
 pub use snapshot::Saved;
+
+/// The examples of the README run as doctests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -1,6 +1,89 @@
 #![no_std]
 #![forbid(unsafe_code)]
-#![doc = include_str!("../README.md")]
+//! The Raft consensus algorithm as a sans-IO state machine: `no_std`, no allocator, no `unsafe`.
+//!
+//! You pass in messages and the time; it tells you what to store, what to send and what is
+//! committed. It is part of Quorate.
+//!
+//! **Most applications should use the `raft-driver` crate**, which adds storage, transport,
+//! snapshots and bootstrap. Use this one when you need your own write-ahead log or event loop, many
+//! groups on one disk, or the smallest firmware.
+//!
+//! ```
+//! use raft_core::{Committed, Config, RECORD_HEADER_BYTES_MAX, Raft, Ready};
+//! use raft_core::{clocks::Instant, quorum::NodeId};
+//!
+//! let config = Config::builder(NodeId::new(1)).frame_bytes_max(1500).build()?;
+//! let seed = 42; // take it from an entropy source at every start
+//! // Bootstrap a cluster of one, with 4 KiB for the log and room for three members.
+//! let mut raft = Raft::<_, 3>::found(config, [0; 4096], seed, Instant::ZERO)?;
+//! let (mut wal, mut applied, mut buffer) = (Vec::new(), Vec::new(), [0; 1500]);
+//!
+//! for millisecond in 1..=2_000 {
+//!     let now = Instant::from_micros(millisecond * 1_000);
+//!     // Pass received messages to `raft.handle_frame(now, from, bytes)` here.
+//!     raft.handle_timeout(now)?;
+//!     if millisecond == 1_500 {
+//!         raft.propose(b"x=1")?; // only the leader accepts proposals
+//!     }
+//!     if let Some(write) = raft.poll_persist() {
+//!         wal.push(write.record(&mut [0; RECORD_HEADER_BYTES_MAX]).concat()); // and fsync
+//!         let ticket = write.into_ticket();
+//!         raft.handle_persisted(now, ticket)?;
+//!     }
+//!     while let Some(_draft) = raft.poll_draft(now, Ready::All, &mut buffer)? {
+//!         // Send it. A cluster of one has no messages.
+//!     }
+//!     while let Some(Committed::Command(entry)) = raft.poll_committed() {
+//!         applied.push(entry.payload.to_vec());
+//!     }
+//! }
+//! assert_eq!(applied, [b"x=1"]);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! A vote or an acknowledgement cannot be built until the [`Ticket`] of the write that it rests on
+//! is returned, so no order of calls sends it too early. Before you write an event loop, read "The
+//! driver's contract" in the README. The README also has a complete loop with snapshots.
+//!
+//! # Main types
+//!
+//! | To | Use |
+//! |---|---|
+//! | configure and run a node | [`Config`], [`Raft`] (`RawNode` in etcd and raft-rs) |
+//! | bootstrap, join or restart | [`Raft::found`], [`Raft::join`], [`Recovered`], [`Raft::restore`] |
+//! | replicate a command | [`Raft::propose`], [`Raft::poll_committed`], [`Committed`] |
+//! | write the log | [`Raft::poll_persist`], [`Write`], [`Raft::handle_persisted`] |
+//! | exchange bytes | [`Raft::handle_frame`], [`Raft::poll_draft`], [`Draft`] |
+//! | exchange typed messages | [`Raft::handle_message`], [`Raft::poll_transmit`], [`wire`] |
+//! | read by ReadIndex or lease | [`Raft::read`], [`ReadOutcome`], [`ConfigBuilder::lease`] |
+//! | change the membership (joint consensus) | [`Raft::change`], [`Change`] |
+//! | transfer leadership | [`Raft::transfer`] |
+//! | compact the log, receive a snapshot | [`Raft::compact`], [`Snapshot`], [`Piece`] |
+//! | execute retried commands exactly once | [`session`] |
+//! | observe a node | [`Status`], [`Event`], [`MemberProgress`] |
+//!
+//! Pre-vote, check-quorum and leader stickiness are always on. Times and node ids come from
+//! [`clocks`] and [`quorum`], which are re-exported.
+//!
+//! # Features
+//!
+//! | Feature | Default | Adds |
+//! |---|---|---|
+//! | `reads` | yes | ReadIndex and lease reads |
+//! | `quiet` | yes | [quiescence](ConfigBuilder::quiet_after): an idle group sends no heartbeats |
+//! | `witnesses` | yes | [witnesses](Change::AddWitness), which vote but store no payloads |
+//! | `status` | no | the module `status`, a lock-free view for other threads and interrupts |
+//! | `serde` | no | `Serialize` and `Deserialize` for configurations, messages and events |
+//! | `defmt` | no | `defmt::Format`, for logging on embedded targets |
+//!
+//! # Limits
+//!
+//! - A group has at most 64 members, and a command must fit in one frame (one encoded message).
+//! - Entries that are not compacted yet live in the *log window*, a buffer of fixed size that you
+//!   provide. When it is full, proposals are refused until you compact.
+//! - Followers do not forward proposals. They refuse them and name the leader.
+//! - Raft tolerates crashes, not Byzantine members. The transport must authenticate senders.
 
 pub mod canonical;
 mod capacity;
@@ -61,3 +144,8 @@ pub use types::{
 
 // A driver names times and nodes in nearly every call. It finds them here, and needs no dependency of its own for them.
 pub use {clocks, quorum};
+
+/// The examples of the README run as doctests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
