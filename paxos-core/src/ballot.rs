@@ -65,7 +65,7 @@ impl Epoch {
     }
 }
 
-/// The number of an attempt. Later attempts have larger ones, and no two attempts have the same.
+/// A ballot (proposal number). Later attempts have larger ones, and no two attempts have the same.
 ///
 /// ```
 /// use paxos_core::{Ballot, Epoch, quorum::Member};
@@ -76,6 +76,7 @@ impl Epoch {
 /// assert!(second > first);
 /// assert_eq!((second.round(), second.member()), (2, one));
 /// ```
+#[doc(alias = "proposal_number")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ballot(NonZeroU64);
 

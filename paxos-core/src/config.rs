@@ -29,7 +29,9 @@ pub struct Config<P, A> {
     /// Who is told what is decided, and decides nothing: for copies near those who read, and for members that are yet to catch up.
     /// They belong to the epoch as the rule does: everybody must mean the same ones, and others begin with another epoch.
     pub learners: MemberSet,
-    /// After how long a request that nobody answers is repeated: a few round trips with a write each.
+    /// The timeout after which an unanswered request is repeated: a few round trips with a write
+    /// each.
+    #[doc(alias = "timeout")]
     pub patience: Duration,
 }
 
@@ -38,7 +40,8 @@ pub struct Config<P, A> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// It neither decides nor learns: the others would take no message from it.
+    /// It is a non-member, neither a voter nor a learner: the others would drop its messages.
+    #[doc(alias = "non-member")]
     Stranger,
 }
 

@@ -1,4 +1,4 @@
-//! Who leads: an election that ends although some links are cut, `[Ng23 §5.2]`.
+//! Ballot leader election, which tolerates partial connectivity, as in Omni-Paxos, `[Ng23 §5.2]`.
 //!
 //! # The problem
 //!

@@ -1,4 +1,4 @@
-//! A log, agreed on slot by slot: Multi-Paxos with a bounded window.
+//! Multi-Paxos: a replicated log, agreed on slot by slot in a bounded window.
 //!
 //! # The problem
 //!

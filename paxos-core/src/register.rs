@@ -1,4 +1,4 @@
-//! A value that changes, kept by several processes without a log: CASPaxos, `[Rystsov18]`.
+//! CASPaxos: a linearizable replicated register without a log or a leader, `[Rystsov18]`.
 //!
 //! # The problem
 //!

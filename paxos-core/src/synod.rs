@@ -1,4 +1,4 @@
-//! One value, agreed on by several processes for ever: single-decree Paxos, `[Lamport98]`, `[Lamport01]`.
+//! Single-decree Paxos (the Synod protocol): consensus on one value, `[Lamport98]`, `[Lamport01]`.
 //!
 //! # The problem
 //!

@@ -46,7 +46,8 @@ impl Group {
         self.members.get()
     }
 
-    /// How many members may lie or fail: f. A group of fewer than four tolerates none.
+    /// How many members may be faulty (Byzantine): f. A group of fewer than four tolerates none.
+    #[doc(alias("faulty_max", "byzantine"))]
     #[must_use]
     pub const fn liars_max(self) -> usize {
         (self.members() as usize - 1) / 3

@@ -29,13 +29,15 @@ impl Digest {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Signature(pub [u8; 64]);
 
-/// A message authentication code under the key that two parties share, such as the first half of HMAC-SHA-256.
+/// A message authentication code (MAC) under the key that two parties share, such as the first half
+/// of HMAC-SHA-256.
 ///
 /// It proves nothing to a third party, so no certificate takes one:
 ///
 /// ```compile_fail,E0308
 /// let vote = pbft_core::Vote { signer: 0, signature: pbft_core::Tag([0; 16]) };
 /// ```
+#[doc(alias = "MAC")]
 #[derive(Clone, Copy, Debug)]
 pub struct Tag(pub [u8; 16]);
 

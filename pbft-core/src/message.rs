@@ -118,7 +118,8 @@ pub struct Status {
     pub prepared: u64,
     /// Slots for which it needs no more commits.
     pub committed: u64,
-    /// Members against which it has evidence, a bit for each.
+    /// The Byzantine members against which it has evidence, a bit for each.
+    #[doc(alias = "byzantine")]
     pub liars: u16,
 }
 

@@ -166,10 +166,13 @@ impl<'a> ViewChange<'a> {
     }
 }
 
-/// A member has signed two requests for one slot in one view. An honest member that keeps its disk never does.
+/// Proof of equivocation: a member has signed two requests for one slot in one view. An honest
+/// member that keeps its disk never does.
+#[doc(alias = "equivocation")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Evidence {
-    /// The member.
+    /// The Byzantine member.
+    #[doc(alias = "byzantine")]
     pub liar: u8,
     /// The view.
     pub view: View,

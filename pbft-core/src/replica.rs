@@ -38,7 +38,8 @@ use crate::{
     Statement, View, Vote,
 };
 
-/// A member of a group of at most 3`F` + 1, with a window of `W` slots, for `C` clients whose commands have at most `B` bytes.
+/// A PBFT replica in a group of at most 3`F` + 1, with a window of `W` slots, for `C` clients whose
+/// commands have at most `B` bytes.
 ///
 /// `F` is 1 to 4. `W` is even, from 2 to 64; there is a checkpoint after every `W / 2` slots. All members need the same `W`, `C` and
 /// `B`. The replica owns its [`Keys`], which may be a reference.
@@ -53,6 +54,7 @@ use crate::{
 /// After each call, poll until nothing is left. The `Node` of `pbft-driver` is such a loop.
 ///
 /// A call takes O(n·W + C·W) steps. It checks at most 2f + 3 signatures, and makes at most W + 2.
+#[doc(alias = "PBFT")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: usize> {
     config: Config,
@@ -128,13 +130,14 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     const QUORUM_BYTES: usize = 1 + 65 * (2 * F + 1);
     const CHANGE_BYTES: usize = 12 + 1 + 4 * W + 65;
 
-    /// A member that has never run. The seed must differ at each start.
+    /// Bootstraps a member that has never run. The seed must differ at each start.
     ///
     /// A member that has lost its disk may contradict what it said before. It counts as one of the f liars.
     ///
     /// # Errors
     ///
     /// See [`ConfigError`].
+    #[doc(alias = "bootstrap")]
     pub fn found(config: Config, keys: K, seed: u64, now: Instant) -> Result<Self, ConfigError> {
         let mut replica = Self::blank(config, keys, seed)?;
         replica.begin(now);

@@ -10,7 +10,9 @@ use crate::{Checkpoint, Digest, Request, Sequence, Verifier};
 /// A snapshot is hashed in blocks of this length, so a part can be checked without the parts before it in memory.
 pub(crate) const BLOCK_BYTES: usize = 128;
 
-/// What commands do. The result must follow from the state and the command alone: no time, no chance, no order of a `HashMap`.
+/// The replicated state machine. A result must follow from the state and the command alone: no
+/// clock, no randomness, no iteration order of a `HashMap`.
+#[doc(alias = "StateMachine")]
 pub trait Service: Default {
     /// Executes a command, writes its result to the front of `result`, and says its length. Clients may lie, so the command can be
     /// any bytes.

@@ -114,7 +114,8 @@ impl<'a> Frame<'a> {
 pub enum Refusal {
     /// The bytes are no frame of this protocol.
     Malformed,
-    /// The sender is not of this group, or the frame is for another receiver. Check the addresses.
+    /// The sender is a non-member, or the frame is for another receiver. Check the addresses.
+    #[doc(alias = "non-member")]
     Stranger,
     /// The frame does not fit the capacities of this replica. All members need the same `W`, `C` and `B`.
     Capacity,

@@ -1,4 +1,4 @@
-//! Canonical forms: equal situations are equal sequences of words.
+//! Canonical forms for model checking: equivalent states become equal sequences of words.
 //!
 //! Whoever explores what a group can do meets the same situation again and again, with other
 //! times on the clocks, another count of attempts, the roles played by other nodes. Equality of

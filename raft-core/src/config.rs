@@ -160,10 +160,10 @@ impl ConfigBuilder {
         self
     }
 
-    /// How much may be on its way from this node, as leader, to one member: appends with entries,
-    /// at least 1, and bytes of these entries, at least `frame_bytes_max`. Both bind, and beside
-    /// them the room that the member reports. Without this call there may be 4,096 appends, and
-    /// bytes as the windows allow.
+    /// Flow control: how much may be in flight from this node, as leader, to one member: appends
+    /// with entries, at least 1, and bytes of these entries, at least `frame_bytes_max`. Both bind,
+    /// and beside them the room that the member reports. Without this call there may be 4,096
+    /// appends, and bytes as the windows allow.
     ///
     /// Something is on its way until it is acknowledged, refused (then everything after it is
     /// useless too), or the driver says that the member is
@@ -172,6 +172,7 @@ impl ConfigBuilder {
     /// trip late. Heartbeats and commits pass freely; they carry no entries then. Not counted is
     /// the one entry that tries, with each heartbeat, whether a follower short of room takes it.
     /// What waits gathers, and leaves in frames that are fuller.
+    #[doc(alias("max_inflight_msgs", "backpressure"))]
     pub const fn in_flight(mut self, messages: u16, bytes: u32) -> Self {
         self.config.in_flight = InFlight { messages, bytes };
         self
@@ -190,11 +191,12 @@ impl ConfigBuilder {
         self
     }
 
-    /// This node's driver keeps older entries than the log window holds, and answers every
-    /// [`poll_fetch`](crate::Raft::poll_fetch) with [`lend`](crate::Raft::lend) or
-    /// [`decline`](crate::Raft::decline): as leader it then brings members that lag behind up to
-    /// date with entries, and with the snapshot only when the driver declines. A driver that does
-    /// not answer leaves them behind.
+    /// Lets a leader serve old entries from storage. The driver keeps entries that have left the
+    /// log window, and answers every [`poll_fetch`](crate::Raft::poll_fetch) with
+    /// [`lend`](crate::Raft::lend) or [`decline`](crate::Raft::decline). Members that lag then
+    /// catch up from entries, and from the snapshot only when the driver declines. A driver that
+    /// does not answer leaves them behind.
+    #[doc(alias = "serve_entries")]
     pub const fn lending(mut self) -> Self {
         self.config.lends = true;
         self
@@ -216,17 +218,19 @@ impl ConfigBuilder {
         self
     }
 
-    /// Lets a group that has been idle for so long stop its heartbeats by agreement: at least the
-    /// longest election timeout, at most 255 heartbeats, and rounded up to whole ones. While it is quiet nobody has a timer
-    /// ([`poll_timeout`](crate::Raft::poll_timeout) is `None`), and nobody notices if the leader
-    /// dies: whoever uses the group calls [`wake`](crate::Raft::wake) when it gets no answer.
-    /// A clock that counts in 32 bits ([`Tick32`](clocks::Tick32)) must be read once in each of its
-    /// rounds all the same, so set a timer of your own for that.
-    /// Proposals, reads, transfers and changes of the membership wake the group by themselves.
+    /// Enables quiescence: a group that has been idle for `idle` agrees to stop its heartbeats.
+    /// `idle` is at least the longest election timeout, at most 255 heartbeats, and rounded up to
+    /// whole ones. While it is quiet no node has a timer
+    /// ([`poll_timeout`](crate::Raft::poll_timeout) is `None`), and none notices if the leader
+    /// dies: the application calls [`wake`](crate::Raft::wake) when it gets no answer. A clock that
+    /// counts in 32 bits ([`Tick32`](clocks::Tick32)) must be read once in each of its rounds all
+    /// the same, so set a timer of your own for that. Proposals, reads, transfers and changes of
+    /// the membership wake the group by themselves.
     ///
     /// Every member decides for itself whether it may be quiet, its leader when. A member without
     /// this setting keeps its group awake, as long as the leader hears it. Without this call a node is
     /// never quiet. Feature `quiet`.
+    #[doc(alias("quiescence", "hibernate"))]
     pub const fn quiet_after(mut self, idle: Duration) -> Self {
         self.quiet_after = Some(idle);
         self

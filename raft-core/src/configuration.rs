@@ -37,7 +37,8 @@ pub(crate) const fn configuration_bytes_max(members: usize) -> usize {
     PROLOGUE_BYTES_MAX + members * SEAT_BYTES_MAX
 }
 
-/// What a member may do.
+/// A member's suffrage: whether it votes, and whether it stores payloads.
+#[doc(alias = "suffrage")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Standing {
@@ -139,7 +140,8 @@ impl Standing {
     }
 }
 
-/// One member of a configuration.
+/// One member of a configuration, with its suffrage.
+#[doc(alias = "member")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Seat {
@@ -149,7 +151,8 @@ pub struct Seat {
     pub standing: Standing,
 }
 
-/// One wish about the membership; several make one change.
+/// One membership change. Several can be made in one step, by joint consensus.
+#[doc(alias("ConfChange", "ConfChangeV2"))]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Change {

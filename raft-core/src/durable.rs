@@ -320,7 +320,8 @@ impl Vault {
     }
 }
 
-/// Everything that memory holds and the medium does not: one unit, to be stored as a whole.
+/// The next record of the write-ahead log: everything that is not durable yet, to be stored as a
+/// whole.
 ///
 /// Lent by `poll_persist`. Store it, take the ticket, and hand that back when the medium has it.
 /// [`record`](Write::record) gives the bytes of one record: a driver that appends records to a
@@ -335,6 +336,7 @@ impl Vault {
 ///
 /// Dropping a `Write` without taking the ticket changes nothing: it is offered again. If the ticket is
 /// dropped, say so with [`handle_persist_abandoned`](crate::Raft::handle_persist_abandoned).
+#[doc(alias = "WAL")]
 #[must_use = "store it, then call into_ticket"]
 pub struct Write<'a> {
     pub(crate) vault: &'a mut Vault,
@@ -375,7 +377,9 @@ impl<'a> Write<'a> {
         self.entries
     }
 
-    /// Whether this record holds everything from the snapshot on, so that older ones may go.
+    /// Whether this is a full record: it holds everything from the snapshot on, so that older
+    /// records may be deleted.
+    #[doc(alias = "is_full_record")]
     pub const fn begins_anew(&self) -> bool {
         self.header.beginning.is_some()
     }

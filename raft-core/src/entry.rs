@@ -28,7 +28,8 @@ pub enum EntryKind {
     NoOp,
     /// A configuration; takes effect when it is appended, `[Ongaro14 §4.1]`.
     Configuration,
-    /// On a witness: an entry of any other kind, without its payload.
+    /// An entry without its payload, as a witness stores entries of any other kind.
+    #[doc(alias = "without_payload")]
     Hollow,
 }
 

@@ -1,4 +1,4 @@
-//! Why something was refused: an error means that nothing changed.
+//! Error types. An error says why a call was refused, and means that nothing changed.
 
 mod change;
 mod lend;

@@ -74,7 +74,8 @@ pub enum Event {
     /// Another member said that this node is removed: it is out of the group, and does not stand for
     /// election unless it is let in again.
     Removed,
-    /// The node went quiet by agreement, or woke: see [`quiet_after`](crate::ConfigBuilder::quiet_after).
+    /// The node entered or left quiescence: see [`quiet_after`](crate::ConfigBuilder::quiet_after).
+    #[doc(alias = "quiescence")]
     QuietChanged {
         /// Whether it is quiet now.
         is_quiet: bool,
@@ -92,7 +93,8 @@ pub enum DropReason {
     WrongGroup,
     /// Its sender has this node's own name.
     OwnName,
-    /// It answers, but its sender is no member, or another life of one.
+    /// The message is a reply from a non-member, or from another incarnation of a member.
+    #[doc(alias = "non-member")]
     Stranger,
     /// Its term lies implausibly far ahead.
     TermTooHigh,

@@ -26,7 +26,8 @@ pub(crate) const RUN_ENTRIES_MAX: u32 = (1 << 28) - 1;
 // It stands where an entry has the length of its payload.
 const _: () = assert!(PAYLOAD_BYTES_MAX == (1 << 28) - 1);
 
-/// What a witness is told of consecutive entries.
+/// Consecutive entries without their payloads, as a witness receives them.
+#[doc(alias = "without_payload")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum HollowRun<'a> {
@@ -95,8 +96,9 @@ enum Source<'a> {
     Runs(&'a [u8]),
 }
 
-/// A series of entries without their payloads. Two are equal when they say the same, lent or
-/// received.
+/// A series of entries without their payloads. Two with the same contents are equal, whether
+/// borrowed from the log or received.
+#[doc(alias = "without_payload")]
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct HollowEntries<'a>(Source<'a>);

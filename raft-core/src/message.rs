@@ -120,7 +120,8 @@ pub struct PreVoteReply {
     pub removed_at: Option<EntryId>,
 }
 
-/// Asks for the vote of the message's term.
+/// The RequestVote message: asks for a vote in the message's term.
+#[doc(alias = "RequestVote")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -132,7 +133,8 @@ pub struct Vote {
     pub is_transfer: bool,
 }
 
-/// Answers a vote request.
+/// The response to RequestVote.
+#[doc(alias = "RequestVoteResponse")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -141,7 +143,8 @@ pub struct VoteReply {
     pub is_granted: bool,
 }
 
-/// Carries entries that follow `prev`.
+/// The AppendEntries message: carries the entries that follow `prev`.
+#[doc(alias = "AppendEntries")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Append<'a> {
@@ -155,7 +158,9 @@ pub struct Append<'a> {
     pub entries: Entries<'a>,
 }
 
-/// Tells a witness of entries that follow `prev`, or is its heartbeat.
+/// AppendEntries without payloads: tells a witness of the entries that follow `prev`, or is its
+/// heartbeat.
+#[doc(alias = "without_payload")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Hollow<'a> {
@@ -169,8 +174,9 @@ pub struct Hollow<'a> {
     pub entries: HollowEntries<'a>,
 }
 
-/// Says what a follower has. One message carries progress and refusal, so that neither can
-/// replace the other.
+/// The response to AppendEntries, which says what a follower has. One message carries both progress
+/// and refusal, so that neither can replace the other.
+#[doc(alias = "AppendEntriesResponse")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -209,8 +215,10 @@ pub struct ChunkAck {
     pub stored: u64,
 }
 
-/// A piece of a snapshot. The machine never holds its bytes: the sender's driver supplies them
-/// when it encodes the message, the receiver's driver stores them.
+/// The InstallSnapshot message: one chunk of a snapshot. The state machine never holds its bytes:
+/// the sender's driver supplies them when it encodes the message, and the receiver's driver stores
+/// them.
+#[doc(alias = "InstallSnapshot")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Chunk<'a> {
@@ -240,7 +248,9 @@ pub enum ChunkData<'a> {
     Hollow,
 }
 
-/// Asks the leader for an index to read at, for all reads that a node has gathered.
+/// The ReadIndex request: asks the leader for an index to read at, for all reads that a node has
+/// gathered.
+#[doc(alias = "ReadIndex")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -264,7 +274,8 @@ pub struct ReadReply {
     pub index: LogIndex,
 }
 
-/// Asks a follower to agree that the group is quiet until somebody wakes it.
+/// Asks a follower to agree to quiescence, which lasts until a member wakes the group.
+#[doc(alias = "quiescence")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -275,7 +286,8 @@ pub struct Quiet {
     pub round: Round,
 }
 
-/// Answers a [`Quiet`]. Promises nothing and acknowledges no round.
+/// Answers a request for quiescence, a [`Quiet`]. It promises nothing and acknowledges no round.
+#[doc(alias = "quiescence")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -17,12 +17,14 @@ pub struct MemberProgress {
     pub room: u32,
     /// How it is brought level.
     pub catching_up: CatchingUp,
-    /// When the latest contact began that it acknowledged; before its first answer, when the leader
-    /// came into office.
+    /// When the latest heartbeat round that it acknowledged began; before its first answer, when
+    /// the leader was elected.
+    #[doc(alias = "heartbeat")]
     pub contact: Instant,
 }
 
-/// How a member is brought level with its leader.
+/// How a member catches up with its leader.
+#[doc(alias = "ProgressState")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -1,4 +1,4 @@
-//! Commands that take effect exactly once, however often a client repeats them.
+//! Client sessions: commands take effect exactly once, however often a client retries them.
 //!
 //! Raft commits what a leader was given. A client that hears nothing, because the answer was lost
 //! or the leader fell, gives its command to the next leader, and then the log holds it twice: a
@@ -275,11 +275,12 @@ impl fmt::Display for OutOfOrder {
 
 impl core::error::Error for OutOfOrder {}
 
-/// The sessions of a state machine: at most `SESSIONS`, each with at most `OUTSTANDING` commands
-/// under way, whose answers have at most `ANSWER_BYTES` bytes.
+/// The client sessions of a state machine: at most `SESSIONS`, each with at most `OUTSTANDING`
+/// commands in flight, whose answers have at most `ANSWER_BYTES` bytes.
 ///
 /// A value, not a machine: what it holds follows from the committed commands alone, so equal
 /// histories make equal tables with equal bytes. [The module](self) shows one at work.
+#[doc(alias("exactly-once", "deduplication"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Sessions<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize> {

@@ -4,12 +4,13 @@ use core::fmt;
 
 use crate::types::{Identity, Snapshot};
 
-/// A received piece of a snapshot that the driver is to store.
+/// A received snapshot chunk that the driver must store.
 ///
 /// Returned by [`handle_message`](crate::Raft::handle_message) and [`handle_frame`](crate::Raft::handle_frame). Store `data` at `offset` of a new
 /// snapshot file or region (a piece at offset zero starts one anew), make it durable, and report
 /// with [`handle_stored`](crate::Raft::handle_stored). A piece that is dropped is sent again; if what was
 /// stored before it is damaged, [`handle_store_failed`](crate::Raft::handle_store_failed) asks for all of it.
+#[doc(alias = "chunk")]
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "store it, then call handle_stored"]

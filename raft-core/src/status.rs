@@ -1,4 +1,4 @@
-//! Role, term, leader and commit for whoever must not wait: other threads, interrupt handlers.
+//! A lock-free view of role, term, leader and commit index, for threads and interrupt handlers.
 //!
 //! The machine has one owner. A thread that answers "who leads?", or an interrupt handler that drives a lamp, cannot
 //! borrow it, and a lock around it would let a reader stop the machine, or wait in an interrupt for ever.

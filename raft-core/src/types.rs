@@ -88,7 +88,7 @@ impl fmt::Display for LogIndex {
     }
 }
 
-/// A term of office, `[Ongaro14 §3.3]`: each has at most one leader.
+/// A Raft term, `[Ongaro14 §3.3]`: each has at most one leader.
 ///
 /// Thirty-two bits hold one election a second for 136 years, halve the header of every stored
 /// entry and spare a Cortex-M0 its two-word arithmetic. A node whose term has reached
@@ -161,8 +161,9 @@ impl EntryId {
     }
 }
 
-/// Names one group for all time; drawn once, when the group is founded. Frames carry it, so that
-/// traffic of another group that shares the medium is recognised.
+/// The cluster id, drawn once at bootstrap. Frames carry it, so that traffic of another group on
+/// the same network is recognised.
+#[doc(alias = "cluster_id")]
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
 )]
@@ -187,8 +188,8 @@ impl fmt::Display for GroupId {
     }
 }
 
-/// Tells the lives of one node apart: a machine that lost its storage draws a new one, and is
-/// then a stranger until the configuration names it again.
+/// Tells the incarnations of one node apart. A node that lost its storage draws a new one, and is a
+/// non-member until the configuration names it again.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
 )]
@@ -213,7 +214,7 @@ impl fmt::Display for Incarnation {
     }
 }
 
-/// One life of one node: what a configuration names and what a vote is given to.
+/// One incarnation of one node: what a configuration names and what a vote is given to.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Identity {

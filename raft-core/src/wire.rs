@@ -1,4 +1,5 @@
-//! Messages as bytes: a fixed little-endian layout, specified in `docs/WIRE.md`.
+//! The wire format of AppendEntries, RequestVote, InstallSnapshot and the other messages: a fixed
+//! little-endian layout, specified in `docs/WIRE.md`.
 //!
 //! Hot headers are written by hand within a budget, because a general encoder costs ten times
 //! as much: an append header is 40 bytes, an acknowledgement 36 when all is well. Integers are

@@ -26,7 +26,8 @@ struct Waiting<C> {
     client: C,
 }
 
-/// Room for a client that waits.
+/// A slot for one client that waits for its command or read.
+#[doc(alias = "slot")]
 #[derive(Clone, Debug)]
 pub struct Place<C>(Option<Waiting<C>>);
 

@@ -18,7 +18,9 @@ pub enum Stored<T = ()> {
     Full,
 }
 
-/// A part of a snapshot that a leader sends. They come in order; one at offset zero begins it anew, the last one completes it.
+/// A snapshot chunk from the leader. Chunks arrive in order; one at offset zero restarts the
+/// snapshot, and the last one completes it.
+#[doc(alias = "chunk")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Part<'a> {
     /// The name of the whole.
@@ -37,13 +39,14 @@ impl Part<'_> {
     }
 }
 
-/// Where a node keeps what it must not forget.
+/// Storage: the write-ahead log and the snapshots of a node.
 ///
 /// It holds at most two complete snapshots: the one that the oldest record since [`append`](Disk::append) began anew names, and a newer one
 /// that no record names yet. After a crash the older one is still there, whole.
 ///
 /// A disk that is busy for long answers [`Stored::Later`], and whoever finishes the work lets the node [serve](crate::Node::serve). At
 /// most one record and one snapshot are on their way at a time.
+#[doc(alias("Storage", "WAL"))]
 pub trait Disk<S> {
     /// Nobody knows what the disk holds now: the node stops, and is started again from what can be read.
     type Error: fmt::Debug;

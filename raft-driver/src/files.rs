@@ -1,8 +1,9 @@
-//! Files in a directory: a journal, and a file for each snapshot.
+//! File storage: a write-ahead log (the journal) and one file per snapshot, in a data directory.
 //!
 //! A journal is a row of records: length and its complement (4 bytes each, little endian), the record, its checksum (FNV-1a, 8 bytes), and
 //! a last byte that is not zero. So a record that a crash left torn is told from one that is damaged: the first was never acknowledged and
-//! is left out, the second is an error.
+//! is left out, the second is an error. A record whose header or last byte reads as zeros counts as
+//! torn even in the middle of the journal, and the records after it are dropped.
 
 use std::borrow::ToOwned as _;
 use std::collections::BTreeMap;

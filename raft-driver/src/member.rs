@@ -32,7 +32,7 @@ const LOOK: Duration = Duration::from_secs(1);
 /// So many letters are read before the node is served.
 const LETTERS_MAX: usize = 256;
 
-/// The machine of a [`Member`].
+/// The Raft state machine inside a [`Member`].
 pub type Machine = Raft<Vec<u8>, MEMBERS_MAX>;
 
 type Answerer<A> = Box<dyn FnOnce(Outcome<A>) + Send>;
@@ -109,9 +109,11 @@ pub(crate) struct Start<'a> {
     pub(crate) path: &'a Path,
 }
 
-/// A member of a group, for any number of threads. It stops when it is dropped, and comes back from its directory.
+/// A handle to a running node, which any number of threads can share. The node stops when the
+/// handle is dropped, and restarts from its directory.
 ///
 /// What cannot be taken now, because no leader is known or because too much is under way, is tried again for ten seconds.
+#[doc(alias = "handle")]
 pub struct Member<S: State> {
     mail: Sender<Mail<S>>,
     thread: Option<JoinHandle<()>>,
@@ -163,7 +165,8 @@ where
         })
     }
 
-    /// Lets a command take effect, and waits for its outcome.
+    /// Proposes a command, at any node, and waits for its outcome.
+    #[doc(alias("propose", "client_write"))]
     pub fn execute(&self, command: &[u8]) -> Outcome<S::Answer> {
         let (answer, outcome) = channel();
         self.submit(command, move |outcome| drop(answer.send(outcome)));
@@ -177,8 +180,10 @@ where
         self.send(Client::Command(command.to_vec(), until, Box::new(answer)));
     }
 
-    /// Looks at a state that contains everything that was acknowledged before, by whichever member; `None` if no such state is known here.
-    /// `look` is called on the node's thread, and must be quick.
+    /// A linearizable read: `look` sees every command that any member acknowledged before this
+    /// call. Returns `None` if this node cannot confirm such a state. `look` is called on the
+    /// node's thread, and must be quick.
+    #[doc(alias = "ReadIndex")]
     pub fn read<R: Send + 'static>(
         &self,
         look: impl FnOnce(&S) -> R + Send + 'static,
@@ -190,8 +195,9 @@ where
         seen.recv().ok().flatten()
     }
 
-    /// Asks the machine something, or tells it what an operator wants: to remove a member, to hand over the office. `None` if the node
-    /// knows no group yet, or has stopped.
+    /// Runs an administrative call on the Raft state machine: to get its status, remove a member or
+    /// transfer leadership. Returns `None` if the node is in no group yet, or has stopped.
+    #[doc(alias = "admin")]
     pub fn operate<R: Send + 'static>(
         &self,
         act: impl FnOnce(&mut Machine, Instant) -> R + Send + 'static,

@@ -1,4 +1,5 @@
-//! Members over TCP: for commands of up to 64,000 bytes, and names that move to other addresses.
+//! TCP transport: starts a node for commands of up to 64,000 bytes, with host names whose addresses
+//! may change.
 //!
 //! Each member dials each other one, and sends on what it has dialled. A connection begins with the sender's number (8 bytes, little
 //! endian) and the address at which it listens (a length of 4 bytes and the text). Then come frames, each after its length (4 bytes).

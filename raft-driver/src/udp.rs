@@ -1,4 +1,4 @@
-//! Members over UDP: the quickest way, for commands of up to 1,300 bytes.
+//! UDP transport: starts a node for commands of up to 1,300 bytes. It is faster than TCP.
 //!
 //! A datagram is the sender's number (8 bytes, little endian) and what it has to say.
 

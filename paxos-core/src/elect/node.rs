@@ -9,7 +9,7 @@ use crate::Ballot;
 use crate::config::Config;
 use crate::synod::Dropped;
 
-/// One of the members that need a leader. `N` is above the highest index of a member.
+/// One node of a ballot leader election. `N` is above the highest index of a member.
 ///
 /// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`observe`](Self::observe).
@@ -45,6 +45,7 @@ use crate::synod::Dropped;
 /// assert!(nodes.iter().all(|(_, node)| node.leader() == leader && node.is_content()));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+#[doc(alias = "BLE")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Election<P, A, const N: usize> {
@@ -103,7 +104,8 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
         self.elector.leader()
     }
 
-    /// Whether the leader can decide something, as far as this member knows.
+    /// Whether the leader reaches a quorum and so can decide, as far as this member knows.
+    #[doc(alias = "has_quorum")]
     #[inline]
     #[must_use]
     pub const fn is_content(&self) -> bool {

@@ -28,7 +28,8 @@ impl From<DecodeError> for FrameError {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refused {
-    /// The sender is no member.
+    /// The sender is a non-member.
+    #[doc(alias = "non-member")]
     Stranger,
     /// Somebody else's ballot, one of another epoch, or one so far ahead that nobody can have got there.
     ForeignBallot,

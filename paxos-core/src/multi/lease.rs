@@ -66,11 +66,13 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self
     }
 
-    /// Whether the state of this member is the latest at `now`: it leads, nobody can have replaced it, and it has applied all that is
-    /// chosen. Then answer all reads that came before the clock showed `now`. Ask again for those that come later, as the office may
-    /// end at any time.
+    /// For lease reads: whether the state of this member is the latest at `now`: it leads, nobody
+    /// can have replaced it, and it has applied all that is chosen. Then answer all reads that came
+    /// before the clock showed `now`. Ask again for those that come later, as leadership may end at
+    /// any time.
     ///
     /// Never where no leases are [lent](Self::with_lease), nor whenever there is something to wait for: use [`read`](Self::read) then.
+    #[doc(alias = "lease_read")]
     #[must_use]
     pub fn is_fresh(&self, now: Instant) -> bool {
         self.lease_end().is_some_and(|end| now < end)

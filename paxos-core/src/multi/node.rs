@@ -38,8 +38,8 @@ pub struct Chosen<'a, V> {
     pub entry: &'a Entry<V>,
 }
 
-/// A member of a group that agrees on a log. `N` is above the highest index of a member, `W` the length of the window: a power of
-/// two.
+/// One node of a Multi-Paxos log. `N` is above the highest index of a member, and `W` is the length
+/// of the window, a power of two.
 ///
 /// - *Something happened*: [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted), [`handle_persist_failed`](Self::handle_persist_failed).
@@ -81,6 +81,7 @@ pub struct Chosen<'a, V> {
 /// assert_eq!(node.poll_chosen(), None); // the second one is not stored yet
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+#[doc(alias("MultiPaxos", "Multi-Paxos"))]
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Multi<V, P, A, const N: usize, const W: usize> {

@@ -35,14 +35,16 @@ pub struct SurveyTicket {
     slot: Option<Slot>,
 }
 
-/// Asks the others how far they are, for reads at a member whether it leads or not. It stands beside a [`Multi`], so that only those
-/// pay for it who want it, and its frames travel with those of the log: give each frame that arrives to both.
+/// Quorum reads at any member, leader or not: it asks the others how far they are. It is separate
+/// from [`Multi`], so that only its users pay for it. Its frames share the log's transport: give
+/// each frame that arrives to both.
 ///
 /// - *Something happened*: [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout).
 /// - *The application wants*: [`read`](Self::read).
 /// - *The machine wants, once*: [`poll_frame`](Self::poll_frame).
 /// - *The machine needs, until met*: [`poll_timeout`](Self::poll_timeout).
 /// - *Questions*: [`read_state`](Self::read_state).
+#[doc(alias = "quorum_read")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Survey {

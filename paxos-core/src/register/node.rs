@@ -68,7 +68,7 @@ pub(super) struct Sent {
     pub(super) version: u32,
 }
 
-/// One of several processes that share a value.
+/// One node of a CASPaxos register: a value that several processes share.
 ///
 /// ```text
 /// request ──▶ poll_turn ──▶ Turn::write or keep ──▶ poll_outcome
@@ -121,6 +121,7 @@ pub(super) struct Sent {
 /// }
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+#[doc(alias = "CASPaxos")]
 #[derive(PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Register<V, P, A> {
@@ -238,11 +239,13 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         }
     }
 
-    /// All that has to be kept of a register that is not in use: drop the machine, and [`restore`](Self::restore) makes another
-    /// of the memory when somebody wants something or a message comes. Its next change takes two round trips.
+    /// All that must be kept of an idle register. Drop the state machine, and
+    /// [`restore`](Self::restore) it from this memory when a request or a message arrives. Its next
+    /// change takes two round trips.
     ///
     /// `None` while something is under way: a request or its outcome, an answer to somebody else, a write, or a deletion that not
     /// everybody has accepted.
+    #[doc(alias = "idle")]
     #[must_use]
     pub fn resting(&self) -> Option<&Memory<State<V>>> {
         let is_idle = matches!(self.phase, Phase::Idle(_) | Phase::Wrote(_))

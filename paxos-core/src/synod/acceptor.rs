@@ -7,7 +7,8 @@ use super::message::{Contradiction, Message, Vote};
 use crate::Ballot;
 use crate::durable::{Durable, ForeignTicket, Ticket, Vault, Write};
 
-/// What an acceptor must not forget, in crashes neither.
+/// An acceptor's stable storage: what it must not forget in a crash.
+#[doc(alias = "stable_storage")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Memory<V> {
@@ -16,8 +17,9 @@ pub struct Memory<V> {
 }
 
 impl<V> Memory<V> {
-    /// That of an acceptor that has never answered anybody. **Never** give it to one that has: who forgets a promise can
-    /// make two values be chosen.
+    /// The empty state of an acceptor that has never answered. **Never** give it to one that has:
+    /// an acceptor that forgets a promise can cause two values to be chosen.
+    #[doc(alias = "EMPTY")]
     pub const BLANK: Self = Self {
         promised: None,
         vote: None,

@@ -6,7 +6,9 @@ use super::message::Contradiction;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Dropped {
-    /// The sender has no part in this: the transport let a stranger in, or the processes differ about their members.
+    /// The sender is a non-member: the transport let it in, or the processes disagree about the
+    /// membership.
+    #[doc(alias = "non-member")]
     Stranger,
     /// Somebody else's ballot, one of another epoch, or one so far ahead that nobody can have got there.
     ForeignBallot,

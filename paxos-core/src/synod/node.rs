@@ -28,7 +28,7 @@ pub(super) enum Phase<V> {
     Chosen(V),
 }
 
-/// One process of several that agree on one value.
+/// One node of single-decree Paxos, in which several processes agree on one value.
 ///
 /// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted), [`handle_persist_failed`](Self::handle_persist_failed).
@@ -65,6 +65,7 @@ pub(super) enum Phase<V> {
 /// assert_eq!(node.chosen(), Some(&"left"));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+#[doc(alias = "single-decree")]
 #[derive(PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Synod<V, P, A> {

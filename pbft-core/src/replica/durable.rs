@@ -84,8 +84,9 @@ impl Storage {
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Write<'_, K, F, W, C, B>
 {
-    /// Whether it stands for all records before it. When it is durable, they may go, and so may all snapshots before
-    /// [`stable`](Write::stable).
+    /// Whether this is a full record, which replaces all records before it. When it is durable,
+    /// they may be deleted, and so may all snapshots before [`stable`](Write::stable).
+    #[doc(alias = "is_full_record")]
     #[must_use]
     pub const fn is_anew(&self) -> bool {
         self.0.storage.has_head_changed

@@ -3,7 +3,8 @@
 use super::{Admit, Replica, Verified};
 use crate::{Checkpoint, Digest, Frame, Instant, Keys, Message, Party, Refusal, Request, Vote};
 
-/// What the driver has to do for a frame, because it has the state and the snapshot.
+/// An action that the driver must take for a frame, because it holds the state and the snapshot.
+#[doc(alias = "action")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Errand<'a> {
     /// A client has missed its reply: send the frame of [`Replica::reply`].

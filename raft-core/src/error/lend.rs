@@ -5,7 +5,9 @@ use core::fmt;
 use super::Fault;
 use crate::types::LogIndex;
 
-/// Why a loan was refused: nothing changed, and the fetch is still open unless it says otherwise.
+/// Why entries served from storage were refused. Nothing changed, and the fetch is still open
+/// unless the variant says otherwise.
+#[doc(alias = "ServeEntriesError")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum LendError {

@@ -17,8 +17,10 @@ use crate::wire::{
     encode_open,
 };
 
-/// Who can be sent to now. A driver whose connection to a member is busy leaves it out, and what
-/// is due to it waits and gathers, while the others are served.
+/// Backpressure: which members can be sent to now. A driver leaves out a member whose connection is
+/// busy. Its messages then wait and are batched, while the others are served. This is unrelated to
+/// `Ready` in etcd.
+#[doc(alias = "backpressure")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Ready<'a> {

@@ -10,8 +10,8 @@ use crate::node::vacant::vacant;
 use crate::types::{GroupId, LogIndex};
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// Founds a new group of one: once in the life of the group. The others
-    /// [`join`](Raft::join), and are let in by [`change`](Raft::change).
+    /// Bootstraps a new group with this node as its only member. Call it once in the lifetime of
+    /// the group. The other nodes [`join`](Raft::join), and are added by [`change`](Raft::change).
     ///
     /// `seed` must differ at every start of every node (from an entropy source): the group's
     /// name, this node's incarnation and the election timeouts are drawn from it.
@@ -19,6 +19,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// # Errors
     ///
     /// [`RestoreError::WindowTooSmall`], [`RestoreError::MembersOutOfRange`].
+    #[doc(alias = "bootstrap")]
     pub fn found(config: Config, memory: B, seed: u64, now: Instant) -> Result<Self, RestoreError> {
         let mut raft = Raft::vacant(memory);
         raft.found_in(config, seed, now)?;
@@ -64,9 +65,9 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         Ok(raft)
     }
 
-    /// The place for a node, which is nobody yet, hears nobody and says nothing. A board that has little stack begins
-    /// the node in its place: [`found`](Raft::found), [`join`](Raft::join) and [`restore`](Raft::restore) make it on the stack
-    /// first.
+    /// An uninitialised node, which ignores all input and sends nothing. Firmware with little stack
+    /// initialises it in place, because [`found`](Raft::found), [`join`](Raft::join) and
+    /// [`restore`](Raft::restore) build the node on the stack first.
     ///
     /// ```
     /// # use raft_core::{Config, Raft, clocks::Instant, error::RestoreError, quorum::NodeId};
@@ -78,6 +79,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// # Ok(())
     /// # }
     /// ```
+    #[doc(alias = "uninit")]
     pub fn vacant(memory: B) -> Self {
         Raft {
             node: vacant(),
@@ -85,11 +87,13 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         }
     }
 
-    /// As [`found`](Raft::found), in the place and with the memory of this node, which is forgotten.
+    /// Bootstraps in place: as [`found`](Raft::found), but it overwrites this node and reuses its
+    /// memory.
     ///
     /// # Errors
     ///
     /// As [`found`](Raft::found). Do not use the node then.
+    #[doc(alias = "bootstrap_in")]
     pub fn found_in(
         &mut self,
         config: Config,

@@ -25,6 +25,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// # Errors
     ///
     /// [`ChangeError`]; nothing changed.
+    #[doc(alias = "propose_conf_change")]
     pub fn change(&mut self, now: Instant, changes: &[Change]) -> Result<EntryId, ChangeError> {
         let (node, memory) = self.parts();
         node.change(memory, now, changes)

@@ -9,9 +9,10 @@ use crate::message::Transmit;
 use crate::types::EntryId;
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// Lends `entries`, encoded one after the other as a [`Write`](crate::Write) holds them, that
-    /// follow the entry `prev`; the first stands right after it. The answer is the message to
-    /// send: nothing is copied, and a loan that is not sent is lost like any frame.
+    /// Serves old entries from storage to a member that lags. `entries` are encoded one after the
+    /// other, as a [`Write`](crate::Write) holds them, and the first directly follows the entry
+    /// `prev`. Returns the message to send. Nothing is copied, and a message that is not sent is
+    /// lost like any frame.
     ///
     /// What is lent must be this group's committed log. A journal of [writes](crate::Write) also holds entries that
     /// were overwritten and never committed. So keep what [`entry`](Raft::entry) shows up to an index before you
@@ -23,6 +24,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// # Errors
     ///
     /// [`LendError`]; nothing changed.
+    #[doc(alias = "serve_entries")]
     pub fn lend<'m>(
         &mut self,
         now: Instant,

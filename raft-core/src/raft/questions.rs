@@ -29,7 +29,8 @@ pub struct Status {
     pub leader: Option<NodeId>,
     /// What it knows to be committed.
     pub commit: LogIndex,
-    /// Whether it is quiet by agreement: it waits for nothing, and watches nobody.
+    /// Whether it is quiescent: it has no timer, and does not watch the leader.
+    #[doc(alias = "is_quiescent")]
     pub is_quiet: bool,
 }
 
@@ -83,8 +84,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.view().is_established()
     }
 
-    /// Whether this node is quiet by agreement, see
-    /// [`quiet_after`](crate::ConfigBuilder::quiet_after).
+    /// Whether this node is quiescent, see [`quiet_after`](crate::ConfigBuilder::quiet_after).
+    #[doc(alias = "is_quiescent")]
     pub fn is_quiet(&self) -> bool {
         self.view().is_quiet()
     }
@@ -150,8 +151,9 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.node.commit
     }
 
-    /// The last entry that was handed over by [`poll_committed`](Raft::poll_committed), or
-    /// passed over because it is the machine's own.
+    /// The applied index: the last entry that [`poll_committed`](Raft::poll_committed) returned, or
+    /// skipped because it is internal to Raft.
+    #[doc(alias = "applied")]
     pub fn delivered(&self) -> LogIndex {
         self.node.delivered
     }

@@ -9,11 +9,11 @@ use crate::node::restore::Recovered;
 use crate::types::LogIndex;
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// Goes on without the group when the majority of its voters is lost for good, machines and
-    /// storage: founds a *new group*, of which this node is the only member, with the log and the
+    /// Forces a new cluster when the majority of the voters is lost for good, machines and storage:
+    /// bootstraps a *new group*, of which this node is the only member, with the log and the
     /// snapshot that it holds. The others [`join`](Raft::join) it with empty storage. It keeps its
-    /// name and incarnation; everything of the old group is a stranger's from now on, so a majority
-    /// that comes back after all cannot commit beside the new one under the same name. It can still
+    /// name and incarnation; messages of the old group are ignored from now on, so a majority that
+    /// comes back after all cannot commit beside the new one under the same name. It can still
     /// serve clients as the old one: keep it switched off.
     ///
     /// This is the operator's decision, and no machine takes it by itself.
@@ -38,6 +38,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// # Errors
     ///
     /// [`RecoverError`]: nothing was stored.
+    #[doc(alias = "force_new_cluster")]
     pub fn recover(
         config: Config,
         recovered: Recovered<B, N>,

@@ -31,7 +31,8 @@ impl<const ANSWER_BYTES: usize> Answer<ANSWER_BYTES> {
     }
 }
 
-/// Where the answer of a fresh command goes.
+/// The slot for the answer to a fresh command.
+#[doc(alias = "slot")]
 #[derive(PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Place<'a, const ANSWER_BYTES: usize> {

@@ -117,7 +117,9 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
     /// The longest record there is.
     pub const RECORD_BYTES_MAX: usize = 24 + W * (16 + Entry::<V>::LEN_MAX);
 
-    /// Nothing: that of an acceptor that has **never** taken part. Who forgets a promise can make two values be chosen.
+    /// The empty state of an acceptor that has **never** taken part. An acceptor that forgets a
+    /// promise can cause two values to be chosen.
+    #[doc(alias = "empty")]
     #[must_use]
     pub const fn blank() -> Self {
         Self { log: Log::blank(0) }
