@@ -54,7 +54,7 @@ fn table() -> String {
     let first = MemberSet::first;
     let set = MemberSet::from_bits;
     let mut text = String::from(
-        "| system | members | in a quorum | load | survives | at 0.99 | at 0.999 |\n|---|---:|---:|---:|---:|---:|---:|\n",
+        "| system | members | quorum size | load | resilience | at 0.99 | at 0.999 |\n|---|---:|---:|---:|---:|---:|---:|\n",
     );
     let mut add = |name: &str, system: &dyn System| row(&mut text, name, system);
     add("majority", &Majority::new(first(3)));
@@ -65,8 +65,8 @@ fn table() -> String {
         &Joint::new(set(0b11100), Some(first(3))),
     );
     let pair = Sizes { read: 2, write: 4 }.among(first(5)).unwrap();
-    add("R + W > N: reads from 2", pair.read());
-    add("its writes to 4", pair.write());
+    add("R + W > N: read quorum of 2", pair.read());
+    add("R + W > N: write quorum of 4", pair.write());
     let votes = [(0, 3), (1, 1), (2, 1), (3, 1), (4, 1)];
     let votes = votes.map(|(member, votes)| (Member::new(member).unwrap(), votes));
     add(
@@ -81,7 +81,7 @@ fn table() -> String {
     let rows = [set(0b111), set(0b111_000), set(0b111_000_000)];
     let square = grid::<9>(&rows).unwrap();
     add("grid, 3 rows of 3: reads", square.read());
-    add("its writes", square.write());
+    add("grid, 3 rows of 3: writes", square.write());
     add(
         "wall, rows of 1, 2 and 3",
         &wall::<9>(&[set(1), set(0b110), set(0b111_000)]).unwrap(),
@@ -89,12 +89,15 @@ fn table() -> String {
     add("tree of 7", &tree::<7>(first(7)).unwrap());
     let rounds = fast(first(5), 3).unwrap();
     add("Fast Paxos: classic rounds", &rounds.classic());
-    add("its fast rounds", &rounds.fast());
+    add("Fast Paxos: fast rounds", &rounds.fast());
     add(
-        "one member lies, signed data",
+        "Byzantine dissemination (signed data), f = 1",
         &dissemination(first(4), 1).unwrap(),
     );
-    add("one member lies, any data", &masking(first(5), 1).unwrap());
+    add(
+        "Byzantine masking (any data), f = 1",
+        &masking(first(5), 1).unwrap(),
+    );
     add("all", &Threshold::new(first(5), 5).unwrap());
     text
 }
