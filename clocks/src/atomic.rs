@@ -1,4 +1,4 @@
-//! Clocks that several threads and interrupt handlers share.
+//! Atomic Lamport and hybrid logical clocks (HLC), shared by threads and interrupt handlers.
 //!
 //! # The problem
 //!

@@ -1,4 +1,4 @@
-//! Time as an interval in which the truth lies.
+//! TrueTime-style clocks: time as an uncertainty interval, and commit wait.
 //!
 //! # The problem
 //!

@@ -7,6 +7,7 @@ use core::cmp::Ordering;
 /// `Concurrent` does not mean "at the same time". It means that neither can have influenced the other.
 /// It is an order only in part, so [`Ordering`] has no word for the fourth case; clocks that compare like this give
 /// `None` for it where they implement [`PartialOrd`].
+#[doc(alias = "happens-before")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -1,4 +1,4 @@
-//! Stamps close to physical time that respect causes.
+//! Hybrid logical clocks (HLC): timestamps that stay close to wall time and respect causality.
 //!
 //! # The problem
 //!

@@ -1,4 +1,4 @@
-//! Causality for members that come and go, without anybody who hands out identifiers.
+//! Interval tree clocks (ITC): causality under dynamic membership, without allocating ids.
 //!
 //! # The problem
 //!
@@ -84,7 +84,7 @@ pub use events::Events;
 use tree::Tree;
 use walk::overlay;
 
-/// What a member knows, and where it may count.
+/// An interval tree clock stamp: the events that a member knows of, and the id that it owns.
 ///
 /// Not `Copy`, and to be cloned with care: of two equal stamps only one may go on.
 ///
@@ -96,6 +96,7 @@ use walk::overlay;
 /// ```compile_fail,E0080
 /// let stamp = clocks::itc::Stamp::<257>::seed();
 /// ```
+#[doc(alias("ITC", "IntervalTreeClock"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Stamp<const LEAVES: usize> {

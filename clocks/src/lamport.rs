@@ -1,4 +1,4 @@
-//! Numbers that respect causes, and a total order made of them.
+//! Lamport clocks: logical timestamps, and a total order that respects causality.
 //!
 //! # The problem
 //!
@@ -26,7 +26,7 @@ use core::fmt;
 
 use crate::{BufferTooSmall, Canonical, DecodeError};
 
-/// Counts events so that a cause always has the smaller number.
+/// A Lamport clock: it counts events so that a cause always has the smaller number.
 ///
 /// ```
 /// use clocks::lamport::{Clock, Stamp};
@@ -39,6 +39,7 @@ use crate::{BufferTooSmall, Canonical, DecodeError};
 /// assert!(sent < received);
 /// # Ok::<(), Box<dyn core::error::Error>>(())
 /// ```
+#[doc(alias("LamportClock", "logical clock"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Clock {

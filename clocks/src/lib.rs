@@ -1,18 +1,60 @@
 #![no_std]
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
-//! Order and time for programs that run on several machines: which event came first, which one can have caused which,
-//! what time it is and how wrong that may be.
+//! Logical and physical clocks for distributed systems: Lamport clocks, hybrid logical clocks
+//! (HLC), vector clocks, version vectors, interval tree clocks, TrueTime-style intervals and NTP.
 //!
-//! Nothing here reads a clock, sends or waits. The time is an argument, and what is to be sent or stored is handed out, so
-//! that the same code runs on a microcontroller, on a server and in a simulation. All memory is inside the values, all
-//! numbers are integers, and whatever travels has [one encoding](Canonical).
+//! Part of Quorate. The crate is sans-IO: the caller passes the time in and gets back what to send
+//! or store. It is `no_std`, with no allocator and no floats, and every value that is sent has one
+//! encoding, [`Canonical`].
 //!
-//! Each module is a feature of the same name, and `serde` and `defmt` go with all of them; none is on by default. What
-//! stands here at the top is always there: local time ([`Instant`], [`Duration`]), time that machines can talk about
-//! ([`WallTime`]), and what a machine needs to time itself ([`TimerTable`], [`Jitter`], [`Tick32`]).
+//! ```
+//! # #[cfg(feature = "vector")] {
+//! use clocks::{Causality, vector::Dense};
 //!
-//! The README of this crate says which clock is for what, and what each costs.
+//! // Vector clocks of two processes (feature `vector`).
+//! let (mut a, mut b) = (Dense::<2>::new(), Dense::<2>::new());
+//! a.tick(0)?;
+//! b.tick(1)?;
+//! assert_eq!(a.causality(&b), Causality::Concurrent);
+//!
+//! // Process 1 receives a message from process 0.
+//! b.observe(1, &a)?;
+//! assert_eq!(a.causality(&b), Causality::Before);
+//! # }
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # Main types
+//!
+//! | you need | use |
+//! |---|---|
+//! | a total order that respects causality | [`lamport::Clock`] |
+//! | the same, close to wall time (HLC) | [`hybrid::Clock`], [`hybrid::Persisted`] |
+//! | to decide happens-before | [`vector::Dense`], [`vector::Sparse`], [`itc::Stamp`] |
+//! | conflict detection between replicas | [`version::VersionVector`], [`version::Siblings`] |
+//! | an uncertainty interval and commit wait | [`bounded::Clock`] |
+//! | an NTP client | [`sync::synchroniser::Synchroniser`] |
+//! | a clock shared by threads and interrupts | [`atomic::AtomicHlc`], [`atomic::AtomicLamport`] |
+//! | space-time diagrams | [`trace::Recorder`] |
+//! | monotonic time and wall time | [`Instant`], [`Duration`], [`WallTime`] |
+//! | timers, jitter, a wrapping hardware counter | [`TimerTable`], [`Jitter`], [`Tick32`] |
+//!
+//! # Features
+//!
+//! None is on by default.
+//!
+//! - `lamport`, `hybrid`, `vector`, `version`, `itc`, `bounded`, `sync`, `atomic`, `trace`: the
+//!   module of that name.
+//! - `serde`: `Serialize` and `Deserialize`.
+//! - `defmt`: `defmt::Format`, for logging on microcontrollers.
+//!
+//! # Limits
+//!
+//! Timestamps and NTP packets are not authenticated. A replica that is wiped or restored from a
+//! backup must take a new id. After one clock reading far in the future, [`hybrid::Persisted`],
+//! [`bounded::Clock`] and the NTP client do not recover by themselves; the README says what to do
+//! for each.
 
 mod canonical;
 mod causality;

@@ -1,4 +1,4 @@
-//! Finding out what time it is by asking others.
+//! Clock synchronisation: NTP, PTP, Cristian's algorithm and the Berkeley algorithm.
 //!
 //! # The problem
 //!

@@ -1,4 +1,4 @@
-//! What happened where, and what knew of what: recorded, drawn and exported.
+//! Causal traces: events with vector timestamps, as text, SVG space-time diagrams or ShiViz logs.
 //!
 //! # The problem
 //!

@@ -1,4 +1,4 @@
-//! Who knew of what: exact causality for processes that know each other.
+//! Vector clocks (dense, sparse, differential, matrix and Bloom) for the happens-before relation.
 //!
 //! # The problem
 //!
@@ -85,7 +85,9 @@ use core::fmt;
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum TickError {
-    /// The vector has no place for this process: the caller's mistake, or a group larger than planned for.
+    /// The vector has no slot for this process: the caller's mistake, or a group larger than
+    /// planned for.
+    #[doc(alias = "NoSlot")]
     NoPlace,
     /// The process has had 2^64 - 1 events, or somebody claimed so. Only a new process can go on.
     Exhausted,
@@ -106,7 +108,9 @@ impl core::error::Error for TickError {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ObserveError {
-    /// As [`TickError::NoPlace`], for this process or for one that the message knows of.
+    /// As [`TickError::NoPlace`]: there is no slot for this process, or for one that the message
+    /// knows of.
+    #[doc(alias = "NoSlot")]
     NoPlace,
     /// As [`TickError::Exhausted`].
     Exhausted,

@@ -1,4 +1,4 @@
-//! Which replica has seen which change: versions, conflicts and what is still missing.
+//! Version vectors and dotted version vectors: detecting conflicts and missing updates.
 //!
 //! # The problem
 //!

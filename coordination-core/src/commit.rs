@@ -1,4 +1,4 @@
-//! Atomic commit: what several machines did together counts everywhere, or nowhere.
+//! Two-phase commit (2PC): a transaction commits at all of its participants or at none.
 //!
 //! # The problem
 //!
@@ -85,7 +85,10 @@ pub enum Presumption {
     Nothing,
     /// It was aborted. The usual choice: what fails or only reads costs no write.
     Abort,
-    /// It was committed. Saves the acknowledgements where nearly everything is committed, for a write more at the beginning.
+    /// It was committed. Saves the acknowledgements where nearly everything is committed, for one
+    /// more write at the beginning. **It can commit at one participant and abort at another**,
+    /// after a crash that follows a "no" vote or when a `Prepare` overtakes the work. Use `Abort`
+    /// instead.
     Commit,
 }
 

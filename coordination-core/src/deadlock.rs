@@ -1,4 +1,4 @@
-//! Deadlocks: processes that wait for each other in a circle, over several machines.
+//! Distributed deadlock prevention (wait-die, wound-wait) and detection (Chandy-Misra-Haas).
 //!
 //! # Prevention
 //!

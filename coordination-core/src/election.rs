@@ -1,4 +1,5 @@
-//! Elections as the textbooks have them: the member with the highest number leads. **Two lead as soon as the network is divided.**
+//! Leader election with the bully and ring algorithms: the member with the highest number leads.
+//! **A network partition produces two leaders.**
 //!
 //! [`Bully`] asks everybody above itself `[GarciaMolina82]`, [`Ring`] passes a message round `[Chang79]`. Both take a member that does not
 //! answer for dead. If only the link to it is cut, it takes the others for dead as well, and each side has a leader. No timeout cures that,

@@ -1,4 +1,4 @@
-//! The guard at a resource: it refuses writes of those that had the lock before the present holder.
+//! Fencing tokens: a guard at the resource rejects writes from earlier holders of a lock.
 //!
 //! # The problem
 //!
@@ -31,7 +31,9 @@
 use core::fmt;
 use core::num::NonZeroU64;
 
-/// The number of a grant: later grants have greater ones. Send it along with whatever is done under the lock.
+/// A fencing token: later grants have greater ones. Send it with every request that is made under
+/// the lock.
+#[doc(alias("FencingToken", "sequencer"))]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
@@ -94,7 +96,8 @@ pub struct Mark {
 }
 
 impl Mark {
-    /// That of a resource that nobody has used under a lock yet.
+    /// The empty mark, of a resource that has never been used under a lock.
+    #[doc(alias = "empty")]
     pub const BLANK: Self = Self {
         latest: None,
         exclusive: None,

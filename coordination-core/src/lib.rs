@@ -1,12 +1,59 @@
 #![no_std]
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
-//! Who may act, and all or nothing: locks with fencing, elections, atomic commit, sagas and deadlocks, as state machines.
+//! Distributed locks with leases and fencing tokens, leader election, two-phase commit, Paxos
+//! Commit, sagas and deadlock detection, as sans-IO state machines.
 //!
-//! Nothing here reads a clock, sends, stores or waits. The time is an argument, and what is to be sent or stored is handed out, so that the
-//! same code runs on a microcontroller, on a server and in a simulation. All memory is inside the values.
+//! Part of Quorate. The caller passes the time in and gets messages and records back. The crate is
+//! `no_std`, with no allocator and no floats.
 //!
-//! Each module is a feature of the same name; none is on by default. The README of this crate says which one is for what.
+//! ```
+//! # #[cfg(feature = "lock")] {
+//! use coordination_core::lock::{Mode, Owner, Stamp, Standing, Table};
+//! use coordination_core::{Duration, Instant};
+//!
+//! // Each replica applies the same commands from a replicated log (feature `lock`).
+//! let mut table = Table::<&str, 8>::new();
+//! table.handle_time(Stamp { term: 1, at: Instant::ZERO });
+//! let lease = Duration::from_secs(10);
+//! let first = table.acquire("file", Owner(1), Mode::Exclusive, lease)?;
+//! let second = table.acquire("file", Owner(2), Mode::Exclusive, lease)?;
+//! assert!(matches!(first, Standing::Granted(_)));
+//! assert_eq!(second, Standing::Waits);
+//! # }
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # Main types
+//!
+//! | you need | use |
+//! |---|---|
+//! | a lock, a semaphore or leader election on a log | [`lock::Table`], [`lock::Lease`] |
+//! | to reject writers that have lost their lock | [`fence::Fence`], [`fence::Token`] |
+//! | leader election without a log | [`election::Bully`], [`election::Ring`] |
+//! | two-phase commit (2PC) | [`commit::Coordinator`], [`commit::Participant`] |
+//! | non-blocking atomic commit | [`commit::paxos::Coordinator`] |
+//! | a saga | [`saga::Saga`], [`saga::choreography::Station`] |
+//! | deadlock prevention or detection | [`deadlock::wait_die`], [`deadlock::Detector`] |
+//!
+//! # Features
+//!
+//! None is on by default.
+//!
+//! - `lock`, `fence`, `election`, `commit`, `saga`, `deadlock`: the module of that name.
+//! - `paxos`: [`commit::paxos`].
+//! - `serde`: `Serialize` and `Deserialize`.
+//! - `defmt`: `defmt::Format`, for logging on microcontrollers.
+//!
+//! # Limits
+//!
+//! - [`commit::Presumption::Commit`] can commit at one participant and abort at another. Use one of
+//!   the other presumptions, or Paxos Commit.
+//! - A lock protects a resource only together with a fence. Only the leader of the log may stamp a
+//!   lock command, and a lease may be made only from the reply to `acquire` or `renew`.
+//! - Three-phase commit and both elections are unsafe under a network partition.
+//!
+//! The README has the full list.
 
 #[cfg(feature = "commit")]
 pub mod commit;

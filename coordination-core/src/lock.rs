@@ -1,4 +1,4 @@
-//! Locks that are lent: a table of them, as the state of any replicated log.
+//! Distributed locks and semaphores with leases, as the state machine of any replicated log.
 //!
 //! # The problem
 //!
@@ -110,13 +110,15 @@ pub struct Grant<K> {
     pub time: Duration,
 }
 
-/// How a claim stands.
+/// The status of a claim on a lock.
+#[doc(alias = "status")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "the lock may not be granted yet"]
 pub enum Standing<K> {
-    /// It is granted. Make a [`Lease`] of it.
+    /// The lock is granted. Make a [`Lease`] of the grant only if it answers [`Table::acquire`]:
+    /// its time is the full duration, not what is left.
     Granted(Grant<K>),
     /// Others are before it. Acquire it again before the time of the claim is over, to keep the place.
     Waits,
@@ -211,6 +213,7 @@ impl<K: Copy + Eq> Claim<K> {
 /// assert!(table.renew(first.token).is_err());
 /// # Ok::<(), coordination_core::lock::AcquireError>(())
 /// ```
+#[doc(alias("LockManager", "mutex", "semaphore"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -353,7 +356,8 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         Some(self.latest.at.saturating_add(left))
     }
 
-    /// How a claim stands, if there is one.
+    /// The status of a claim, if there is one.
+    #[doc(alias = "status")]
     #[must_use]
     pub fn standing(&self, lock: K, owner: Owner) -> Option<Standing<K>> {
         let claim = self.claims.iter().find(|it| it.is_of(lock, owner))?;

@@ -1,4 +1,4 @@
-//! Sagas: a chain of steps in different services, each with a step that takes it back.
+//! Sagas: a sequence of steps in different services, each with a compensating action.
 //!
 //! # The problem
 //!
@@ -93,7 +93,7 @@ impl fmt::Display for NotStuck {
 
 impl core::error::Error for NotStuck {}
 
-/// A saga of which one process takes care.
+/// An orchestrated saga, which one process drives.
 ///
 /// ```
 /// use coordination_core::saga::{Outcome, Saga, State, Task};
@@ -117,6 +117,7 @@ impl core::error::Error for NotStuck {}
 /// assert_eq!(saga.state(), Some(State::Undone));
 /// assert_eq!(done[2..], [Task::Act(2), Task::Compensate(2), Task::Compensate(1), Task::Compensate(0)]);
 /// ```
+#[doc(alias = "orchestrator")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Saga {

@@ -1,4 +1,4 @@
-//! A table that follows a log of changes, with the least memory for its speed.
+//! AnchorHash: consistent hashing in little memory, for membership that follows a log.
 //!
 //! # The problem
 //!
@@ -40,7 +40,9 @@ use core::hint::select_unpredictable;
 use crate::bits::{halves, part};
 use crate::{Identifier, Key, Placement, Refused, basis, hash, list};
 
-/// The memory for one place. Lend as many as there will ever be nodes at the same time, with some to spare.
+/// The memory for one bucket. Provide as many as there will ever be nodes at the same time, with
+/// some to spare.
+#[doc(alias("bucket", "slot"))]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Place<I> {
@@ -90,7 +92,7 @@ pub enum Applied {
     Before,
 }
 
-/// Nodes that come and go as a log says.
+/// AnchorHash over nodes that join and leave in the order of a log.
 ///
 /// ```
 /// use hashring::{Key, Placement, Refused};
@@ -110,6 +112,7 @@ pub enum Applied {
 /// assert_eq!(nodes.owner(key), owner);
 /// # Ok::<(), Refused<u8>>(())
 /// ```
+#[doc(alias = "AnchorHash")]
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Anchor<I, M> {

@@ -1,4 +1,4 @@
-//! Which node gets the next request.
+//! Load balancing: round robin, least connections, latency, power of two choices, bounded loads.
 //!
 //! # The problem
 //!

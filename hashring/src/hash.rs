@@ -1,4 +1,4 @@
-//! Named hash functions that never change.
+//! Stable hash functions: xxHash64, SipHash-2-4, FNV-1a and CRC-32.
 //!
 //! # The problem
 //!

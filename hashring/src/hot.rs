@@ -1,4 +1,4 @@
-//! Keys that too many ask for: finding them, and spreading them.
+//! Hot-key detection with Space-Saving (heavy hitters), and spreading a hot key over several nodes.
 //!
 //! # The problem
 //!
@@ -56,6 +56,7 @@ const NONE: u16 = u16::MAX;
 /// // Half of all requests are for one key. That is the work of five nodes out of ten, and eight share it.
 /// assert_eq!(requests.width(hottest.key, 10, 1), 8);
 /// ```
+#[doc(alias("SpaceSaving", "heavy hitters", "TopK"))]
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct HotKeys<const N: usize> {

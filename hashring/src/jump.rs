@@ -1,4 +1,4 @@
-//! Nodes numbered without gaps: no memory at all.
+//! Jump consistent hashing and JumpBackHash, for consecutively numbered shards.
 //!
 //! # The problem
 //!

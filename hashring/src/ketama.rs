@@ -1,4 +1,4 @@
-//! Rings that other programs compute as well.
+//! Ketama hash rings that are compatible with nginx, libmemcached and twemproxy.
 //!
 //! # The problem
 //!

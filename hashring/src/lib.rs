@@ -1,7 +1,60 @@
 #![no_std]
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
-#![doc = include_str!("../README.md")]
+//! Consistent hashing, sharding and load balancing: a hash ring with virtual nodes, rendezvous,
+//! Maglev, jump and ketama hashing, replica placement and rebalancing plans.
+//!
+//! Part of Quorate. The crate is `no_std`, with no allocator, no I/O and no panics. It uses
+//! integers and fixed hash functions, so every platform computes the same owner for a key.
+//!
+//! ```
+//! use hashring::{Key, Placement, Rendezvous};
+//!
+//! let three = Rendezvous::new([1_u8, 2, 3])?;
+//! let four = Rendezvous::new([1_u8, 2, 3, 4])?;
+//!
+//! // When node 4 joins, a key either stays where it is or moves to node 4.
+//! let key = Key::of(b"user:42");
+//! assert!([three.owner(key), 4].contains(&four.owner(key)));
+//! # Ok::<(), hashring::Refused<u8>>(())
+//! ```
+//!
+//! # Main types
+//!
+//! A [`Placement`] maps a hashed [`Key`] to the node that owns it.
+//!
+//! | you need | use |
+//! |---|---|
+//! | a placement for up to about 30 nodes | [`Rendezvous`], [`WeightedRendezvous`] |
+//! | more nodes, or data that is copied by range | [`Ring`] |
+//! | a lookup in one table read | [`Maglev`], [`Partitions`] |
+//! | numbered shards | [`JumpBack`] |
+//! | membership that follows a replicated log | [`Anchor`] |
+//! | the ring of nginx or libmemcached | [`ketama::Ring`] |
+//! | range sharding of ordered keys | [`Shards`] |
+//! | zone- and rack-aware replicas | [`Candidates`] |
+//! | to rebalance data online | [`Plan`], [`Migration`] |
+//! | hot-key detection | [`HotKeys`] |
+//! | load balancing of requests | [`Balancer`] |
+//!
+//! # Features
+//!
+//! None is on by default.
+//!
+//! - `serde`: `Serialize` and `Deserialize`.
+//! - `defmt`: `defmt::Format`, for logging on microcontrollers.
+//!
+//! # Limits
+//!
+//! The crate does not detect failures, agree on membership or copy data. A placement whose
+//! [`Basis`] is [`basis::History`] depends on the order of changes, so it is unsafe with gossip.
+//! [`ketama`] matches only the programs that it names, not spymemcached or uhashring. Hash keys
+//! from untrusted clients with [`hash::sip24`].
+
+/// The examples of the README run as doctests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
 
 // What all others rest on.
 mod bits;

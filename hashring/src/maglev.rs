@@ -1,4 +1,4 @@
-//! A table with one look for each key, in which every node has its share to the hundredth.
+//! Maglev hashing: one table read per key, with every node's share within about 1 %.
 //!
 //! # The problem
 //!

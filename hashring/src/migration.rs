@@ -1,4 +1,4 @@
-//! Moving the data of a sharded database to new owners while clients go on reading and writing.
+//! Online migration (resharding): moving key ranges while clients keep reading and writing.
 //!
 //! # The problem
 //!
@@ -143,6 +143,7 @@ pub struct Pace {
 /// assert_eq!(migration.route(Key::at(u32::MAX)), Route::One(3));
 /// assert_eq!(now, Duration::from_millis(500)); // The second piece had to wait for the first.
 /// ```
+#[doc(alias = "resharding")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Migration<Old: Ranged, New, const W: usize, const K: usize = 1> {
@@ -223,8 +224,9 @@ where
         }
     }
 
-    /// The next piece to copy, if there is one and it is time. From now on its keys have two owners: follow the
-    /// [rules](self#the-guarantee), then copy, then report.
+    /// The next chunk to copy, if there is one and it is due. From now on its keys have two owners:
+    /// follow the [rules](self#the-guarantee), then copy, then report.
+    #[doc(alias = "poll_chunk")]
     pub fn poll_piece(&mut self, now: Duration) -> Option<Move<Old::Node>> {
         self.now = self.now.max(now);
         if self.paid > self.now {

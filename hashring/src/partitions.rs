@@ -1,4 +1,4 @@
-//! A fixed number of parts, each with an owner that can be looked up, and none with more than its share.
+//! Fixed partitions (hash slots) in an explicit owner table, optionally with bounded loads.
 //!
 //! # The problem
 //!
@@ -76,6 +76,7 @@ use bound::Room;
 /// assert_eq!(table.owner(key), 3);
 /// # Ok::<(), hashring::Refused<u8>>(())
 /// ```
+#[doc(alias("hash slots", "vbuckets"))]
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Partitions<I, M, B = basis::Members> {

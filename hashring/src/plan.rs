@@ -1,4 +1,4 @@
-//! What has to move when nodes join or leave: which range of keys, from whom, to whom.
+//! Rebalancing plans: the key ranges that move when nodes join or leave, and between which nodes.
 //!
 //! # The problem
 //!
@@ -90,6 +90,7 @@ pub struct Move<I> {
 /// println!("that is {} of 5 million keys", plan.moved().of(5_000_000));
 /// # Ok::<(), hashring::Refused<u8>>(())
 /// ```
+#[doc(alias = "rebalance")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Plan<Old, New, const K: usize = 1> {

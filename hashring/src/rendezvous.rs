@@ -1,4 +1,5 @@
-//! Every node bids for the key, and the highest bid wins.
+//! Rendezvous hashing (highest random weight, HRW): the node with the highest score, or bid, owns
+//! the key.
 //!
 //! # The problem
 //!
@@ -35,7 +36,7 @@ pub use weighted::WeightedRendezvous;
 use crate::list::first_of;
 use crate::{Identifier, Key, Placement, Refused, basis, hash};
 
-/// Equal nodes; the one with the highest bid has the key.
+/// Rendezvous (HRW) hashing over equal nodes: the node with the highest bid owns the key.
 ///
 /// A change is a new value over a changed list. Only keys of a node that went, or that a new one wins, have another owner then.
 /// Answers do not depend on the order of the list; `==` does.
@@ -54,6 +55,7 @@ use crate::{Identifier, Key, Placement, Refused, basis, hash};
 /// assert_eq!(offers.next(), Some(Rendezvous::new(others)?.owner(key)));
 /// # Ok::<(), Refused<u8>>(())
 /// ```
+#[doc(alias = "HRW")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Rendezvous<I, M> {

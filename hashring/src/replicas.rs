@@ -1,4 +1,4 @@
-//! Several owners of a key, apart from each other.
+//! Zone- and rack-aware replica placement: preference lists, with fallbacks for hinted handoff.
 //!
 //! # The problem
 //!
@@ -62,6 +62,7 @@ const AHEAD: usize = 16;
 /// candidates.acting(preferred, |node| node != 21, &mut acting);
 /// assert_eq!(acting, [Some(11), Some(22), Some(31)]);
 /// ```
+#[doc(alias = "preference list")]
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Candidates<'a, P, F> {

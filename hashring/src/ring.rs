@@ -1,4 +1,4 @@
-//! Nodes and keys on a circle: a key belongs to the next node.
+//! Consistent hashing on a ring with virtual nodes, which are called points here.
 //!
 //! # The problem
 //!
@@ -47,7 +47,7 @@ pub use point::Point;
 use point::Positions;
 use table::Table;
 
-/// Nodes on a circle, in the memory `M`: an array, a `Vec`, or a slice that is lent.
+/// A consistent-hashing ring in the memory `M`: an array, a `Vec` or a borrowed slice.
 ///
 /// Two rings are equal if they have the same nodes with the same weights and the same number of points for each share, whatever
 /// happened before. All machines that share keys need the same number.
@@ -73,6 +73,7 @@ use table::Table;
 /// assert_eq!(ring.owner(key), owner);
 /// # Ok::<(), hashring::Refused<u8>>(())
 /// ```
+#[doc(alias("HashRing", "consistent hashing"))]
 #[derive(Clone, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Ring<I, M>

@@ -1,4 +1,4 @@
-//! Ranges of keys in their own order, which can be split and merged.
+//! Range sharding: ranges of ordered keys that can be split and merged.
 //!
 //! # The problem
 //!

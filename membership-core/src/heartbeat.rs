@@ -1,4 +1,4 @@
-//! A deadline for each heartbeat, from a quality that is stated beforehand.
+//! A heartbeat failure detector that is configured by its quality of service (Chen et al.).
 //!
 //! # The problem
 //!
@@ -127,7 +127,7 @@ const fn recurrence(parts: u64, interval: u64, variance: u64, lost_ppm: u32) -> 
     between
 }
 
-/// Says until when the next heartbeat of one sender has to come.
+/// A failure detector that gives the deadline for the next heartbeat of one sender.
 ///
 /// The sender numbers its heartbeats. All times are those of the receiver; give it times of [`Awake`](crate::Awake), or a pause here
 /// looks like a silence there.
@@ -145,6 +145,7 @@ const fn recurrence(parts: u64, interval: u64, variance: u64, lost_ppm: u32) -> 
 /// monitor.handle_heartbeat(at(260), 9);
 /// assert_eq!(monitor.deadline(), at(220 + 5 + 100 + 150));
 /// ```
+#[doc(alias = "FailureDetector")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Monitor {

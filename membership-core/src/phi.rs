@@ -1,4 +1,4 @@
-//! How suspicious a silence is, as a number that grows: phi accrual.
+//! The phi accrual failure detector: a suspicion level that grows while heartbeats are missing.
 //!
 //! # The problem
 //!
@@ -8,9 +8,10 @@
 //! # The idea
 //!
 //! The intervals between heartbeats are learned. Φ is the negative decimal logarithm of the chance that a heartbeat comes still
-//! later than this one, if intervals are normally distributed `[Hayashibara04]`: Φ = 8 is wrong once in 10^8 heartbeats, as far as
-//! they are. A loop that sleeps does not want to ask again and again, so there is the inverse too: [`Monitor::deadline`] says
-//! when Φ reaches a threshold.
+//! later than this one, if intervals are normally distributed `[Hayashibara04]`. Nominally, Φ = 8
+//! is wrong once in 10^8 heartbeats; here it is about 5 times in 10^7 even for such intervals. A
+//! loop that sleeps does not want to ask again and again, so there is the inverse too:
+//! [`Monitor::deadline`] says when Φ reaches a threshold.
 //!
 //! Above the mean, Φ differs from the logarithm by at most 0.01; below the mean it is 0. It ends at [`Phi::MAX`], which is
 //! 50.435, and stays there.
@@ -51,7 +52,8 @@ const CURVE_END: u32 = 15;
 /// A standard deviation is divided by with so many bits, so that 32 are enough for all.
 const PRECISION: u32 = 18;
 
-/// How suspicious a silence is: 1 is wrong in one case of 10, 8 in one of 10^8.
+/// A suspicion level: nominally, 1 is a false positive in one case of 10, and 8 in one of 10^8. At
+/// high levels the real rate is higher; see the [module](self).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -143,7 +145,7 @@ impl Config {
     }
 }
 
-/// Learns how regular the heartbeats of one sender are.
+/// A phi accrual failure detector, which learns how regular the heartbeats of one sender are.
 ///
 /// All times are those of the receiver. Give it times of [`Awake`](crate::Awake), or a pause here looks like a silence there.
 ///
@@ -164,6 +166,7 @@ impl Config {
 /// assert!(monitor.phi(doubtful) >= Phi::new(8));
 /// assert!(monitor.phi(doubtful.saturating_sub(Duration::from_micros(1))) < Phi::new(8));
 /// ```
+#[doc(alias = "PhiAccrualFailureDetector")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Monitor {

@@ -1,4 +1,4 @@
-//! Who is in the group, known by everybody, at the same price for each member however many there are: SWIM with Lifeguard.
+//! SWIM gossip membership with Lifeguard, at a cost per member that does not grow with the group.
 //!
 //! # The problem
 //!

@@ -1,4 +1,4 @@
-//! What a quorum system is worth: how many failures it survives, how often it can decide, how much work it spreads.
+//! Analysis of quorum systems: resilience, availability, load, optimal strategies and latency.
 //!
 //! # The problem
 //!

@@ -1,4 +1,4 @@
-//! Any rule for which sets of members suffice, as a small program.
+//! Quorum expressions: any quorum system as nested, weighted thresholds.
 //!
 //! # The problem
 //!
@@ -79,6 +79,7 @@ use crate::{Member, MemberSet, Outcome, System, WideSet};
 ///
 /// Its text is what a person would write: `2 of {0, 1, 2} and 2 of {3, 4, 5}`. With weights it is
 /// `4 of {0*3, 2*2, 1}`, where member 0 counts three times.
+#[doc(alias = "QuorumSet")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Expression<const STEPS: usize, const WORDS: usize = 1> {

@@ -1,4 +1,4 @@
-//! Whether two decisions always have a member in common, and if not, the two quorums that prove it.
+//! Quorum intersection checks, which return a counterexample when they fail.
 //!
 //! # The problem
 //!

@@ -16,7 +16,7 @@
 
 use crate::{Majority, Member, MemberSet, Outcome};
 
-/// A configuration, or the transition between two.
+/// A joint-consensus configuration: one majority, or two during a membership change.
 ///
 /// ```
 /// use quorum::{Joint, MemberSet};
@@ -31,6 +31,7 @@ use crate::{Majority, Member, MemberSet, Outcome};
 /// // Two of each.
 /// assert!(change.is_quorum(MemberSet::from_bits(0b01101)));
 /// ```
+#[doc(alias("JointConfig", "joint consensus"))]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -46,6 +46,7 @@ const SIZE_MAX: usize = Member::COUNT_MAX / 2 + 1;
 /// let matched = [9, 4, 7, 7, 2];
 /// assert_eq!(voters.committed(|member| matched.get(member.index()).copied().unwrap_or(0)), 7);
 /// ```
+#[doc(alias = "MajorityConfig")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]

@@ -1,6 +1,6 @@
 //! The state of a vote.
 
-/// What a vote has come to, from the answers so far.
+/// The result of a vote, from the responses so far.
 ///
 /// `Won` and `Lost` are final as long as answers are only added: see [`Majority::outcome`](crate::Majority::outcome)
 /// for what happens to a member that answers both ways.
@@ -13,6 +13,7 @@
 /// assert_eq!(voters.outcome(MemberSet::first(2), MemberSet::EMPTY), Outcome::Won);
 /// assert_eq!(voters.outcome(MemberSet::EMPTY, MemberSet::first(2)), Outcome::Lost);
 /// ```
+#[doc(alias = "VoteResult")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

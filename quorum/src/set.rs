@@ -30,6 +30,7 @@ use crate::Member;
 /// let missing = MemberSet::first(3) - acked;
 /// assert_eq!(missing.iter().map(Member::index).collect::<Vec<_>>(), [0, 2]);
 /// ```
+#[doc(alias = "bitset")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]

@@ -15,10 +15,11 @@ use crate::set::next_subset;
 use crate::systems::Threshold;
 use crate::{Joint, Majority, Member, MemberSet, Outcome};
 
-/// Which sets of members suffice to decide.
+/// A quorum system: which sets of members suffice to decide.
 ///
 /// An implementation must be *monotone*: who adds members to a quorum still has one. It should answer in a nanosecond or
 /// so, because the analyses ask it for every set there is.
+#[doc(alias("QuorumSystem", "coterie"))]
 pub trait System {
     /// Everybody whose answer can count.
     fn members(&self) -> MemberSet;

@@ -1,4 +1,4 @@
-//! Quorum systems of the literature, ready to use.
+//! Threshold, flexible, Fast Paxos, Byzantine, weighted, hierarchical, grid and tree quorums.
 //!
 //! # The problem
 //!

@@ -1,4 +1,4 @@
-//! Causal order: no member sees an answer before its question.
+//! Causal broadcast and session guarantees (causal consistency, read-your-writes).
 //!
 //! [`Broadcast`] delivers every message to every member, once, and after all that its sender had delivered. [`Session`] gives one
 //! client that view while it moves between members. Neither needs a leader or a quorum, and neither orders concurrent messages.
@@ -127,7 +127,9 @@ impl<T: fmt::Debug> core::error::Error for Full<T> {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refused {
-    /// The member is not below `MEMBERS`, was excluded, or is this one itself. Check the numbering.
+    /// A non-member: the index is not below `MEMBERS`, was excluded, or is this member's own. Check
+    /// the numbering.
+    #[doc(alias = "NonMember")]
     Stranger,
     /// The message lies beyond the window. This member was excluded, or the group does not agree on `WINDOW`.
     Beyond,

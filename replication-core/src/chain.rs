@@ -1,4 +1,4 @@
-//! A primary and its backups as a chain: `f + 1` copies survive `f` failures, and every member answers reads.
+//! Chain replication (CRAQ): `f + 1` replicas survive `f` crashes, and every member serves reads.
 //!
 //! # The idea
 //!
@@ -61,7 +61,9 @@ pub struct Config {
     pub lease: Duration,
     /// By how many millionths a clock may run fast or slow.
     pub drift: u32,
-    /// A number that differs at each start, so that a lease for an earlier life does not count.
+    /// The incarnation: a number that differs at each start, so that a lease that was granted
+    /// before a restart does not count.
+    #[doc(alias = "incarnation")]
     pub life: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Values that every replica may change at any time, and that still end up equal everywhere (CRDTs).
+//! Conflict-free replicated data types (CRDTs): counters, registers, flags, sets and a map.
 //!
 //! # The problem
 //!
@@ -89,6 +89,7 @@ use crate::Member;
 ///
 /// Send whole states and [`join`](Crdt::join) them, or send deltas `[Almeida18]`: keep a copy of the state that a peer has
 /// acknowledged, and send what has happened [`since`](Crdt::since). If the peer reports a [`Gap`], send the whole state.
+#[doc(alias("CvRDT", "merge"))]
 pub trait Crdt {
     /// The difference between two states. With `serde` its size follows the changes, plus a few bytes for each replica.
     type Delta;
@@ -126,7 +127,9 @@ impl core::error::Error for Gap {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ChangeError {
-    /// The caller named a member whose index is not below `N`. Use a type with a larger `N`.
+    /// There is no slot for this member, because its index is not below `N`. Use a type with a
+    /// larger `N`.
+    #[doc(alias = "NoSlot")]
     NoPlace,
     /// This replica already holds `Q` entries. Remove one of them, make the change on another replica, or use a larger `Q`.
     Quota,

@@ -1,12 +1,55 @@
 #![no_std]
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
-//! Copies that agree, now or later: quorum registers, CRDTs, reconciliation, chain replication and causal order.
+//! Replication without a consensus log, as sans-IO state machines: CRDTs, anti-entropy, quorum
+//! registers (ABD and Dynamo-style), chain replication and causal broadcast.
 //!
-//! Nothing here reads a clock, sends, stores or waits. The time is an argument, and what is to be sent or stored is handed out, so that the
-//! same code runs on a microcontroller, on a server and in a simulation. All memory is inside the values, or lent by the caller.
+//! Part of Quorate. The caller passes the time in and gets messages and records back. The crate is
+//! `no_std` and needs no allocator.
 //!
-//! Each module is a feature of the same name; none is on by default. The README of this crate says which one is for what.
+//! ```
+//! # #[cfg(feature = "crdt")] {
+//! use replication_core::Member;
+//! use replication_core::crdt::{Counter, Crdt};
+//!
+//! // Two replicas update a PN-Counter concurrently, then merge (feature `crdt`).
+//! let (mut a, mut b) = (Counter::<2>::new(), Counter::<2>::new());
+//! a.add(Member::FIRST, 5)?;
+//! b.add(Member::new(1).unwrap(), -2)?;
+//! a.join(&b);
+//! assert_eq!(a.value(), 3);
+//! # }
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # Main types
+//!
+//! | you need | use |
+//! |---|---|
+//! | writes at any replica, merged automatically | [`crdt::Crdt`] and the types in [`crdt`] |
+//! | anti-entropy between two stores | [`reconcile::Session`], [`reconcile::Tree`] |
+//! | a linearizable register (ABD) | [`quorum_register::Client`], [`quorum_register::Replica`] |
+//! | sloppy quorums and hinted handoff | [`quorum_register::sloppy`] |
+//! | chain replication (CRAQ) | [`chain::Node`], [`chain::View`] |
+//! | causal delivery and session guarantees | [`causal::Broadcast`], [`causal::Session`] |
+//!
+//! # Features
+//!
+//! None is on by default.
+//!
+//! - `crdt`, `reconcile`, `quorum_register`, `chain`, `causal`: the module of that name.
+//! - `serde`: `Serialize` and `Deserialize`.
+//! - `defmt`: `defmt::Format`, for logging on microcontrollers.
+//!
+//! # Limits
+//!
+//! - Memory is fixed, with at most 64 replicas, and peers are trusted.
+//! - Lost or rolled-back storage is not reliably detected. Give such a CRDT or register replica a
+//!   new index. Remove such a chain member before it starts again, or it can serve stale reads.
+//! - [`crdt::RemoveWins`] refuses a removal when its quota is full, and the element stays.
+//! - A chain has no minimum length, so removals can leave a single copy.
+//!
+//! The README has the full list.
 
 #[cfg(feature = "causal")]
 pub mod causal;

@@ -1,4 +1,4 @@
-//! One value on several members, read and written through quorums, without a leader and without a log.
+//! The ABD register: linearizable quorum reads and writes of one value, without a leader or a log.
 //!
 //! # The problem
 //!

@@ -1,4 +1,5 @@
-//! Finds the keys in which two sorted stores differ, with traffic that follows the difference and not the size (anti-entropy).
+//! Anti-entropy by range-based set reconciliation: finds the keys in which two sorted stores
+//! differ, with traffic that depends on the difference rather than on their size.
 //!
 //! # The problem
 //!

@@ -1,4 +1,4 @@
-//! A breaker and a bucket that threads and interrupt handlers share.
+//! An atomic circuit breaker and token bucket, shared by threads and interrupt handlers.
 //!
 //! They follow the same rules as [`Breaker`](crate::Breaker) and [`Bucket`](crate::Bucket), whose state is one number, and replace it
 //! in one step. Nobody waits for anybody: an attempt is repeated only because somebody else succeeded. The storage is that of

@@ -1,4 +1,4 @@
-//! A circuit breaker: after too many failures nobody calls for a while, and then one call tries whether it works again.
+//! A circuit breaker: it opens after too many failures, and later admits one half-open probe.
 //!
 //! # The problem
 //!
@@ -64,7 +64,7 @@ impl Default for Rules {
     }
 }
 
-/// Whether to call.
+/// A circuit breaker, which decides whether a call may go ahead.
 ///
 /// ```
 /// use resilience_core::breaker::{Breaker, Open, Rules};
@@ -86,6 +86,7 @@ impl Default for Rules {
 /// assert!(breaker.admit(now, &RULES).is_ok());
 /// # Ok::<(), Open>(())
 /// ```
+#[doc(alias = "CircuitBreaker")]
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct Breaker(u64);
 

@@ -1,4 +1,4 @@
-//! A bulkhead: so many calls at a time, so that one slow service does not take everything.
+//! A bulkhead: a concurrency limit that keeps one slow service from using up all resources.
 //!
 //! # The problem
 //!
@@ -25,7 +25,7 @@ use crate::{Deadline, Duration};
 /// How often a place was taken.
 const TURN: u64 = (1 << REST_BITS) - 1;
 
-/// Room for `PLACES` calls at a time.
+/// A concurrency limit of `PLACES` calls in flight.
 ///
 /// ```
 /// use resilience_core::{Bulkhead, Deadline, Duration, Instant};
@@ -39,6 +39,7 @@ const TURN: u64 = (1 << REST_BITS) - 1;
 /// assert!(bulkhead.enter(now, deadline).is_ok());
 /// # Ok::<(), resilience_core::bulkhead::Full>(())
 /// ```
+#[doc(alias("ConcurrencyLimit", "semaphore"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Bulkhead<const PLACES: usize> {
@@ -46,7 +47,8 @@ pub struct Bulkhead<const PLACES: usize> {
     places: [u64; PLACES],
 }
 
-/// A place that a call has until it leaves, or until its deadline. To leave twice does nothing.
+/// The slot that a call holds until it leaves, or until its deadline. Leaving twice does nothing.
+#[doc(alias("slot", "permit"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "leave when the call has ended"]

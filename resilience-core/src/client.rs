@@ -1,4 +1,4 @@
-//! All patterns together: calls to one service, each with a deadline.
+//! A client that combines deadline, bulkhead, circuit breaker, rate limit and retries.
 //!
 //! # The problem
 //!

@@ -6,7 +6,7 @@
 
 use clocks::{Duration, Instant};
 
-/// By when all has to be over.
+/// The time by which a call, including its retries, has to be finished.
 ///
 /// ```
 /// use resilience_core::{Deadline, Duration, Instant};
@@ -23,6 +23,7 @@ use clocks::{Duration, Instant};
 /// assert!(!deadline.is_over(now));
 /// assert!(deadline.is_over(Instant::from_micros(77_300_000)));
 /// ```
+#[doc(alias = "timeout")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Deadline(Instant);

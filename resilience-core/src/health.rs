@@ -1,4 +1,4 @@
-//! Health: may others send work, and does the program still run?
+//! Health checks: readiness (may others send work?) and liveness (do all tasks still run?).
 //!
 //! Two questions, with two answers. A program whose database is down is not *ready*, and gets no work for a while. It is *alive* all
 //! the same: to start it again helps nobody, and if all instances are started again because of one database, then one outage has
@@ -47,6 +47,7 @@ impl Default for Rules {
 /// let is_ready = database.is_good() && radio.is_good() && !is_leaving;
 /// assert!(is_ready);
 /// ```
+#[doc(alias = "readiness")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Check {
@@ -122,6 +123,7 @@ impl Check {
 /// assert!(!liveness.is_alive(later));
 /// assert_eq!(liveness.missing(later), Some(Task::Radio));
 /// ```
+#[doc(alias = "watchdog")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Liveness<K: TimerKey, const COUNT: usize> {
     signs: TimerTable<K, COUNT>,

@@ -1,7 +1,57 @@
 #![no_std]
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
-#![doc = include_str!("../README.md")]
+//! Circuit breaker, retries with backoff and a budget, rate limiter, bulkhead, deadlines and health
+//! checks, as sans-IO state machines.
+//!
+//! Part of Quorate. The caller passes the time in; nothing here sleeps or sends. The crate is
+//! `no_std` and needs neither an allocator nor a runtime.
+//!
+//! ```
+//! use resilience_core::breaker::{Breaker, Open, Rules};
+//! use resilience_core::Instant;
+//!
+//! const RULES: Rules = Rules { failures: 2, ..Rules::DEFAULT };
+//! let (mut breaker, now) = (Breaker::new(), Instant::ZERO);
+//! for _ in 0..2 {
+//!     let permit = breaker.admit(now, &RULES)?;
+//!     breaker.handle_failure(now, permit, &RULES);
+//! }
+//! assert!(breaker.admit(now, &RULES).is_err()); // The circuit is open.
+//! # Ok::<(), Open>(())
+//! ```
+//!
+//! # Main types
+//!
+//! [`Client`] combines the first five for calls to one service. Each also works alone.
+//!
+//! - [`Deadline`]: a timeout that is propagated along a chain of calls.
+//! - [`Bulkhead`]: a concurrency limit.
+//! - [`Breaker`]: a circuit breaker.
+//! - [`Rate`] and [`Bucket`]: a token-bucket rate limiter.
+//! - [`Retries`]: exponential backoff with jitter and a retry budget.
+//! - [`health::Check`] and [`health::Liveness`]: readiness and liveness.
+//!
+//! # Features
+//!
+//! None is on by default.
+//!
+//! - `atomic`: the module `atomic`, with a breaker and a bucket that threads and interrupt handlers
+//!   can share.
+//! - `serde`: `Serialize` and `Deserialize`.
+//! - `defmt`: `defmt::Format`, for logging on microcontrollers.
+//!
+//! # Limits
+//!
+//! Retry only idempotent requests. Give every call a finite deadline, because a dropped call keeps
+//! its bulkhead slot until then. An attempt that its deadline cuts short counts as a failure of the
+//! service, so calls that queue behind a client's own rate limit can open its breaker. The README
+//! has the full list.
+
+/// The examples of the README run as doctests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
 
 mod word;
 

@@ -1,4 +1,4 @@
-//! A rate limit: so many at once, and then one in each interval.
+//! A rate limiter: a token bucket, implemented as the generic cell rate algorithm (GCRA).
 //!
 //! # The problem
 //!
@@ -33,8 +33,8 @@ const FINE: u64 = 1 << FINE_BITS;
 /// use resilience_core::{Duration, Rate};
 ///
 /// const REQUESTS: Rate = Rate::per_second(100, 20);
-/// // A radio that may send for 1 % of the time, 36 seconds at once: a token is a microsecond in the air.
-/// const AIRTIME: Rate = Rate::every(Duration::from_micros(100), 36_000_000);
+/// // 10,000 bytes a second, in bursts of up to 64,000: a token is a byte.
+/// const BYTES: Rate = Rate::every(Duration::from_micros(100), 64_000);
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -94,7 +94,8 @@ impl From<Rate> for (u64, u64) {
     }
 }
 
-/// What is left of a [`Rate`]. Each call may bring another one.
+/// A token bucket: what is left of a [`Rate`]. Each call may pass another rate, but tokens that
+/// were taken earlier are still refilled at the old one.
 ///
 /// ```
 /// use resilience_core::rate::{Bucket, Rate, Refused};
@@ -108,6 +109,7 @@ impl From<Rate> for (u64, u64) {
 /// assert_eq!(bucket.take(now, 1, &RATE), Err(Refused::Until(until)));
 /// assert_eq!(bucket.take(until, 1, &RATE), Ok(()));
 /// ```
+#[doc(alias("TokenBucket", "RateLimiter", "GCRA"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Bucket(u64);

@@ -1,4 +1,4 @@
-//! Retries that do not finish off a service that is hardly alive.
+//! Retries with exponential backoff, full jitter and a retry budget.
 //!
 //! # The problem
 //!
@@ -58,7 +58,7 @@ impl Default for Rules {
     }
 }
 
-/// The retries of a client, for all of its calls to a service.
+/// The backoff and the retry budget of a client, for all of its calls to a service.
 ///
 /// ```
 /// use resilience_core::Duration;
@@ -75,6 +75,7 @@ impl Default for Rules {
 ///     assert!(pause <= Duration::from_millis(100));
 /// }
 /// ```
+#[doc(alias("backoff", "RetryBudget"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Retries {

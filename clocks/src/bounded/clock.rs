@@ -5,7 +5,8 @@ use core::fmt;
 use super::{Drift, Interval};
 use crate::{Duration, Estimate, Instant, WallTime};
 
-/// Answers what time it is with an interval in which the truth lies, or with why it does not know.
+/// A TrueTime-style clock. It returns an interval that contains the true time, or the reason why it
+/// has none.
 ///
 /// # What it assumes
 ///
@@ -52,6 +53,7 @@ use crate::{Duration, Estimate, Instant, WallTime};
 /// assert!(clock.now(now)?.definitely_after(stamp.into()));
 /// # Ok::<(), Unknown>(())
 /// ```
+#[doc(alias("TrueTime", "ClockBound"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Clock {
@@ -223,7 +225,8 @@ pub enum Synchronised {
     Contradicts,
 }
 
-/// Why a [`Clock`] does not know the time. The remedy is always a synchronisation.
+/// Why a [`Clock`] does not know the time. The remedy is a synchronisation, preceded by
+/// [`Clock::disrupt`] if the clock was given a local time far in the future.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

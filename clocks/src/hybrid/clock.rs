@@ -6,7 +6,8 @@ use super::rule::Rule;
 use super::{Limits, ObserveError, Run, RunError, TickError, Time};
 use crate::{Duration, WallTime};
 
-/// Mints times that are after everything this process did or heard of, and close to its physical clock.
+/// A hybrid logical clock (HLC). Its timestamps are later than everything that this process has
+/// done or observed, and close to its physical clock.
 ///
 /// It knows nothing of earlier lives: after a restart a physical clock that is behind would mint the same times again.
 /// Where stamps outlive the process, use [`Persisted`](super::Persisted).
@@ -28,6 +29,7 @@ use crate::{Duration, WallTime};
 /// assert!(there.tick(WallTime::from_micros(3_000))? > received);
 /// # Ok::<(), Box<dyn core::error::Error>>(())
 /// ```
+#[doc(alias("HLC", "HybridLogicalClock"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Clock<const LOGICAL: u32 = 12> {

@@ -100,11 +100,12 @@ pub struct Persisted<const LOGICAL: u32 = 12> {
 }
 
 impl<const LOGICAL: u32> Persisted<LOGICAL> {
-    /// The clock of a process that never gave a time before.
+    /// Bootstraps the clock of a process that has never issued a timestamp.
     ///
     /// `reserve` is how far ahead bounds are stored. There is a write whenever half of it has passed, and after a crash a
     /// pause of up to all of it: see [how to choose it](Self#choosing-the-reserve). `start` is as in
     /// [`restore`](Persisted::restore).
+    #[doc(alias = "bootstrap")]
     #[must_use]
     pub const fn found(limits: Limits, reserve: Duration, start: u64) -> Self {
         Self::restore(limits, reserve, start, Time::ZERO)

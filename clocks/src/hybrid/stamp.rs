@@ -14,6 +14,7 @@ use crate::{BufferTooSmall, Canonical, DecodeError};
 /// let mut key = [0; Stamp::<u16>::LEN_MAX];
 /// assert_eq!(stamp.to_bytes(&mut key), Ok(&[0, 0, 0, 0, 0, 0, 1, 2, 0, 7][..]));
 /// ```
+#[doc(alias = "Timestamp")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

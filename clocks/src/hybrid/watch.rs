@@ -4,7 +4,7 @@ use core::fmt;
 
 use crate::{Duration, Instant, WallTime};
 
-/// Compares a clock that somebody sets with one that nobody sets, and tells when the first one jumped.
+/// Detects clock jumps by comparing the wall clock with a monotonic clock.
 ///
 /// All limits of a [`Clock`](super::Clock) are measured against its own physical clock. If that one leaps into the next
 /// year, the clock mints stamps of the next year without a word, and only the others notice. So ask before minting, and
@@ -27,6 +27,7 @@ use crate::{Duration, Instant, WallTime};
 /// // Set right again, the clock may be used again.
 /// assert_eq!(watch.check(now, wall.saturating_add(later)), Ok(()));
 /// ```
+#[doc(alias = "clock jump")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Watch {

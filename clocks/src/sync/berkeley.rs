@@ -1,4 +1,4 @@
-//! A group without a reference agrees on the average of its clocks.
+//! The Berkeley algorithm: a group without a reference clock agrees on a fault-tolerant average.
 //!
 //! # The problem
 //!

@@ -1,4 +1,4 @@
-//! One question to a time server, and what its answer is worth.
+//! Cristian's algorithm: an offset and an error bound from one request to a time server.
 //!
 //! # The problem
 //!

@@ -1,4 +1,4 @@
-//! A displayed time that is steered towards the truth and never runs back.
+//! Clock discipline: slews a clock towards the estimated time, and never steps it back.
 //!
 //! # The problem
 //!

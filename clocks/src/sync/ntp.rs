@@ -1,4 +1,4 @@
-//! The Network Time Protocol: packets, exchanges, and the filter of each server.
+//! The Network Time Protocol (NTP): packets, client exchanges and the clock filter.
 //!
 //! # The problem
 //!

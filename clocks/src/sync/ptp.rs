@@ -1,4 +1,4 @@
-//! The exchange of the Precision Time Protocol.
+//! The Precision Time Protocol (PTP, IEEE 1588): the arithmetic of the delay request exchange.
 //!
 //! # The problem
 //!

@@ -1,4 +1,5 @@
-//! Which of several servers tell the truth.
+//! Time source selection: Marzullo's algorithm, and NTP's intersection and clustering, which
+//! discard falsetickers (called liars here).
 //!
 //! # The problem
 //!

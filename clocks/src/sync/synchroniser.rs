@@ -1,4 +1,4 @@
-//! A client that keeps a clock right by asking several servers.
+//! A sans-IO NTP client that polls several servers and estimates the time with an error bound.
 //!
 //! # The problem
 //!
@@ -106,7 +106,8 @@ pub struct Transmit {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Status {
-    /// What became of it in the latest selection.
+    /// The server's status in the latest selection.
+    #[doc(alias = "status")]
     pub standing: Standing,
     /// What its answers say, `None` before the first.
     pub measure: Option<Measure>,
@@ -127,7 +128,7 @@ impl core::fmt::Display for NoSuchServer {
 
 impl core::error::Error for NoSuchServer {}
 
-/// Asks up to `SERVERS` time servers and says what time it is.
+/// An NTP client that polls up to `SERVERS` servers and estimates the time.
 ///
 /// - *Something happened*: [`handle_packet`](Self::handle_packet), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_unreachable`](Self::handle_unreachable).
@@ -173,6 +174,7 @@ impl core::error::Error for NoSuchServer {}
 /// assert!(estimate.offset.as_micros().abs_diff(1_800_000_000_000_000) <= estimate.error.as_micros());
 /// # Ok::<(), Box<dyn core::error::Error>>(())
 /// ```
+#[doc(alias("Synchronizer", "NtpClient"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Synchroniser<const SERVERS: usize> {

@@ -1,4 +1,4 @@
-//! Vector clocks that send only what is new to the receiver.
+//! Differential vector clocks (Singhal-Kshemkalyani), which send only the counters that changed.
 //!
 //! # The problem
 //!
@@ -170,7 +170,8 @@ impl<const N: usize> Clock<N> {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReceiveError {
-    /// The sender has no place in the vector.
+    /// The sender has no slot in the vector.
+    #[doc(alias = "NoSlot")]
     NoPlace,
     /// As [`ObserveError::Exhausted`].
     Exhausted,

@@ -30,6 +30,7 @@ const CHUNK: usize = 8;
 /// assert_eq!(message.causality(&bob), Causality::Before);
 /// # Ok::<(), Box<dyn core::error::Error>>(())
 /// ```
+#[doc(alias("VectorClock", "VClock"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]

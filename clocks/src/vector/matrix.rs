@@ -30,6 +30,7 @@ use crate::{BufferTooSmall, Canonical, DecodeError};
 /// assert_eq!(alice.stable(0), Some(1)); // she may forget the entry
 /// # Ok::<(), Box<dyn core::error::Error>>(())
 /// ```
+#[doc(alias = "MatrixClock")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(try_from = "Parts<N>"))]

@@ -40,6 +40,7 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 /// assert_eq!(second.causality(&third), Causality::Concurrent);
 /// # Ok::<(), clocks::version::IncrementError>(())
 /// ```
+#[doc(alias("DVV", "DottedVersionVector"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Dotted<I, const N: usize> {

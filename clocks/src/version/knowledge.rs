@@ -347,8 +347,9 @@ pub enum InsertError {
     /// The change is more than 64 beyond the last one before the first gap. Ask for what is missing, and take this one when
     /// it is sent again.
     TooFarAhead,
-    /// Changes of `N` other replicas are known: a group larger than planned for. Retire replicas that are gone, or use a
-    /// type with more room.
+    /// No slot is free, because changes of `N` other replicas are known. Retire replicas that are
+    /// gone, or use a larger `N`.
+    #[doc(alias = "NoSlot")]
     NoPlace,
 }
 

@@ -82,6 +82,7 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 /// such a value was replaced cannot be known, and what remains of several sets depends on the order in which they meet.
 /// Here each value has a dot, and [`reconcile`](Siblings::reconcile) keeps one of those that are there (`lww` in that
 /// program). A new value is a write, with the context of this set.
+#[doc(alias = "DVVSet")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Siblings<I, V, const N: usize, const S: usize> {
@@ -341,8 +342,9 @@ pub enum EventError<V> {
     /// This replica has written `S / N` of the current values, and the client had read none of them. Somebody must read
     /// them and write one instead: let the client do so, or [`reconcile`](Siblings::reconcile).
     TooManySiblings(V),
-    /// The set, the context and this replica make more than `N` replicas. [Retire](Siblings::retire) those that are gone,
-    /// or use a larger `N`.
+    /// No slot is free: the set, the context and this replica make more than `N` replicas.
+    /// [Retire](Siblings::retire) those that are gone, or use a larger `N`.
+    #[doc(alias = "NoSlot")]
     NoPlace(V),
     /// The replica has made 2^64 - 1 changes, or a context claims so. Only a new [`Incarnation`](super::Incarnation) can
     /// go on.

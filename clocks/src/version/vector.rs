@@ -172,8 +172,9 @@ impl<I: Canonical + Copy + Ord, const N: usize> Canonical for VersionVector<I, N
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum IncrementError {
-    /// Changes of `N` other replicas are known: a group larger than planned for. Retire replicas that are gone, or use a
-    /// type with more room.
+    /// No slot is free, because changes of `N` other replicas are known. Retire replicas that are
+    /// gone, or use a larger `N`.
+    #[doc(alias = "NoSlot")]
     NoPlace,
     /// The replica has made 2^64 - 1 changes, or somebody claimed so. Only a new [`Incarnation`](super::Incarnation) can
     /// go on.

@@ -62,7 +62,7 @@ impl fmt::Display for TooLate {
 
 impl core::error::Error for TooLate {}
 
-/// Decides up to `TRANSACTIONS` transactions at a time.
+/// A two-phase commit coordinator that decides up to `TRANSACTIONS` transactions at a time.
 ///
 /// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted).
@@ -109,6 +109,7 @@ impl core::error::Error for TooLate {}
 /// assert_eq!(bank.standing(payment), Some(Standing::Decided(Decision::Commit)));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+#[doc(alias("2PC", "TransactionManager"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Coordinator<const TRANSACTIONS: usize> {

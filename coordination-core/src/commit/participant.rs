@@ -19,7 +19,8 @@ pub enum Promise {
     Decided(Transaction, Decision),
 }
 
-/// How a transaction stands here.
+/// The status of a transaction at this participant.
+#[doc(alias = "status")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Standing {
@@ -143,6 +144,7 @@ impl Part {
 /// application learns the outcome. After a restart hand each stored promise to [`recover`](Self::recover).
 ///
 /// Some 70 bytes for each transaction. A call looks at each of them.
+#[doc(alias("ResourceManager", "cohort"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Participant<const TRANSACTIONS: usize> {
@@ -188,9 +190,11 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
 
     /// Begins to work for a transaction. Unless it has voted yes, it is aborted at `until`.
     ///
-    /// Each transaction is joined once, and never after its outcome was heard: the request for the work may come twice, or last of all. If
-    /// it did begin again, and a commit is presumed, it would be committed alone. `raft_core::session` sees to that, or the greatest number
-    /// of a transaction that was heard of, if it is stored before anything is answered.
+    /// Join each transaction once, and never after any message about it has arrived: the request
+    /// for the work may be duplicated, or arrive last of all. If the work did begin then, and a
+    /// commit is presumed, it would be committed alone. To prevent that, store the greatest
+    /// transaction number seen in any message before answering it. Deduplicating requests with
+    /// `raft_core::session` is not enough, because a late request is no duplicate.
     ///
     /// # Errors
     ///
@@ -360,7 +364,8 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         waiting.map(|part| part.timer).min()
     }
 
-    /// How a transaction stands, as long as it is known here.
+    /// The status of a transaction, as long as this participant knows it.
+    #[doc(alias = "status")]
     #[must_use]
     pub fn standing(&self, transaction: Transaction) -> Option<Standing> {
         let mut parts = self.parts.iter();

@@ -1,4 +1,5 @@
-//! Paxos Commit: several coordinators agree on each decision, so a transaction does not wait for one that is gone `[Gray06]`.
+//! Paxos Commit: non-blocking atomic commit, in which several coordinators agree on each decision
+//! `[Gray06]`.
 //!
 //! # The idea
 //!

@@ -1,4 +1,5 @@
-//! Three-phase commit: does not wait for a coordinator that has crashed. **Right only where the network is never divided.**
+//! Three-phase commit (3PC), which does not block on a crashed coordinator. **It is unsafe under a
+//! network partition.**
 //!
 //! Between the votes and the decision all members are told that all have said yes `[Skeen81]`. So if the coordinator crashes, the others
 //! find out by themselves. If one of them has heard that all said yes, they commit. Otherwise they abort, for nobody can have committed.
@@ -51,6 +52,7 @@ enum Office {
 }
 
 /// One member of a transaction. Of those that are left, the first one leads.
+#[doc(alias = "3PC")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Site {

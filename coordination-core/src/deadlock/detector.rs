@@ -41,6 +41,7 @@ pub struct Probe<const MEMBERS: usize> {
 ///
 /// The application says which process waits for which, and sends the number of a wait along with its request. After each call ask for
 /// probes and for a circle.
+#[doc(alias("edge chasing", "Chandy-Misra-Haas"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Detector<const MEMBERS: usize> {

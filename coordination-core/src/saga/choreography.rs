@@ -1,4 +1,4 @@
-//! A saga without a conductor: each service knows the one before and the one after it.
+//! Choreographed sagas: there is no orchestrator, and each service knows only its two neighbours.
 //!
 //! A service that has done its step tells the next one to go on, and again and again until that one says how it has ended. So no message
 //! needs an acknowledgement of its own, any of them may be lost, doubled or late, and a service that comes back after a crash is told
@@ -39,7 +39,8 @@ pub enum Neighbour {
     Next,
 }
 
-/// Where a service stands in the chain.
+/// The position of a service in the chain.
+#[doc(alias = "position")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -58,6 +58,7 @@ impl<I: Identifier> Request<I> {
 /// balancer.end(request, now, Outcome::Answered);
 /// # Ok::<(), hashring::Refused<u8>>(())
 /// ```
+#[doc(alias = "LoadBalancer")]
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Balancer<I: Identifier, P: Policy<I>, const NODES_MAX: usize> {

@@ -19,6 +19,7 @@ const UNKNOWN_NANOS: u64 = 1_000_000_000;
 /// A node that is avoided gives no answers, and would be avoided for ever. So while it has nothing to do, its estimate fades
 /// too. As soon as one request is on its way, the old estimate holds again until there is an answer: one request tries it,
 /// not a flood. A new node is tried in the same way. Failures never lower an estimate.
+#[doc(alias = "PeakEwma")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct PeakLatency {

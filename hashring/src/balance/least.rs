@@ -9,6 +9,7 @@ use crate::{Identifier, Key};
 ///
 /// Among equals it is the turn of the next one, so an idle set of nodes is used evenly. A pick looks at every node; with
 /// hundreds of them [`TwoChoices`](super::TwoChoices) is cheaper.
+#[doc(alias = "LeastConnections")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Least<C = InFlight> {

@@ -94,7 +94,8 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
         self.now
     }
 
-    /// How many places there are, with those of closed nodes.
+    /// The number of slots, including those of closed nodes.
+    #[doc(alias = "slots")]
     #[inline]
     #[must_use]
     pub const fn places(&self) -> usize {
@@ -110,7 +111,8 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
             .filter(|node| node.health.is_open(self.horizon))
     }
 
-    /// The place of this node, if it is open.
+    /// The slot of this node, if it is open.
+    #[doc(alias = "slot")]
     #[inline]
     #[must_use]
     pub fn place(&self, id: I) -> Option<usize> {

@@ -14,6 +14,7 @@ const DRAWS: u32 = 8;
 ///
 /// Nearly as even as asking all, for the price of asking two, however many there are. With one random choice the busiest of
 /// 100 nodes has 16 requests or more when the average one has 10; with two it has 13 at most.
+#[doc(alias = "P2C")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct TwoChoices<C = InFlight> {

@@ -23,6 +23,7 @@ use crate::{Key, Placement, basis};
 /// The published program divides numbers of 53 bits and rounds twice. A division of integers says where the next jump goes
 /// unless the quotient is so close to a whole number that the rounding could have crossed it; only then both roundings are
 /// done as a processor with floats does them.
+#[doc(alias = "JumpHash")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]

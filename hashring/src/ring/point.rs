@@ -3,7 +3,9 @@
 use crate::bits::halves;
 use crate::hash;
 
-/// A place on the circle that belongs to a node. Memory for a ring is made of them; what they say before has no meaning.
+/// A virtual node: a position on the ring that belongs to a node. A ring's memory consists of
+/// points, whose initial values do not matter.
+#[doc(alias("VirtualNode", "vnode", "token"))]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -98,6 +98,7 @@ pub(super) struct Probe<I> {
 /// assert_eq!(bob.poll_event(), Some(Event::Joined(1)));
 /// # Ok::<(), membership_core::swim::Refused>(())
 /// ```
+#[doc(alias("memberlist", "gossip"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Swim<I, const N: usize, T = [u8; 0]> {
@@ -130,7 +131,8 @@ pub struct Swim<I, const N: usize, T = [u8; 0]> {
 }
 
 impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I, N, T> {
-    /// Bytes that a frame needs to say anything. With a buffer of fewer none is sent; with more it also tells of others.
+    /// The size of a frame's header in bytes. With a smaller buffer nothing is sent. Members learn
+    /// of each other only if a member record fits as well; twice this size is always enough.
     pub const FRAME_MIN: usize = Head::<I, T>::LEN;
 
     /// A member that knows nobody yet. Give each start another `seed`.
@@ -222,9 +224,11 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         self.table.get(name).filter(|it| it.standing.is_here())
     }
 
-    /// By how much this member distrusts itself, from 0 to 8: so many intervals longer it waits for others.
+    /// Lifeguard's local health multiplier, from 0 to 8: the number of extra intervals for which
+    /// this member waits for others.
     ///
     /// It grows if nobody answers and if others suspect this member. If it stays high, look at this machine or its network first.
+    #[doc(alias("local health multiplier", "LHM"))]
     #[must_use]
     pub const fn slowness(&self) -> u8 {
         self.slowness

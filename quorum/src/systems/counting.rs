@@ -145,7 +145,7 @@ pub const fn fast(members: MemberSet, classic_size: usize) -> Result<Fast, Inter
     }
 }
 
-/// There are too few members to bear that many liars. Nothing was made; add members or bear fewer.
+/// There are too few members to tolerate that many Byzantine nodes. Add members or tolerate fewer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct TooFewMembers {

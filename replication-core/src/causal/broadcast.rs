@@ -35,6 +35,7 @@ struct Peer<const MEMBERS: usize> {
 /// restarts stores nothing and calls `handle_persisted` at once.
 ///
 /// It owes another member at most `MEMBERS × WINDOW` messages and three vectors. When all have everything, it is silent.
+#[doc(alias("CBCAST", "causal broadcast"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Broadcast<T, const MEMBERS: usize, const WINDOW: usize> {

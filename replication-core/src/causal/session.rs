@@ -57,6 +57,7 @@ impl BitOr for Guarantees {
 /// assert!(!session.can_read(&Dense::from_counters([6, 30])));
 /// assert!(session.can_read(&Dense::from_counters([7, 0])));
 /// ```
+#[doc(alias = "read-your-writes")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

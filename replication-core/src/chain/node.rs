@@ -64,6 +64,7 @@ struct Progress {
 /// assert!(nodes.iter().all(|node| node.read(now, |_| true) == Ok(1)));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+#[doc(alias("CRAQ", "chain replication"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Node<C, const MEMBERS: usize, const WINDOW: usize> {
@@ -86,7 +87,8 @@ pub struct Node<C, const MEMBERS: usize, const WINDOW: usize> {
 }
 
 impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDOW> {
-    /// A member of the first view that has not stored anything yet.
+    /// Bootstraps a member of the first view, which has not stored anything yet.
+    #[doc(alias = "bootstrap")]
     #[must_use]
     pub fn found(config: Config, view: View<MEMBERS>, now: Instant) -> Self {
         let mut node = Self::join(config, now);

@@ -35,7 +35,9 @@ pub struct Change {
 pub enum ViewError {
     /// The change was made for another view. Look at the present one.
     Stale,
-    /// The member is not in the chain, or not below `MEMBERS`; or no member joins that could be confirmed.
+    /// A non-member: it is not in the chain, or not below `MEMBERS`; or no member is joining that
+    /// could be confirmed.
+    #[doc(alias = "NonMember")]
     Stranger,
     /// The member is in the chain already.
     Twice,

@@ -15,6 +15,7 @@ use crate::Member;
 /// assert_eq!(here.value(), 7);
 /// # Ok::<(), replication_core::crdt::ChangeError>(())
 /// ```
+#[doc(alias = "GCounter")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
@@ -100,6 +101,7 @@ fn keep_grown(delta: &mut [u64], totals: &[u64], before: &[u64]) {
 /// A number that goes up and down (PN-counter): the difference of two [`GrowCounter`]s. `16 * N` bytes.
 ///
 /// It can fall below zero even if no replica sees that coming. [`Escrow`](super::Escrow) cannot.
+#[doc(alias = "PNCounter")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

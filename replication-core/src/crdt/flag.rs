@@ -5,6 +5,7 @@ use super::{AddWins, ChangeError, RemoveWins};
 use crate::Member;
 
 /// A flag that is on after one replica has enabled it and another has disabled it at the same time. It begins off.
+#[doc(alias = "EWFlag")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -45,6 +46,7 @@ impl<const N: usize> EnableWins<N> {
 forward!([const N: usize] EnableWins<N>, Delta<(), N, 1>);
 
 /// A flag that is off after one replica has enabled it and another has disabled it at the same time. It begins off.
+#[doc(alias = "DWFlag")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

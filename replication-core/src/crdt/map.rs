@@ -48,6 +48,7 @@ use crate::Member;
 /// # Errors
 ///
 /// Every change can return a [`ChangeError`], and then nothing changed. The quota never refuses a removal.
+#[doc(alias = "ORMap")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -83,7 +84,8 @@ impl<K, T, const N: usize, const Q: usize> Map<K, T, N, Q> {
         self.0.room(me)
     }
 
-    /// How many changes of each replica this state includes. Equal contexts mean equal states.
+    /// How many changes of each replica this state includes. Equal contexts mean equal states,
+    /// unless a replica has lost a change that it had sent.
     #[must_use]
     pub fn context(&self) -> Dense<N> {
         self.0.context()

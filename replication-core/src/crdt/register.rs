@@ -11,8 +11,10 @@ use crate::Member;
 /// A register in which the write with the latest hybrid stamp wins (LWW). Concurrent writes are lost without notice.
 ///
 /// Writers need no place, only different identifiers `I`, so there may be any number of them. Let the
-/// [clock](clocks::hybrid::Clock) observe the [`stamp`](Self::stamp) after a join: then a write beats all that its writer has seen,
-/// even if its wall clock is behind. If two writes have the same stamp, the greater value wins. To delete, make `T` an `Option`.
+/// [clock](clocks::hybrid::Clock) observe the other [`stamp`](Self::stamp) before a join, and skip
+/// the join if the clock rejects it: a stamp far in the future would block all writes. Then a write
+/// beats all that its writer has seen, even if its wall clock is behind. If two writes have the
+/// same stamp, the greater value wins. To delete, make `T` an `Option`.
 ///
 /// ```
 /// use clocks::hybrid::{Stamp, Time};
@@ -25,6 +27,7 @@ use crate::Member;
 /// assert_eq!(there.value(), Some(&"red"));
 /// # Ok::<(), replication_core::crdt::Stale>(())
 /// ```
+#[doc(alias("LWWRegister", "LWWReg"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -123,6 +126,7 @@ impl core::error::Error for Stale {}
 /// assert!(here.values().eq(&["yellow"]));
 /// # Ok::<(), replication_core::crdt::ChangeError>(())
 /// ```
+#[doc(alias("MVRegister", "MVReg"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

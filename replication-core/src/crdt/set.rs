@@ -11,6 +11,7 @@ use crate::Member;
 /// Each of `N` replicas may have added `Q` of the current elements. A removal on any replica frees the place, and leaves nothing
 /// behind. Memory is `N * Q` elements with 8 bytes each. Every operation is one pass over the elements. The [module](super) has an
 /// example.
+#[doc(alias("ORSet", "ORSWOT", "AWSet"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -29,7 +30,8 @@ impl<T, const N: usize, const Q: usize> AddWins<T, N, Q> {
         self.0.room(me)
     }
 
-    /// How many changes of each replica this state includes. Equal contexts mean equal states.
+    /// How many changes of each replica this state includes. Equal contexts mean equal states,
+    /// unless a replica has lost a change that it had sent.
     #[must_use]
     pub fn context(&self) -> Dense<N> {
         self.0.context()
@@ -101,6 +103,7 @@ forward!([T, const N: usize, const Q: usize] AddWins<T, N, Q>, Delta<T, N, Q>, w
 /// assert_eq!(at_desk.room(desk), 4);
 /// # Ok::<(), replication_core::crdt::ChangeError>(())
 /// ```
+#[doc(alias = "RWSet")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -123,7 +126,8 @@ impl<T, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
         self.0.room(me)
     }
 
-    /// How many changes of each replica this state includes. Equal contexts mean equal states.
+    /// How many changes of each replica this state includes. Equal contexts mean equal states,
+    /// unless a replica has lost a change that it had sent.
     #[must_use]
     pub fn context(&self) -> Dense<N> {
         self.0.context()

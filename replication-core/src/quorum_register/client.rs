@@ -31,6 +31,7 @@ enum Phase<V> {
 /// - *The machine needs, until met*: [`poll_timeout`](Self::poll_timeout).
 ///
 /// After any call it owes each member one message at most. The [module](super) shows the loop.
+#[doc(alias = "ABD")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Client<V, R, W> {

@@ -1,4 +1,5 @@
-//! A register that answers while any few members do. It is **not linearizable**.
+//! A Dynamo-style register with sloppy quorums, hinted handoff and read repair. It is **not
+//! linearizable**.
 //!
 //! The *owners* of the register are [`Replica`](super::Replica)s. Three things keep it available `[DeCandia07 §4.6]`:
 //!

@@ -29,6 +29,7 @@ const ANSWER_LEN: usize = 96;
 /// It remembers up to `RANGES` ranges of about `2 * KEY + 32` bytes each. Any number from 2 up finds all differences. With 32 few
 /// questions are repeated, and with 256 a question asks about many ranges at once, which saves round trips. The [module](super) shows the
 /// driving loop.
+#[doc(alias = "anti-entropy")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Session<const KEY: usize, const RANGES: usize> {

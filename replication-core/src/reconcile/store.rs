@@ -7,9 +7,10 @@ use super::key::is_before;
 
 /// Keys in rising order of their bytes, each once and with a digest of its value.
 ///
-/// A digest is any number that differs when the values do: a version, or the [`digest`](super::digest) of the bytes. For a plain set
-/// of keys it is a constant. Functions take a store by value, so implement this for a reference or a small view. A view may leave out
-/// keys, such as those that the peer does not hold.
+/// A digest is any number that differs when the values do, usually the [`digest`](super::digest) of
+/// the bytes. A version will do only if the key has one writer. For a plain set of keys it is a
+/// constant. Functions take a store by value, so implement this for a reference or a small view. A
+/// view may leave out keys, such as those that the peer does not hold.
 ///
 /// ```
 /// use std::{collections::BTreeMap, convert::Infallible, ops::Bound};

@@ -10,7 +10,7 @@ use core::ops::RangeInclusive;
 
 use super::{Store, Summary};
 
-/// Summaries of a store in `LEAVES` buckets, a power of two. `24 * LEAVES` bytes.
+/// A Merkle tree: summaries of a store in `LEAVES` buckets, a power of two. `24 * LEAVES` bytes.
 ///
 /// Take it if the store is not sorted, or too slow to be read at every comparison. Each key has a *position* of 64 bits, usually its
 /// hash, whose highest bits choose the leaf. A [`Session`](super::Session) with `KEY` = 8 over two trees of the same size reports the
@@ -37,6 +37,7 @@ use super::{Store, Summary};
 /// assert!(leaves.len() == 1 && leaves[0].contains(&digest(b"plum")));
 /// # Ok::<(), Box<dyn core::error::Error>>(())
 /// ```
+#[doc(alias = "MerkleTree")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Tree<const LEAVES: usize> {
@@ -73,7 +74,8 @@ impl<const LEAVES: usize> Tree<LEAVES> {
         self.add(position, Summary::of(key, digest).sum.wrapping_neg());
     }
 
-    /// The summary of everything. Equal roots mean equal stores.
+    /// The summary of everything. Equal roots mean equal stores if the digests are hashes; with
+    /// short keys and small version numbers as digests, different stores can have equal roots.
     #[must_use]
     pub fn root(&self) -> Summary {
         self.node(1)

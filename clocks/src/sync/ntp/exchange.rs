@@ -94,12 +94,13 @@ impl Exchange {
         }
     }
 
-    /// What an answer that came at `now` is worth. One exchange takes one answer: drop it when there is a sample, or a
-    /// copy of the answer counts as another one.
+    /// Validates a reply that arrived at `now` and turns it into a sample. An exchange takes one
+    /// reply: drop it once there is a sample, or a duplicate of the reply counts as another one.
     ///
     /// # Errors
     ///
     /// [`Refusal`]. After [`Refusal::Bogus`] the right answer may still come.
+    #[doc(alias = "validate")]
     pub fn judge(
         &self,
         now: Instant,

@@ -20,14 +20,17 @@ pub struct Source {
     pub jitter: Duration,
 }
 
-/// What became of a source.
+/// The status of a source after selection.
+#[doc(alias = "status")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Standing {
     /// It said nothing.
     Silent,
-    /// The truth is not where it says, unless more lie than were assumed.
+    /// A falseticker: its interval does not contain the true time, unless more sources are faulty
+    /// than was assumed.
+    #[doc(alias("falseticker", "Byzantine"))]
     Liar,
     /// It may be right, but others are closer together.
     Outlier,

@@ -23,7 +23,8 @@ pub enum Event {
         /// Which one.
         server: usize,
     },
-    /// The server's time is not where a majority says that it must be.
+    /// The server is a falseticker: its time disagrees with that of the majority.
+    #[doc(alias("falseticker", "Byzantine"))]
     Liar {
         /// Which one.
         server: usize,

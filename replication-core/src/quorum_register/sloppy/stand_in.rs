@@ -16,7 +16,8 @@ pub struct Hint<V> {
     pub owners: MemberSet,
 }
 
-/// Keeps a value for owners that could not be reached, and hands it to them. It serves the members below `MEMBERS`.
+/// A fallback node for hinted handoff: it keeps a value for owners that could not be reached, and
+/// hands it to them. It serves the members below `MEMBERS`.
 ///
 /// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted).
@@ -25,6 +26,7 @@ pub struct Hint<V> {
 /// - *Questions*: [`owners`](Self::owners).
 ///
 /// It owes each member three messages at most.
+#[doc(alias("hinted handoff", "fallback"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct StandIn<V, const MEMBERS: usize> {
