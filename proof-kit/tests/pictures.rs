@@ -62,7 +62,7 @@ fn a_story_is_drawn_with_what_matters() {
 
 #[test]
 fn the_picture_of_the_lock_is_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/diagrams/lock.svg");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("lock.svg");
     let svg = diagram(STORY).svg();
     if std::env::var_os("UPDATE").is_some() {
         return fs::write(path, svg).unwrap();
