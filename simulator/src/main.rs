@@ -1,4 +1,4 @@
-//! The proof room's commands, one word each: `cargo run --release -p simulator -- --help`.
+//! The simulator's subcommands: `cargo run --release -p simulator -- --help`.
 
 mod command;
 
@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-/// Puts the machines of this family through everything that can happen to them.
+/// Deterministic simulation and model checking of raft-core, paxos-core and raft-driver.
 #[derive(Parser, Debug)]
 #[command(version)]
 struct Arguments {

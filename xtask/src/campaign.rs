@@ -1,4 +1,5 @@
-//! Long runs of everything: `cargo xtask campaign --hours H [--shard I/N]`.
+//! Soak tests of Raft, Paxos and kv: `cargo xtask campaign --hours H [--shard I/N]`.
+//! `docs/campaigns/README.md` lists what runs and what does not.
 //!
 //! The work is an endless row of slices, each one command of at most some minutes with seeds of its own. Shard I of N
 //! takes every N-th slice, so shards need no coordination and may run anywhere. Each slice leaves its output as a

@@ -161,7 +161,7 @@ const OTHER_WORKSPACES: [&str; 3] = ["examples/firmware", TEMPLATE, "fuzz"];
 const TEMPLATE: &str = "examples/nrf52840";
 
 const SIMULATOR_BINARY: &str = "simulator/src/main.rs";
-/// A smoke of every kind of proof; a campaign runs the same words for hours.
+/// Short runs of the simulator's checks. `campaign` runs some of them for hours.
 const SIMULATE: &[&str] = &[
     "histories --seeds 10000",
     "explore --events 1000000 --seconds 600",

@@ -45,7 +45,7 @@ struct Command {
 const COMMANDS: &[Command] = &[
     Command {
         word: "campaign",
-        what: "everything for hours, in shards: --hours H [--shard I/N]",
+        what: "soak test of raft-core, paxos-core and kv: --hours H [--shard I/N]",
         run: campaign::main,
     },
     Command {
@@ -60,7 +60,7 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         word: "mutants",
-        what: "every operator and every body replaced, and which the tests notice: [--shard I/N] [--only TEXT]",
+        what: "generated mutants of some files of raft-core, quorum and clocks: [--shard I/N] [--only TEXT]",
         run: mutants::main,
     },
     Command {

@@ -1,4 +1,4 @@
-//! What a campaign is made of: one station for each kind of check, each an endless or finite row of slices.
+//! What a campaign is made of: its stations, each an endless or finite row of slices.
 
 use std::process::Command;
 
