@@ -15,10 +15,12 @@ fn read(path: &str) -> String {
     fs::read_to_string(place(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// The first cells of the first table behind `heading` that name something.
-fn names(document: &str, heading: &str) -> Vec<String> {
-    let (_, rest) = document.split_once(heading).expect("the heading");
-    let table = rest.lines().skip_while(|line| !line.starts_with("| `"));
+/// The first cells of a table, from the row that names `first` on.
+fn names(document: &str, first: &str) -> Vec<String> {
+    let first = format!("| `{first}` |");
+    let table = document
+        .lines()
+        .skip_while(|line| !line.starts_with(&first));
     let rows = table.map_while(|line| line.strip_prefix("| `"));
     let cells = rows.map(|row| row.split_once('`').expect("an end").0);
     cells.map(str::to_owned).collect()
@@ -85,22 +87,30 @@ fn tables_of_laws_are_those_of_the_code() {
     );
 }
 
+/// Each crate has a test named after each invariant of ARCHITECTURE.md, except the last few.
 #[test]
 fn each_law_is_a_test_of_that_name() {
-    let laws = names(&read("ARCHITECTURE.md"), "Each law is a test of that name");
+    let laws = names(&read("ARCHITECTURE.md"), "no_change_on_error");
     assert!(laws.len() >= 10, "{laws:?}");
-    for (path, missing) in [
+    for (paths, missing) in [
         ("raft-core/tests/laws.rs", 0),
         ("paxos-core/tests/properties/laws.rs", 0),
+        ("pbft-core/tests/laws.rs pbft-core/tests/storm.rs", 0),
+        ("replication-core/tests/laws.rs", 0),
         ("clocks/tests/properties/sync/synchroniser/laws.rs", 2),
+        ("membership-core/tests/properties/swim/laws.rs", 2),
+        ("resilience-core/tests/laws.rs", 2),
+        ("coordination-core/tests/laws.rs", 3),
     ] {
-        let tests = read(path);
+        let tests: String = paths.split(' ').map(read).collect();
+        let has =
+            |law| tests.contains(&format!("fn {law}")) || tests.contains(&format!("law!({law},"));
         let (here, last) = laws.split_at(laws.len() - missing);
         for law in here {
-            assert!(tests.contains(&format!("fn {law}")), "{path}: {law}");
+            assert!(has(law), "{paths}: {law}");
         }
         for law in last {
-            assert!(!tests.contains(&format!("fn {law}")), "{path}: {law}");
+            assert!(!has(law), "{paths}: {law}");
         }
     }
 }
