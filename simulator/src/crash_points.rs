@@ -1,4 +1,4 @@
-//! Scripted histories, crashed wherever something is being written.
+//! Crash-point testing of Raft: scripted runs with a crash at every write.
 //!
 //! A storm of random faults crashes nodes at moments that it finds by chance. What a crash can
 //! break is broken between the moment at which a write begins and the moment at which its outcome

@@ -1,4 +1,5 @@
-//! The same history again: in a new world, put into words, and as a copy from its middle on.
+//! The determinism check: a seed is run again in a new cluster, with a text log, and as a copy from
+//! its middle on.
 //!
 //! A simulation that is not a function of its seed cannot be replayed, shrunk or forked. What
 //! could break it: something left over in a world that is used again, an observer that changes

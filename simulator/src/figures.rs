@@ -1,4 +1,4 @@
-//! Figures that a command measured, as lines that can be added to those of other runs.
+//! Statistics of a run, as lines of text that can be added to those of other runs.
 //!
 //! Each command ends with lines `figure WORD NAME VALUE MERGE`. A campaign of many runs, on as many
 //! machines, is then the sum of its reports: no run needs to know of another.

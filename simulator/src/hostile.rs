@@ -1,4 +1,4 @@
-//! Hostile input: one machine, and everybody lies to it.
+//! Byzantine input for one Raft node: structure-aware fuzzing of its messages and stored records.
 //!
 //! A Raft library that trusts its peers dies of the first one that is wrong: a commit beyond the
 //! log, an entry without a predecessor, an index at the end of all numbers. Fuzzing bytes hardly

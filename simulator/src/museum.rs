@@ -1,4 +1,4 @@
-//! The checkers of the bug museum: how soon does each notice that something is wrong?
+//! The checkers for mutation testing with hand-written mutants, and how soon each detects a bug.
 //!
 //! A check that never failed proves nothing. So `simulator/museum` holds mutants of the protocol and
 //! of this harness; `cargo xtask museum` builds a copy of the workspace with all of them and lets

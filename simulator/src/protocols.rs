@@ -1,4 +1,5 @@
-//! The protocols whose members run in [`proof_kit`]: the one list from which the word `prove` and the tables of laws are made.
+//! The protocols that run in [`proof_kit`]. The `prove` subcommand and the tables of invariants are
+//! generated from this list.
 
 use proof_kit::{Law, Word, laws};
 

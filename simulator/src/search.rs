@@ -1,4 +1,4 @@
-//! Exhaustive search: every reachable state of a small world, not a sample of a large one.
+//! Bounded model checking of Raft and Paxos: every reachable state of a small cluster.
 //!
 //! - The engine is that of [`proof_kit::search`].
 //! - [`raft`]: the shipping code of `raft-core` as a space.

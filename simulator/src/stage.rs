@@ -1,4 +1,4 @@
-//! A world in which nothing happens by chance but delays, and the caller decides what goes wrong: for experiments.
+//! A scripted cluster for experiments: only delays are random, and the caller injects the faults.
 //!
 //! It is the world of the histories with every fault switched off: the same hosts, drivers and disks, and all oracles
 //! look on. See `learn/lab` for what one can do with it.

@@ -1,4 +1,4 @@
-//! The world: true time, what is due, the network, the hosts, the oracles.
+//! The simulated Raft cluster: true time, the event queue, the network, the hosts and the oracles.
 //!
 //! One call of [`World::step`] takes what is due next and lets it happen. Everything that looks
 //! like chance comes from the seed, so a seed is a history.
@@ -58,9 +58,10 @@ const STEPS_MAX: u64 = 1_000_000;
 /// After how many borrows memory rots, if that is what is broken.
 pub(crate) const ROT_AFTER: u32 = 400;
 
-/// Everything: plain data in buffers that stay. [`reset`](World::reset) makes it the world of
-/// another seed, [`copy_from`](World::copy_from) a copy of another world, and neither asks for
-/// memory once the buffers have grown.
+/// A simulated Raft cluster, as plain data in reusable buffers. [`reset`](World::reset) starts it
+/// from another seed and [`copy_from`](World::copy_from) makes it a copy of another cluster.
+/// Neither allocates once the buffers have grown.
+#[doc(alias("Cluster", "Simulation"))]
 #[derive(Debug)]
 pub struct World {
     pub(crate) now: Moment,

@@ -5,7 +5,8 @@ use core::fmt;
 use super::history::History;
 use super::medium::{Fate, Fault};
 
-/// What a driver and its medium owe to the machine.
+/// A requirement that Raft places on a driver and its storage.
+#[doc(alias = "Requirement")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Duty {
     /// What a message promises is durable before the message leaves.
@@ -69,7 +70,8 @@ pub struct Point {
     pub blow: Blow,
 }
 
-/// What strikes a node.
+/// The fault that is injected into a node.
+#[doc(alias = "InjectedFault")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Blow {
     /// Nothing: the history runs to its end.
@@ -110,7 +112,8 @@ impl fmt::Display for Point {
     }
 }
 
-/// A duty was not done.
+/// A violation of a requirement.
+#[doc(alias = "Violation")]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Breach {
     /// Which one.

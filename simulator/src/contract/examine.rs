@@ -61,13 +61,14 @@ pub struct Report {
 /// An operation that no history reaches.
 const NEVER: u64 = 1 << 60;
 
-/// Examines a driver: runs it through every history, crashes it at every operation of its medium
-/// with every fate that the medium allows, lets operations fail and bits flip, and asks each time
-/// what it remembers.
+/// The conformance test for a driver. It runs every history, crashes the driver in every storage
+/// operation with every outcome that the storage allows, fails operations and flips bits, and
+/// checks each time what the node remembers.
 ///
 /// # Errors
 ///
 /// [`Breach`]: the first duty that was not done.
+#[doc(alias("conformance_test", "crash_consistency"))]
 pub fn examine(rig: &mut dyn Rig, options: &Options) -> Result<Report, Breach> {
     let began = Clock::now();
     let mut report = Report::default();

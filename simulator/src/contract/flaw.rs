@@ -1,6 +1,7 @@
 //! Drivers that do one thing wrong, so that the tester can be seen to find it.
 
-/// What is wrong.
+/// A bug that is injected into a driver or its journal.
+#[doc(alias = "InjectedBug")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Flaw {
     /// Nothing.

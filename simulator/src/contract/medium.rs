@@ -2,11 +2,12 @@
 
 use core::fmt;
 
-/// Where bytes are kept, with the faults that the tester asks for.
+/// Simulated storage, into which the tester injects faults.
 ///
 /// An *operation* is whatever can fail or be cut in two by a power cut: a write, a sync, a rename,
 /// a page that is erased. [`Files`](super::Files) and [`Flash`](super::Flash) are two to build on;
 /// another counts its operations and keeps what is not synced yet apart.
+#[doc(alias = "Storage")]
 pub trait Medium {
     /// How many operations were begun since the medium was made; reading is none.
     fn operations(&self) -> u64;

@@ -1,41 +1,33 @@
-//! The storage contract, as something that can be run: examines a driver and its medium.
+//! Crash-consistency tests for your own Raft driver, storage and state machine.
 //!
-//! Raft forgets nothing only if the driver beneath it does not. Most failures of consensus
-//! systems sit there: a message that leaves before its write, a sync whose error is passed over,
-//! a torn record that is read as a whole one, a rename that the directory never heard of. A
-//! document that lists the duties finds none of them, and a test on a sound file system neither,
-//! because such a system never forgets.
+//! Raft remembers only what its driver stores. A test on a real file system does not find a missing
+//! sync, because that file system never loses a write. Here the driver runs among honest peers on
+//! simulated storage, loses power in every operation, and is restarted. It is then checked for the
+//! vote that it gave, the term that it used and the entries that it acknowledged. Only its messages
+//! count, never what it reports about itself, so any driver can be tested:
 //!
-//! The idea: the driver is put into a group of honest peers, and its power is cut in the middle of
-//! *every* operation of its medium, with *every* outcome that the medium allows. Then it is
-//! started again and asked: for the vote that it gave, the term it spoke in, the entries it
-//! acknowledged. It is judged by what left it and what comes back, never by what it says of
-//! itself, so any driver can be examined, in any style, on any medium:
+//! - implement [`Rig`] for your driver, or [`Store`] for its journal alone ([`Driver`] is then the
+//!   loop around it); for a `Disk` of `raft-driver`, use [`WithDisk`];
+//! - run it on [`Files`], on a [`Flash`], or on a [`Medium`] of your own;
+//! - call [`examine`](examine()). A [`Breach`] names the violated [`Duty`], the evidence and the
+//!   crash point, and [`replay`] reproduces it.
 //!
-//! - implement [`Rig`] for the driver as it is, or [`Store`] for its journal alone (then
-//!   [`Driver`] is the loop around it);
-//! - run it on [`Files`], on a [`Flash`], or on a [`Medium`] of one's own;
-//! - call [`examine`](examine()). A [`Breach`] says which [`Duty`] was not done, what was seen, and where;
-//!   [`replay`] goes there again.
+//! [`Journal`] is a store that passes. A [`Flaw`] injects one bug. [`examine_state`] checks that a
+//! state machine is deterministic.
 //!
-//! [`Journal`] is a store that keeps the contract, and an example of one. A [`Flaw`] breaks it in
-//! one place; `tests/contract.rs` shows that each is found.
+//! # Limits
 //!
-//! # Bounds
+//! One node of three is under test. A run has at most one power cut (and one more during the
+//! restart), one failed operation or one flipped bit. Power is cut between operations and inside
+//! one. Storage that reorders writes is tried with every subset of up to six operations, and beyond
+//! that with prefixes.
 //!
-//! Histories are those of one node under test among three; at most one power cut (and one in the
-//! restart after it), one failed operation or one flipped bit in each. Cuts are at borders of
-//! operations and inside one of them; a medium that reorders is tried with every subset of up to
-//! six operations, beyond that with prefixes.
+//! Not tested are two processes on the same storage, storage that lies about syncs, and corruption
+//! of the latest record if the driver declares that it cannot tell that from a torn write. Nor is
+//! the repair of a corrupt node, which is the operator's job: remove that incarnation, wait until
+//! the removal is committed, wipe the node, and add it again.
 //!
-//! # What it does not do
-//!
-//! Two processes on one medium, a medium that lies about syncs (nothing can be built on that), and
-//! damage of the latest record where the driver says that it cannot tell it from a torn one.
-//! Whether a *damaged* node is brought back in the right way is an operator's affair: remove the
-//! life that lost something, wait until that is committed, wipe, join anew.
-//!
-#![doc = include_str!("../../../docs/contract.md")]
+#![doc = include_str!("../../CONTRACT.md")]
 
 mod application;
 mod ask;

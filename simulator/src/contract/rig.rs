@@ -17,13 +17,14 @@ pub const FRAME_BYTES_MAX: usize = 256;
 /// Bytes of each log window.
 pub const WINDOW_BYTES: usize = 16 * 1024;
 
-/// One node as an embedder drives it, on the medium that he gives it.
+/// The driver under test: one node, as your application runs it, on its storage.
 ///
 /// After each of [`begin`](Rig::begin), [`restart`](Rig::restart) and [`handle`](Rig::handle) the
 /// driver does what it does after every input: persist, transmit, apply. When power fails half
 /// way ([`Medium::is_powered`]) nothing leaves any more, and the next call is `restart`. The
 /// machine's settings: election timeout 100 to 200 ms, heartbeat 20 ms, frames of
 /// [`FRAME_BYTES_MAX`], a window of [`WINDOW_BYTES`].
+#[doc(alias = "Harness")]
 pub trait Rig {
     /// Makes a new node on an empty medium and starts it: the founder of a group, or one that
     /// waits to be let in.

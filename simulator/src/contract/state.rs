@@ -57,8 +57,9 @@ impl core::error::Error for Difference {}
 const HISTORIES: u64 = 300;
 const COMMANDS_MAX: u64 = 40;
 
-/// Has three members apply the same commands, drawn from `samples`, in many orders. Samples are such as clients send: each kind, and some
-/// that concern the same thing. It takes some milliseconds.
+/// The determinism test for a state machine: three replicas apply the same commands, drawn from
+/// `samples`, in many orders. The samples should include each kind of command, and some that touch
+/// the same data. It takes a few milliseconds.
 ///
 /// ```
 /// use raft_driver::{Entry, Sink, Source, State};
@@ -90,6 +91,7 @@ const COMMANDS_MAX: u64 = 40;
 /// # Errors
 ///
 /// The shortest [`Difference`] that was found.
+#[doc(alias = "determinism_test")]
 pub fn examine_state<S: State<Answer: fmt::Debug>>(
     samples: &[impl AsRef<[u8]>],
 ) -> Result<(), Difference> {

@@ -18,7 +18,8 @@ use crate::world::host::node;
 use crate::world::queue::Due;
 use crate::world::trace::Verbosity;
 
-/// A bit that flips.
+/// Corruption of a stored record: one flipped bit.
+#[doc(alias = "Corruption")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Decay {
     host: usize,

@@ -1,4 +1,4 @@
-//! Space-time diagrams of Raft: [`proof_kit::draw`] with its roles, its terms and its kinds of message.
+//! Space-time diagrams of Raft: [`proof_kit::draw`] with Raft's roles, terms and message types.
 //!
 //! A [`Diagram`] is plain data that anybody can fill: [`Diagram::of`] makes one of a story that was played, a search can make one of
 //! its counterexample.

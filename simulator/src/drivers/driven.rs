@@ -17,7 +17,8 @@ pub(super) const SEEDS: usize = 3;
 /// So short that snapshots are made often.
 pub(super) const WINDOW_BYTES: usize = 2048;
 
-/// What clients and operators want.
+/// A request of a client or an operator.
+#[doc(alias = "Request")]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Wish {
     /// A client wants its command to take effect. The first four bytes are its number.

@@ -9,7 +9,8 @@ use raft_driver::Outcome;
 use super::driven::{Driven, Fact, SEEDS, Wish, client};
 use super::state::Asked;
 
-/// The laws of drivers.
+/// The invariant checker for clusters of `raft-driver` nodes.
+#[doc(alias = "Invariants")]
 #[derive(Clone, Default, Debug)]
 pub struct Laws {
     group: Option<GroupId>,

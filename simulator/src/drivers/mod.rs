@@ -1,4 +1,4 @@
-//! Groups whose members run `raft-driver`, beside members with a bare loop of their own, for any state.
+//! Simulation of `raft-driver` with any state machine, beside nodes with a hand-written loop.
 //!
 //! The storms of [`World`](crate::World) see every step of a machine, and so cannot see what a driver makes of them. Here the driver is the
 //! shipping one, on files that take their time, and it is judged by what clients and operators see: [`Laws`], each with a fault that

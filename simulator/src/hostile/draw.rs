@@ -1,4 +1,5 @@
-//! Numbers that hurt: each field of an invented message is drawn in one of four ways.
+//! Generators of adversarial values: each field of an invented message is drawn in one of four
+//! ways.
 //!
 //! Uniform numbers hardly ever meet the machine: of 2^64 indexes a log holds thirty. Numbers from
 //! the machine's own neighbourhood never leave it. So a number is *near* what the receiver itself

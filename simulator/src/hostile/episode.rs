@@ -1,4 +1,4 @@
-//! One episode: an opening, a temper, and some hundred inputs, each judged.
+//! One episode of hostile input: a start state, an input mix and a few hundred checked inputs.
 
 use std::cell::Cell;
 
@@ -12,7 +12,8 @@ use super::quietly;
 use super::rules::{Broken, Rule, check, covered};
 use super::subject::{Subject, fingerprint};
 
-/// What is broken on purpose, to see that the rules notice.
+/// A fault injected into the harness, which the invariants must detect.
+#[doc(alias = "InjectedFault")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Sabotage {
     /// Nothing.

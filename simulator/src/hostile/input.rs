@@ -1,4 +1,4 @@
-//! One thing that happens to the subject, and how it is invented.
+//! The inputs for the node under test, and their generators.
 
 use std::fmt;
 

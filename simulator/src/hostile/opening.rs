@@ -1,5 +1,5 @@
-//! Where an episode begins: states that random messages would hardly ever reach, made by honest
-//! ones. Built once, copied for each episode.
+//! Start states for episodes, which random messages would rarely reach. They are built once from
+//! honest messages, and copied for each episode.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;

@@ -1,5 +1,5 @@
-//! What a node may have stored, encoded as `docs/WIRE.md` says, and the pieces that hostile
-//! messages and records are made of: entries and configurations, proper and absurd.
+//! Generators of stored records, log entries and configurations, both valid and absurd, encoded as
+//! `docs/WIRE.md` of the repository specifies.
 
 use quorum::NodeId;
 use raft_core::{

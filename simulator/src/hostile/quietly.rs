@@ -1,4 +1,4 @@
-//! Panics of the subject: caught, kept off the terminal, and put into words with their place.
+//! Panic capture: a panic of the node under test is returned with its location, not printed.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};

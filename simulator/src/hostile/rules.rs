@@ -1,4 +1,4 @@
-//! What must hold for one machine, whatever anybody says to it.
+//! The local invariants of a Raft node, which must hold whatever its peers send.
 //!
 //! Agreement is not among these: a lying member can break it, as in every protocol for crash
 //! faults. What it cannot break is stated here, each rule as a function of what was seen before

@@ -1,4 +1,4 @@
-//! From a failing episode to the few inputs that it takes.
+//! Shrinking of a failing episode to the few inputs that it needs.
 //!
 //! Steps are left out, half of them at first, then less and less, as long as the same rule is
 //! still broken. What a step invents depends on seed, step and the machine's state alone, so that

@@ -1,4 +1,4 @@
-//! The machine under attack, and the driver that serves it.
+//! The Raft node under test, and its driver.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;

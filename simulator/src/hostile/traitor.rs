@@ -1,4 +1,4 @@
-//! One traitor in a large world: a host whose frames are bent on their way out.
+//! One Byzantine member in a simulated cluster: a host whose outgoing frames are mutated.
 //!
 //! Its machine is honest and so keeps up with the group; what it says is changed in the small
 //! ways that reach furthest `[Winter23]`: a value one higher or lower, a stale one, two swapped, one

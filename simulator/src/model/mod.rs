@@ -1,4 +1,5 @@
-//! Raft as the papers say it, naive and slow, to be held against the machine step by step.
+//! A naive reference model of Raft as the papers specify it, compared with `raft-core` at each
+//! step.
 //!
 //! Oracles judge what a group did; they notice a wrong step only when something visible comes of it.
 //! So each step is judged too: from this state of a node, with this input, may it be in that state

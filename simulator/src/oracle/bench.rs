@@ -5,7 +5,8 @@ use core::ops::Deref;
 
 use super::name::Oracle;
 
-/// Which oracles judge.
+/// The set of enabled oracles (invariant checkers). It has nothing to do with benchmarks.
+#[doc(alias = "OracleSet")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Bench(u64);
 
@@ -106,7 +107,8 @@ impl fmt::Display for Judged {
     }
 }
 
-/// The bench and its count.
+/// Collects the results of invariant checks.
+#[doc(alias = "Violations")]
 #[derive(Clone, Debug)]
 pub struct Court {
     bench: Bench,

@@ -1,4 +1,4 @@
-//! What must be true, checked after every step.
+//! Oracles: the checkers of Raft's safety and liveness invariants, run after every step.
 //!
 //! Each oracle is a type of its own in a module of its own and can be dropped, so that one can
 //! see which of them notices what. They judge by what the harness knows (the disks, the frames,

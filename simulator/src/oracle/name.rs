@@ -6,7 +6,8 @@ use crate::world::sabotage::Sabotage;
 
 macro_rules! oracles {
     ($($(#[doc = $says:literal])+ $variant:ident = $name:literal, [$($fault:ident),+];)*) => {
-        /// The oracles.
+        /// The invariants that the simulator checks.
+        #[doc(alias = "Invariant")]
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         pub enum Oracle { $($(#[doc = $says])+ $variant,)* }
 

@@ -1,4 +1,5 @@
-//! Members of `paxos-core` that keep registers for clients: one machine for each register, or a log behind them.
+//! Simulation of `paxos-core` serving registers to clients, with one instance for each register or
+//! with a Multi-Paxos log.
 //!
 //! *Problem.* The search ([`crate::search::paxos`]) sees every state of worlds with three members and a handful of steps. What
 //! takes a window that fills, a state that is copied, a change of members in the middle of a crash, or a packet of last week,
@@ -23,7 +24,8 @@ use self::log::{Alone, Log};
 use self::operators::Operators;
 use self::registers::Registers;
 
-/// What clients and operators want.
+/// A request of a client or an operator.
+#[doc(alias = "Request")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Wish {
     /// A client wants something.

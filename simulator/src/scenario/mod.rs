@@ -1,4 +1,4 @@
-//! A history as a text: the options of a world and what it decides, line by line.
+//! Traces as text: the options of a simulated cluster and its decisions, one per line.
 //!
 //! A seed that fails is a report, but no story: thousands of events, and one draw of chance less
 //! changes all that follow. A scenario lists the *decisions* instead: which frame arrives, who
@@ -136,7 +136,8 @@ pub struct Knobs {
     pub disks: u64,
 }
 
-/// A story.
+/// A trace: the options of a cluster and its decisions.
+#[doc(alias("Trace", "Counterexample"))]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Scenario {
     /// What it is about, line by line.

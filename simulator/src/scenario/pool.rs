@@ -1,5 +1,5 @@
-//! Where frames wait while a story is told: they arrive when a line says so, or at once on links
-//! that are automatic.
+//! The frames in flight while a trace is replayed. They arrive when a line says so, or at once on
+//! automatic links.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! Every state of small worlds that run the shipping code of `paxos-core`.
+//! Bounded model checking of the shipping code of `paxos-core`.
 //!
 //! Three members, each with a driver, a disk and an application. What was sent may arrive at any time, in any order, any number
 //! of times, or never. Timers end whenever they are set. Drivers are swift, slow or lazy, members crash between any two steps,

@@ -1,4 +1,5 @@
-//! The shipping code of `raft-core`, explored: every order of events within a profile's bounds.
+//! Bounded model checking of the shipping code of `raft-core`: every order of events within a
+//! profile's bounds.
 //!
 //! # The problem
 //!

@@ -1,4 +1,4 @@
-//! Directed link graphs on a few nodes, all of them, and which are the same but for names.
+//! Enumeration of directed link graphs on a few nodes, and of their isomorphism classes.
 
 use core::fmt;
 

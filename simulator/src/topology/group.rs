@@ -1,5 +1,5 @@
-//! A small group of machines on a link graph: fixed delays, instant disks, no loss but by the
-//! graph. Lean on purpose, because millions of runs start from a copy of the same settled group.
+//! A small Raft cluster on a link graph, with fixed delays, instant disks and no other loss. It is
+//! minimal because millions of runs start from a copy of the same stable cluster.
 
 use std::collections::VecDeque;
 

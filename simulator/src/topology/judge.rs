@@ -1,4 +1,4 @@
-//! One run on one graph, and what it must show.
+//! The checks for one run on one link graph.
 
 use clocks::Duration;
 

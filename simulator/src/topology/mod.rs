@@ -1,4 +1,4 @@
-//! Every way in which the links of a small group can break for good.
+//! Raft under partial and asymmetric partitions: every permanent link failure of a small cluster.
 //!
 //! Partitions of a few shapes are drawn by the large worlds. Real ones are often partial: a switch
 //! that forwards in one direction, a node that hears everybody and reaches nobody `[Howard20]`. On

@@ -1,4 +1,4 @@
-//! What all graphs did, as a table and in words.
+//! Reports on all link graphs, as a table and as text.
 
 use core::fmt::Write as _;
 use std::collections::BTreeMap;

@@ -1,5 +1,5 @@
-//! Seeded faults of this harness: each takes away something that keeps a group live on broken
-//! links, so that the judge must notice.
+//! Injected faults of the topology harness. Each removes something that keeps a cluster live on
+//! broken links, which the checks must detect.
 
 use raft_core::{Ack, Body, Identity, LogIndex, Message, PreVoteReply, Round};
 

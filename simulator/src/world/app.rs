@@ -1,4 +1,5 @@
-//! The application: a few registers, and a state that depends on every command and its order.
+//! The replicated state machine: a few registers, and a state that depends on every command and on
+//! their order.
 
 use raft_core::LogIndex;
 

@@ -1,4 +1,4 @@
-//! A log as the harness remembers it: for each entry the term and a hash of everything up to it.
+//! The harness's hash chain of a log: for each entry, its term and a hash of the prefix up to it.
 //!
 //! Two logs that agree at one index agree before it exactly if the hashes are the same, so one
 //! comparison stands for the whole prefix.

@@ -1,4 +1,4 @@
-//! Clients: what they asked for, what they were told, and what they cannot know.
+//! Simulated clients: their requests, their results and their indeterminate operations.
 //!
 //! A command is proposed to a node that believes to lead, once. Its client is answered when that
 //! node applies the entry that the proposal became; if another entry is committed in its place,

@@ -1,5 +1,5 @@
-//! What the world decides: the choices that make a history, each under a name that stays when
-//! other choices are taken out.
+//! The decisions that make up a run. Each has a name that stays valid when other decisions are
+//! removed.
 //!
 //! A seed draws these choices; a scenario lists them. Either way the same functions of [`World`]
 //! carry them out, so a list of the choices that a seed drew is the same history.

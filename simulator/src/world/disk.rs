@@ -1,5 +1,5 @@
-//! A disk: operations in a queue, each takes its time, and what is not done at a crash is lost,
-//! kept whole although nobody was told, or torn.
+//! A simulated disk with a queue of operations that take time. In a crash, an unfinished operation
+//! is lost, torn, or completed without an acknowledgement.
 //!
 //! Beside the bytes that a restart reads, the disk keeps what they mean ([`Durable`]), worked out
 //! from the public accessors of each [`Write`]. The oracles judge by that and

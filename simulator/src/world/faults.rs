@@ -1,4 +1,4 @@
-//! Faults: what strikes when, and where.
+//! Fault injection: which fault strikes when, and where.
 
 mod links;
 pub mod phase;

@@ -1,4 +1,4 @@
-//! What happened, as plain values: the record from which words and diagrams are made.
+//! The event log of a run as plain values, from which text and diagrams are made.
 
 use core::fmt;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! A host: a machine, its disk, its clock, its application.
+//! A simulated host: a Raft node with its disk, its clock and its application.
 
 pub mod archive;
 

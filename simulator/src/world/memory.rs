@@ -1,4 +1,4 @@
-//! The memory of a log window. A seeded fault can damage it, which sound memory never is.
+//! The memory of a log window, which only an injected fault can corrupt.
 //!
 //! It stands in the machine itself, so that a machine is one plain value.
 

@@ -1,4 +1,4 @@
-//! The network: delay, loss, duplication, reordering, partitions.
+//! The simulated network: delay, loss, duplication, reordering and partitions.
 //!
 //! Frames stand in a slab and are named by [`FrameId`], so that a scheduled arrival is a small
 //! plain value and buffers are used again.

@@ -1,5 +1,4 @@
-//! What will happen, ordered by time; what happens at the same time happens in the order in which
-//! it was scheduled.
+//! The event queue, ordered by time and, at equal times, by the order of scheduling.
 //!
 //! A sorted list of entries of 16 bytes: one number by which they are ordered, the time and behind
 //! it a running number, and what is due, packed. A world has 30 things ahead of it and hardly ever

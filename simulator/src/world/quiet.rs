@@ -1,4 +1,4 @@
-//! Groups that may be quiet: idle times, and hosts that are told to wake their group when they are over.
+//! Simulation of quiescence: idle periods, after which a host is told to wake its cluster.
 
 use core::fmt;
 

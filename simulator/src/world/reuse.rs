@@ -1,5 +1,4 @@
-//! Places that are used again: a world that has run for a while asks for no more memory, and one
-//! world becomes a copy of another by filling what is there.
+//! Buffer reuse: a simulation stops allocating after a while, and is copied into existing buffers.
 //!
 //! For the same reason worlds are plain data, and the beginning of a history is forgotten once no
 //! log reaches back to it.

@@ -1,5 +1,5 @@
-//! Seeded faults of the harness itself: each breaks a promise on which Raft rests, so that an
-//! oracle must fire. A check that has never failed proves nothing.
+//! Faults injected into the harness itself. Each breaks an assumption of Raft, to show that an
+//! oracle detects it.
 
 use clocks::Instant;
 use raft_core::{Body, EntryId, EntryKind, LogIndex, Message, Term, Vote, VoteReply, wire};
@@ -9,7 +9,8 @@ use crate::world::tamper::{Tampered, tamper};
 
 macro_rules! faults {
     ($($(#[doc = $says:literal])+ $variant:ident = $name:literal,)*) => {
-        /// What is broken on purpose.
+        /// A fault injected into the harness, which an oracle must detect.
+        #[doc(alias = "InjectedFault")]
         #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
         pub enum Sabotage {
             /// Nothing.

@@ -1,5 +1,5 @@
-//! What happened how often: a check that never meets its case proves nothing, so a long run in
-//! which one of these counters stays zero fails.
+//! Coverage counters. A long run fails if one stays zero, because a check that never meets its case
+//! shows nothing.
 
 use core::fmt;
 

@@ -1,4 +1,4 @@
-//! The options of a world, drawn per seed.
+//! Swarm testing: the options of a simulated cluster, drawn for each seed.
 //!
 //! A world in which every fault is possible at every moment sees mostly chaos: rare chains need
 //! quiet stretches in which only few things go wrong. So each seed draws which classes of fault it

@@ -1,4 +1,4 @@
-//! What seeded faults make of a frame on its way.
+//! Tampering with frames in flight, by injected faults.
 
 use raft_core::{
     Ack, Append, Body, EntryKind, LogIndex, Message, Round, Term, Vote, VoteReply, wire,

@@ -1,4 +1,4 @@
-//! What happened, as a hash that two runs compare and as text that a person reads.
+//! The trace of a run, as a hash for comparing runs and as readable text.
 
 use std::collections::VecDeque;
 use std::io::Write as _;

@@ -2,7 +2,8 @@
 
 use raft_core::{Ack, Body, Message, PreVoteReply, ReadReply, VoteReply};
 
-/// A seeded fault of the harness.
+/// A fault injected into the harness of the model checker.
+#[doc(alias = "InjectedFault")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Sabotage {
     /// None.

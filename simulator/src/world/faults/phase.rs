@@ -1,5 +1,5 @@
-//! What a group is doing when a fault strikes. A storm in which leaders crash only while nothing
-//! else goes on proves little: every kind of fault must have met every phase.
+//! Fault coverage: the phase that a cluster is in when a fault strikes. Every kind of fault must
+//! meet every phase, because crashing only idle leaders shows little.
 
 use raft_core::Role;
 

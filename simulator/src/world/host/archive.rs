@@ -1,4 +1,4 @@
-//! Entries that a driver keeps longer than its machine does, to lend them.
+//! Old log entries that a driver serves from storage after they have left the log window.
 //!
 //! A run of encoded entries of a bounded length, the oldest first; what it was once given survives
 //! a crash, because it was delivered before.
