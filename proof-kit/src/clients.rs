@@ -1,4 +1,4 @@
-//! Judges of members that do something for clients, whatever their protocol.
+//! Ready-made checkers for any protocol: a linearizable register workload, and agreement.
 //!
 //! [`Clients`] read, write and swap the values of a few registers. They ask any member, ask another one when nobody answers, miss
 //! some answers, and give up. Nobody looks into the members: one order of all operations has to explain what clients were told.

@@ -1,5 +1,5 @@
-//! True time, which only the harness knows, and the clocks of the hosts, which run fast or slow,
-//! start anywhere and may be set.
+//! Simulated clocks: true time, which only the harness knows, and host clocks with offset, drift
+//! and jumps.
 
 use core::fmt;
 

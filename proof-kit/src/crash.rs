@@ -1,4 +1,5 @@
-//! A sound history, crashed wherever something is being written: each host, with each part of what was under way.
+//! Crash-point testing: a passing run is repeated with a crash at each write, on each host and with
+//! each part of the pending writes surviving.
 
 use crate::decision::Decision;
 use crate::law::{Breach, Fault, Judge};

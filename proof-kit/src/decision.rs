@@ -1,4 +1,5 @@
-//! Whatever can happen in a world is a decision. Who decides differs: chance, a search, a story, a liar.
+//! The events of a simulation. Each is a decision, made by the RNG, the model checker, a recorded
+//! trace or a Byzantine node.
 
 use core::fmt;
 use core::str::FromStr;

@@ -1,4 +1,4 @@
-//! Search that follows what is new.
+//! Novelty-guided simulation: runs that reach a new situation are forked.
 //!
 //! Uniform chance spends nearly all its time in states that it knows. Here a world that reaches a
 //! situation nobody has seen is copied, and half of the runs start from such copies, with fresh

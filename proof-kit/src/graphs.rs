@@ -1,5 +1,8 @@
-//! Every way in which links can be there or not, each in one direction, and nothing else that goes wrong: whatever has to come with
-//! these links comes. [`Judge::is_well`] says what that is; [`Group::is_linked`](crate::Group::is_linked) tells it the links.
+//! Liveness under partial and asymmetric partitions: every directed link graph, with no other
+//! fault.
+//!
+//! [`Judge::is_well`] says what progress is required, and
+//! [`Group::is_linked`](crate::Group::is_linked) tells it which links work.
 
 use crate::clock::Moment;
 use crate::crash::Finding;

@@ -1,5 +1,7 @@
-//! One honest member among liars: packets that were sent, but bent, late, again and under other names, and packets as nobody sends
-//! them. Nothing may panic, and the laws hold that a member keeps whatever others say ([`own_law`](crate::own_law)).
+//! Byzantine input for one honest node: packets that are mutated, delayed, replayed, invented or
+//! sent under a false name.
+//!
+//! The node must not panic, and must keep its local invariants ([`own_law`](crate::own_law)).
 
 use crate::clock::Moment;
 use crate::crash::Finding;

@@ -1,11 +1,13 @@
-//! Laws: what must hold, who judges, and the fault that proves that the judge sees.
+//! Invariants, their checkers, and for each an injected fault that must violate it.
 
 use crate::group::{Event, Group};
 use crate::print::Print;
 use crate::process::Process;
 use crate::random::Random;
 
-/// A law. Its name, its sentence and its fault stand here and nowhere else: tests, museum and documents are made from them.
+/// An invariant: its name, its description and the fault that must violate it. Tests and documents
+/// are generated from these.
+#[doc(alias("Invariant", "Property"))]
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Law {
     /// One word.
@@ -18,7 +20,8 @@ pub struct Law {
     pub is_own: bool,
 }
 
-/// A law of groups whose members are all honest.
+/// An invariant of clusters whose nodes are all honest.
+#[doc(alias = "invariant")]
 pub const fn law(name: &'static str, says: &'static str, seeded: Fault) -> Law {
     Law {
         name,
@@ -28,7 +31,8 @@ pub const fn law(name: &'static str, says: &'static str, seeded: Fault) -> Law {
     }
 }
 
-/// A law that each honest member keeps whatever others say.
+/// A local invariant, which each honest node keeps whatever its peers send.
+#[doc(alias = "local_invariant")]
 pub const fn own_law(name: &'static str, says: &'static str, seeded: Fault) -> Law {
     Law {
         is_own: true,
@@ -45,7 +49,8 @@ pub const ENDS: Law = law(
 /// Nobody panics.
 pub const NO_PANIC: Law = own_law("no-panic", "nothing panics, whatever arrives", Fault::None);
 
-/// The laws of a judge, and those that hold for every protocol.
+/// The invariants of a checker, and those that hold for every protocol.
+#[doc(alias = "invariants")]
 pub fn laws<P: Process, J: Judge<P>>() -> Vec<Law> {
     let mut laws = J::laws();
     laws.extend([ENDS, NO_PANIC]);
@@ -65,7 +70,8 @@ pub fn table(laws: &[Law]) -> String {
     head.to_owned() + &rows.collect::<String>()
 }
 
-/// Something that is broken on purpose, to see which law notices.
+/// An injected fault that breaks an assumption, to show that an invariant detects it.
+#[doc(alias = "InjectedFault")]
 #[derive(Clone, Copy, Debug, Default)]
 pub enum Fault {
     /// Nothing: whatever is noticed is the fault of the members.
@@ -114,7 +120,9 @@ impl PartialEq for Fault {
 
 impl Eq for Fault {}
 
-/// Who judges a group, and speaks for its clients and operators. Two judges are one.
+/// An invariant checker, which also generates the requests of clients and operators. A pair of
+/// checkers is a checker.
+#[doc(alias("Checker", "Oracle"))]
 pub trait Judge<P: Process>: Clone + Default {
     /// What it judges by.
     fn laws() -> Vec<Law>;
@@ -124,16 +132,19 @@ pub trait Judge<P: Process>: Clone + Default {
         &[]
     }
 
-    /// Something has happened.
+    /// Observes an event and checks the invariants.
+    #[doc(alias("check", "observe"))]
     fn look(&mut self, group: &Group<'_, P>, event: &Event<'_, P>, court: &mut Court);
 
-    /// What somebody wants now, and of which member.
+    /// The next client request, if any, and the node that gets it.
+    #[doc(alias("request", "workload"))]
     fn wish(&self, group: &Group<'_, P>, chance: &mut Random) -> Option<(usize, P::Wish)> {
         let _ = (group, chance);
         None
     }
 
-    /// Whether all that has to come has come. It is asked after the storm, and must be true at last.
+    /// The liveness condition, which must eventually hold after the faults have stopped.
+    #[doc(alias("liveness", "eventually"))]
     fn is_well(&self, group: &Group<'_, P>) -> bool {
         let _ = group;
         true
@@ -189,7 +200,8 @@ impl<P: Process, A: Judge<P>, B: Judge<P>> Judge<P> for (A, B) {
     }
 }
 
-/// A law that was broken, and how.
+/// An invariant violation.
+#[doc(alias = "Violation")]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Breach {
     /// Its name.
@@ -204,7 +216,8 @@ impl core::fmt::Display for Breach {
     }
 }
 
-/// Where judges say what they see.
+/// Collects the violations and coverage counters that checkers report.
+#[doc(alias = "Violations")]
 #[derive(Clone, Debug, Default)]
 pub struct Court {
     /// Only these laws count; all if there are none.

@@ -1,5 +1,76 @@
 #![forbid(unsafe_code)]
-#![doc = include_str!("../README.md")]
+//! Deterministic simulation testing and bounded model checking for your own sans-IO protocol.
+//!
+//! The kit drops, duplicates and delays packets, crashes nodes in the middle of a write, cuts links
+//! and lets clocks drift. It reports the seed that violates an invariant, shrinks the run to a
+//! short counterexample, and draws it. Here it catches a node that hands out an id before the id is
+//! durable:
+//!
+//! ```
+//! use proof_kit::*;
+//!
+//! #[derive(Clone)]
+//! struct Ids { last: u64, due: Instant }
+//!
+//! impl Process for Ids {
+//!     type Plan = ();
+//!     type Wish = ();
+//!     type Fact = u64;
+//!     fn plan(_: &mut Random) -> (usize, ()) { (1, ()) } // one node
+//!     fn start(seat: Seat<'_, ()>) -> Self {
+//!         Ids { last: seat.disk.last(0).unwrap_or(0), due: seat.now }
+//!     }
+//!     fn handle(&mut self, now: Instant, _: Input<'_, ()>, out: &mut Out<u64>) {
+//!         if now >= self.due {
+//!             self.due = now.saturating_add(Duration::from_millis(100));
+//!             self.last += 1;
+//!             out.store(0, &self.last);
+//!             out.tell(self.last); // the bug: it should wait for `Input::Written`
+//!         }
+//!     }
+//!     fn poll_timeout(&self) -> Option<Instant> { Some(self.due) }
+//!     fn print(&self, print: &mut Print<'_>) { print.value(&self.last); print.time(self.due); }
+//!     fn words(_: &[u8]) -> String { String::new() }
+//! }
+//!
+//! #[derive(Clone, Default)]
+//! struct Rising(u64);
+//!
+//! impl Judge<Ids> for Rising {
+//!     fn laws() -> Vec<Law> { vec![law("rising", "Ids increase", Fault::Forgets)] }
+//!     fn look(&mut self, _: &Group<'_, Ids>, event: &Event<'_, Ids>, court: &mut Court) {
+//!         if let Event::Told(_, id) = event {
+//!             court.must("rising", **id > self.0, || format!("{id} again"));
+//!             self.0 = **id;
+//!         }
+//!     }
+//!     fn print(&self, print: &mut Print<'_>) { print.value(&self.0); }
+//! }
+//!
+//! let fails = |seed| storm::run::<Ids, Rising>(seed, Default::default()).breach;
+//! assert!((1..100).find_map(fails).unwrap().to_string().starts_with("rising"));
+//! ```
+//!
+//! # Main types
+//!
+//! | name | what it is |
+//! |---|---|
+//! | [`Process`] | a node, which gets [`Input`] and writes to [`Out`] |
+//! | [`Law`] | an invariant, with an injected [`Fault`] that must violate it |
+//! | [`Judge`] | an invariant checker, which records a [`Breach`] in the [`Court`] |
+//! | [`World`] | a simulated cluster, which carries out one [`Decision`] at a time |
+//! | [`Story`] | a trace that can be replayed, shrunk and drawn |
+//! | [`prove()`], [`run()`] | all checks as a command line; one check, named by a [`Word`] |
+//! | [`storm`] | simulation with fault injection |
+//! | [`search`] | bounded model checking, within [`Bounds`](search::small::Bounds) |
+//! | [`linear`], [`clients`] | a linearizability checker, and a workload that uses it |
+//!
+//! # Limits
+//!
+//! The crate needs `std` and has no features. A simulation has up to 64 nodes; the model checker
+//! has up to 5, and 1,024 distinct packets. It treats nodes with the same [`Process::print`] as
+//! equal. Records are written atomically, and nodes are not asked to survive corrupt, wiped or hung
+//! disks, or clock jumps. A check that passes is evidence, not proof. The README lists more limits.
 
 mod calm;
 pub mod clients;
@@ -62,3 +133,8 @@ pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 pub fn words<T: DeserializeOwned + std::fmt::Debug>(packet: &[u8]) -> String {
     read::<T>(packet).map_or_else(|| "nonsense".into(), |value| format!("{value:?}"))
 }
+
+/// The README's examples are tests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

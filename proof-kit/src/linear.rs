@@ -1,5 +1,5 @@
-//! Linearizability: do the answers that clients got agree with one order of all operations, in
-//! which each stands between its call and its end, `[Herlihy90]`?
+//! A linearizability checker, `[Herlihy90]`: do the clients' results agree with one order of all
+//! operations, in which each takes effect between its call and its return?
 //!
 //! *Problem.* An oracle that knows the log can compare indexes, and does so in large worlds
 //! (the oracles of the simulator do). But it trusts that answers belong to indexes, and knows nothing of a
@@ -25,7 +25,8 @@ pub mod text;
 
 use std::hash::Hash;
 
-/// What is done to an object of any kind, and what its client was told.
+/// An operation on an object of any kind, with the result that its client saw.
+#[doc(alias = "SequentialSpec")]
 pub trait Deed {
     /// All that the object holds. It begins with the default.
     type State: Clone + Eq + Hash + Default;

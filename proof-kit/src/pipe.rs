@@ -1,4 +1,4 @@
-//! `PROGRAM | head`: whoever reads what a program prints may have had enough.
+//! Broken pipe handling, so that `PROGRAM | head` ends quietly.
 
 use std::panic::{set_hook, take_hook};
 use std::process::exit;

@@ -6,7 +6,8 @@ use clocks::{Duration, Instant};
 
 use crate::search::space::{fold, mix};
 
-/// The print of a member or of a judge.
+/// The fingerprint (state hash) of a node or a checker.
+#[doc(alias("Fingerprint", "StateHash"))]
 #[derive(Debug)]
 pub struct Print<'a> {
     now: Instant,

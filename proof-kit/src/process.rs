@@ -23,7 +23,8 @@ pub enum Input<'a, W> {
     Written(u8, bool),
 }
 
-/// What a member knows when it starts.
+/// The context in which a node starts.
+#[doc(alias = "Context")]
 #[derive(Clone, Copy, Debug)]
 pub struct Seat<'a, L> {
     /// Its number, from 0.
@@ -42,11 +43,13 @@ pub struct Seat<'a, L> {
     pub fault: &'static str,
 }
 
-/// A member of a group, with whatever drives it. The harness has time, disks and packets.
+/// A node under test, with its driver. The harness owns the time, the disks and the network.
+#[doc(alias("Node", "Actor"))]
 pub trait Process: Clone {
     /// What a group is like, beside its weather.
     type Plan: Clone + Debug;
-    /// What clients and operators want.
+    /// A request of a client or an operator.
+    #[doc(alias = "Request")]
     type Wish: Clone + Debug + Serialize + DeserializeOwned;
     /// What it tells the laws, beside what it sends and stores.
     type Fact: Clone + PartialEq + Debug;
@@ -57,7 +60,8 @@ pub trait Process: Clone {
     /// Draws a group: how many members, and what they are like.
     fn plan(chance: &mut Random) -> (usize, Self::Plan);
 
-    /// For how long a member waits before it tries again, about: the weather is drawn relative to it.
+    /// The approximate retry timeout of a node. Delays and fault rates are drawn relative to it.
+    #[doc(alias = "timeout")]
     fn patience(plan: &Self::Plan) -> Duration {
         let _ = plan;
         Duration::from_millis(100)
@@ -94,10 +98,13 @@ pub trait Process: Clone {
     /// When it wants to be woken.
     fn poll_timeout(&self) -> Option<Instant>;
 
-    /// Prints all that can still make a difference. Two members with the same print are one to the search.
+    /// Adds all state that can affect behaviour to the fingerprint. The model checker treats nodes
+    /// with equal fingerprints as equal.
+    #[doc(alias("fingerprint", "hash"))]
     fn print(&self, print: &mut Print<'_>);
 
-    /// A packet in words, the first of which is its kind; see [`words`](crate::words).
+    /// Describes a packet in text whose first word is its kind; see [`words`](crate::words).
+    #[doc(alias = "describe")]
     fn words(packet: &[u8]) -> String;
 
     /// Prints a packet, for members that may change places and whose numbers stand in packets.
@@ -173,7 +180,8 @@ impl<F> Default for Out<F> {
 }
 
 impl<F> Out<F> {
-    /// Sends a value, which [`read`](crate::read) reads.
+    /// Serialises a value and sends it to a node, which decodes it with [`read`](crate::read).
+    #[doc(alias = "send_value")]
     pub fn say(&mut self, to: usize, what: &impl Serialize) {
         let bytes = self.encode(what);
         self.packets.push((to, bytes));
@@ -215,7 +223,8 @@ impl<F> Out<F> {
         });
     }
 
-    /// Tells the laws.
+    /// Reports a fact to the invariant checkers.
+    #[doc(alias = "report")]
     pub fn tell(&mut self, fact: F) {
         self.facts.push(fact);
     }

@@ -21,14 +21,16 @@ use crate::{graphs, hostile};
 /// Seeds within which a law has to notice its fault.
 const NOTICED_WITHIN: u64 = 10_000;
 
-/// A small world to search: its name, its group, and how large it is.
+/// A model-checking configuration: its name, its cluster and its bounds.
+#[doc(alias = "Model")]
 pub type SmallWorld<P> = (
     &'static str,
     (usize, <P as Process>::Plan),
     Bounds<<P as Process>::Wish>,
 );
 
-/// What can be done with a protocol.
+/// A subcommand: one check or tool, for any protocol.
+#[doc(alias = "Subcommand")]
 #[derive(Subcommand, Clone, Debug)]
 pub enum Word {
     /// Lists the laws, each with the fault that it has to notice.

@@ -1,4 +1,5 @@
-//! Chance, in named streams: what one part of the world draws does not shift what another draws.
+//! A seeded RNG with named streams, so that one part of a simulation does not shift the numbers of
+//! another.
 
 use clocks::{Duration, Jitter};
 

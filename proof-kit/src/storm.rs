@@ -1,4 +1,4 @@
-//! Chance decides: what kind of weather there is, then when which decision falls.
+//! Deterministic simulation with fault injection: a seed draws the fault rates, then every event.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -71,7 +71,8 @@ pub struct History<W> {
     pub story: Option<Story<W>>,
 }
 
-/// A group in a storm. A copy of it can go on with other chance.
+/// A simulation run with fault injection. A copy can continue with another seed.
+#[doc(alias("Simulation", "DST"))]
 #[derive(Debug)]
 pub struct Storm<P: Process, J> {
     pub(crate) world: World<P, J>,

@@ -1,4 +1,5 @@
-//! Stories: a seed and what was decided, a line each. Lines can be taken out; what fits nothing any more is passed over.
+//! Traces and counterexamples: a seed and its decisions, one per line. Lines can be removed; a line
+//! that no longer applies is skipped.
 //!
 //! ```text
 //! seed 17
@@ -31,7 +32,8 @@ use crate::world::World;
 /// What was decided, and when.
 pub type Lines<W> = Vec<(Moment, Decision<W>)>;
 
-/// A seed and what was decided.
+/// A trace or counterexample: a seed and its decisions.
+#[doc(alias("Trace", "Counterexample"))]
 #[derive(Clone, PartialEq, Debug)]
 pub struct Story<W> {
     /// By which the members start, and by which the group was drawn, unless it is that of a small world.

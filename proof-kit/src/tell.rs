@@ -1,4 +1,5 @@
-//! A storm told while it happens: the lines of its story, and behind each what the members tell clients and laws.
+//! A live trace of a simulation run: each decision, followed by what the nodes report to clients
+//! and checkers.
 
 use core::mem::take;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -33,7 +33,8 @@ const PLACES: [u32; MEMBERS_MAX] = {
     places
 };
 
-/// A group in its world.
+/// A simulated cluster, with its network, disks and clocks.
+#[doc(alias = "Cluster")]
 #[derive(Debug)]
 pub struct World<P: Process, J> {
     /// True time.

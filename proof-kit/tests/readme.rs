@@ -1,6 +1,6 @@
 //! The example of the README: what stands there is this code, and what it says.
 
-use std::{collections::BTreeMap, process::ExitCode};
+use std::collections::BTreeMap;
 
 use proof_kit::*;
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ enum Say {
     Lend(u64),
 }
 
-/// Member 0 lends a lock, each time with a higher token. The others want it every 100 ms.
+/// Node 0 grants a lock, each time with a higher fencing token. The others ask every 100 ms.
 #[derive(Clone)]
 struct Lock {
     me: usize,
@@ -20,9 +20,9 @@ struct Lock {
 }
 
 impl Process for Lock {
-    type Plan = (); // what groups are like, if they differ
-    type Wish = (); // what clients want of members
-    type Fact = u64; // what members tell the laws: here the token that they got
+    type Plan = (); // the parameters of a cluster, drawn for each seed
+    type Wish = (); // a client request
+    type Fact = u64; // what a node reports to the checker: here, the token that it got
 
     fn plan(_: &mut Random) -> (usize, ()) {
         (3, ())
@@ -64,7 +64,7 @@ impl Process for Lock {
     }
 }
 
-/// Who had which token.
+/// The invariant checker. It remembers which node got each token.
 #[derive(Clone, Default)]
 struct Laws(BTreeMap<u64, usize>);
 
@@ -84,8 +84,14 @@ impl Judge<Lock> for Laws {
     }
 }
 
-fn main() -> ExitCode {
-    prove::<Lock, Laws>(vec![])
+fn main() {
+    let seeds = Seeds {
+        seeds: Some(100),
+        first: 1,
+        seconds: None,
+    };
+    let result = run::<Lock, Laws>(&Word::Storms(seeds), &[]);
+    println!("{}", result.expect_err("the simulation finds the bug"));
 }
 
 /// Without what rustfmt may change.

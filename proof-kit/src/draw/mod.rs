@@ -1,4 +1,4 @@
-//! Space-time diagrams: a lane for each member, time downwards, an arrow for each packet.
+//! Space-time (Lamport) diagrams: a lane for each node, time downwards, an arrow for each packet.
 //!
 //! [`Story::draw`](crate::Story::draw) makes a [`Diagram`] of what happened in a group of any protocol. It is plain data that anybody
 //! else can fill as well. It is drawn as [text](Diagram::text) for the terminal, as [SVG](Diagram::svg) for a talk, and as a

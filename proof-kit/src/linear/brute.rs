@@ -1,5 +1,5 @@
-//! Every order of every set of operations that could have happened: what the search must agree
-//! with on tiny histories. Deliberately naive, and of all registers at once.
+//! A brute-force linearizability checker, the reference for the fast one on tiny histories. It
+//! tries every order of every set of operations that could have happened, on all registers at once.
 
 use super::Operation;
 

@@ -1,5 +1,4 @@
-//! Tiny histories drawn at random: few values and short times, so that about half of them can be
-//! explained and half cannot.
+//! Random tiny histories, with few values and short times, so that about half are linearizable.
 
 use super::{Action, Operation};
 use crate::random::Random;

@@ -1,4 +1,4 @@
-//! The search for an order: depth first, register by register, never twice from the same place.
+//! The search for a linearization: depth first, one register at a time, with memoisation.
 
 use std::collections::HashSet;
 

@@ -1,4 +1,4 @@
-//! Histories as text, one in a line: a name, then the operations.
+//! A text format for client histories, one per line: a name, then the operations.
 //!
 //! ```text
 //! stale read | x=1 0-1 | x=2 2-3 | x:1 4-5

@@ -1,4 +1,4 @@
-//! Breadth-first exploration: the shortest way to a broken invariant is found first.
+//! Breadth-first state-space exploration, which finds the shortest counterexample first.
 
 use std::time::{Duration, Instant};
 

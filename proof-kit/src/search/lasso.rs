@@ -1,4 +1,4 @@
-//! Lassos: ways that go round for ever, fairly, while nothing good happens.
+//! Liveness checking: finds lassos, which are fair cycles without progress.
 //!
 //! The states are explored as usual, and the steps between those in which the good thing has not
 //! happened yet are kept as a graph. A way that never leaves this graph ends in one of its strongly

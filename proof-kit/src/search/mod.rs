@@ -1,4 +1,4 @@
-//! Exhaustive search: every reachable state of a small world, not a sample of a large one.
+//! Bounded model checking: every reachable state of a small cluster.
 //!
 //! - [`space`] says what can be explored, [`explore`](mod@explore) explores it breadth first, [`lasso`] finds ways that go round
 //!   for ever.

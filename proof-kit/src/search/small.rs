@@ -1,5 +1,8 @@
-//! Small worlds of a protocol as a space: every packet that was ever sent may arrive at any time, in any order, any number of
-//! times, or never; writes end or fail, hosts crash and come back at once, and timers end at any moment or in time.
+//! The state space of a small cluster, for model checking a [`Process`].
+//!
+//! Every packet that was ever sent may arrive at any time, in any order, any number of times, or
+//! never. Writes complete or fail, hosts crash and restart at once, and timers fire either at any
+//! moment or on time.
 //!
 //! What a member does is computed once by the shipping code and then looked up, so a state is a handful of numbers. Members that
 //! are alike may change places: states that differ only by that count once. What is caught comes with a [`Story`](crate::Story).

@@ -1,4 +1,4 @@
-//! What the engine explores: states that are small plain values, and the steps between them.
+//! The model checker's interface: a transition system whose states are small plain values.
 
 /// A way on from a state.
 #[derive(Clone, Copy, Debug)]

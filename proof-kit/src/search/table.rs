@@ -1,4 +1,4 @@
-//! A map from words to small numbers with open addressing, for what is looked up at every step.
+//! An open-addressing hash map from 64-bit keys to small numbers, for lookups at every step.
 
 use crate::search::space::mix;
 
