@@ -40,7 +40,8 @@ impl<E: fmt::Debug> fmt::Display for Error<E> {
 
 impl<E: fmt::Debug> core::error::Error for Error<E> {}
 
-/// Why a flash is [unfit](Error::Unfit) for a journal.
+/// Why a flash is unsupported, when [`Journal::open`] returns [`Error::Unfit`].
+#[doc(alias = "UnsupportedFlash")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Misfit {
@@ -85,7 +86,7 @@ impl fmt::Display for Misfit {
     }
 }
 
-/// Records, oldest first, since the journal last began anew.
+/// A write-ahead log on NOR flash: the records since the last rewrite, oldest first.
 ///
 /// ```
 /// use flashlog::Journal;
@@ -103,6 +104,7 @@ impl fmt::Display for Misfit {
 /// journal.begin_anew(&[&[b"all of it"]])?; // everything before may go
 /// # Ok::<(), flashlog::Error<embedded_storage::nor_flash::NorFlashErrorKind>>(())
 /// ```
+#[doc(alias("WAL", "WriteAheadLog"))]
 #[derive(Debug)]
 pub struct Journal<F> {
     flash: F,
@@ -170,11 +172,13 @@ impl<F: NorFlash> Journal<F> {
         Ok(())
     }
 
-    /// Stores records that stand for all before them. Until this returns the earlier ones count.
+    /// Rewrites the log: these records replace all earlier ones, which remain valid until this
+    /// returns.
     ///
     /// # Errors
     ///
     /// [`Error`].
+    #[doc(alias("rewrite", "compact"))]
     pub fn begin_anew(&mut self, records: &[&[&[u8]]]) -> Result<(), Error<F::Error>> {
         let len: usize = records.iter().map(|parts| stored_len(parts)).sum();
         let (place, number) = self.next();

@@ -1,33 +1,71 @@
 #![no_std]
 #![forbid(unsafe_code)]
-//! Records on a NOR flash that survive whenever power fails.
+//! A power-fail-safe write-ahead log (a journal) on NOR flash, without an allocator.
 //!
-//! # The problem
+//! ```
+//! use flashlog::embedded_storage::nor_flash::NorFlash;
+//! use flashlog::{Error, Journal};
 //!
-//! A node must not forget what it has promised, and on a microcontroller that stands in a flash whose pages are erased as a whole and
-//! whose words are programmed once. When power fails in the middle of that, words are left that read as one thing today and as another
-//! tomorrow, and pages that only look erased. A checksum that was right once proves nothing there.
+//! /// Records this boot, and returns how many there have been.
+//! fn count_boots<F: NorFlash>(partition: F) -> Result<u32, Error<F::Error>> {
+//!     let (mut buffer, mut boots) = ([0; 16], 0); // the buffer holds the longest record
+//!     let mut journal = Journal::open(partition, &mut buffer, |_record| boots += 1)?;
+//!     journal.append(&[b"booted"], &mut buffer)?; // durable when this returns
+//!     Ok(boots + 1)
+//! }
+//! # let mut flash = simulator::contract::Flash::<8, 4096>::new(3);
+//! assert_eq!(count_boots(&mut flash), Ok(1));
+//! assert_eq!(count_boots(&mut flash), Ok(2));
+//! ```
 //!
-//! # The idea
+//! [`Journal`] is the log: [`open`](Journal::open) replays it, [`append`](Journal::append) adds a
+//! record, and [`begin_anew`](Journal::begin_anew) replaces all records atomically. [`Error`] says
+//! what failed, and [`Misfit`] why a flash is not supported.
 //!
-//! The flash is three areas. One of them is in office: it begins with its number and goes on with records. To begin anew, and at every
-//! start, what counts is copied to the next area in the ring, the records first, the number last. So there is always a whole one.
+//! # Design
 //!
-//! - *A start copies*, because nobody can see whether the last words hang between two values, or whether those behind them do.
-//! - *Three areas*, because that holds of the number too: if power fails in it and again in the next start, the area may be in office at
-//!   the first look and not at the second, and of two areas the other one is erased by then.
-//! - *The number stands there twice*, because one whose bit decays would put the area before it in office.
-//! - *A mark behind each record*, because a power cut leaves none and decay does not take it away. So a record that was torn is told
-//!   from one that was damaged: the first was never acknowledged and is left out, the second is an error.
+//! Flash is erased a page at a time, and each word is programmed once. A power cut in either
+//! operation can leave words that read differently from one day to the next, and pages that only
+//! look erased. A checksum that matched once proves nothing about them.
 //!
-//! # Bounds
+//! The flash is divided into three areas. One is active: it starts with a sequence number, and the
+//! records follow. A rewrite, and every `open`, writes the live records to the next area and its
+//! sequence number last, so one area is always complete.
 //!
-//! No allocation: a start needs a buffer for the longest record. A record takes 32 bytes more than it has, and each start erases a third
-//! of the flash, all pages in turn. Words have up to 8 bytes, and erased bytes read as `0xff`; another flash is refused at its first
-//! start. All this withstands two power cuts one after the other if only one of them
-//! leaves something half done; `tests/contract.rs` cuts power in every operation, with everything that it may leave.
+//! - *`open` copies*, because it cannot tell whether the last words, or those after them, are half
+//!   programmed.
+//! - *There are three areas*, because a sequence number can be half programmed too. If the power
+//!   fails while it is written and again in the next `open`, the area may look active once and then
+//!   not. With two areas, the other one would be erased by then.
+//! - *The sequence number is stored twice*, because one flipped bit would otherwise activate the
+//!   previous area.
+//! - *A commit marker follows each record.* A power cut leaves none, and a flipped bit does not
+//!   remove it. So a torn record, which was never acknowledged, is dropped, while a corrupt one is
+//!   an error.
+//!
+//! # Features
+//!
+//! `defmt` and `serde` implement those crates' traits for the error types. Both are off by default.
+//!
+//! # Limits
+//!
+//! - The flash needs a blocking driver, three pages, words of at most 8 bytes, and erased bytes
+//!   that read as `0xff`. Any other is refused when it is first opened.
+//! - The journal uses and erases all of the flash that it is given, so give it a partition. It does
+//!   not store its geometry: moving or resizing the partition can lose records without an error.
+//! - On flash with ECC, a torn word that cannot be read may keep the journal from opening again.
+//! - A record takes up to 32 bytes more than its length, and all must fit in a third of the flash.
+//!   Every `open` and every rewrite erases a third, in rotation.
+//! - It survives two power cuts in a row if only one of them leaves an operation half done.
 
 mod area;
 mod journal;
 
 pub use journal::{Error, Journal, Misfit};
+
+pub use embedded_storage;
+
+/// The README's examples are tests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -1,4 +1,5 @@
-//! A device whose time, air and power are made by a program.
+//! A node for deterministic tests on emulated boards: a test program controls its clock, network
+//! and power.
 //!
 //! To see several devices agree, one has to lose their frames, pull their plugs and wait; to see it twice, time must not be the real one.
 //! So all that a device hears comes as an [`Order`], time included, and all that it does is a [`Report`]: the same orders give the same

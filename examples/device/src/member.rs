@@ -1,4 +1,4 @@
-//! A member of a small group that shares what its meters read.
+//! An example application: a small Raft cluster that replicates meter readings.
 //!
 //! Beside the frames of the machine such devices have two things to say to each other: *let me in*, to whoever leads, and *this is my
 //! reading*. A [`Letter`](Member::handle_letter) is one of the three. Both are said again and again, so neither needs an answer.
@@ -20,7 +20,8 @@ pub use readings::Readings;
 pub const MEMBERS_MAX: usize = 5;
 /// Bytes of the log window, and for the longest record.
 pub const MEMORY_BYTES: [usize; 2] = [1024, 1536];
-/// The longest letter.
+/// The length of the longest message, in bytes.
+#[doc(alias = "MESSAGE_BYTES_MAX")]
 pub const LETTER_BYTES_MAX: usize = FRAME_BYTES + 1;
 /// The address of everybody.
 pub const ALL: u8 = 0;
@@ -88,11 +89,12 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, F: NorFlash> Member<B, F> {
         self.node.poll_timeout().into_iter().chain(hello).min()
     }
 
-    /// A letter arrived, undamaged. What is none is ignored.
+    /// Handles a message that arrived undamaged. Bytes that are not a message are ignored.
     ///
     /// # Errors
     ///
     /// [`Failure::Machine`].
+    #[doc(alias = "handle_message")]
     pub fn handle_letter(
         &mut self,
         now: Instant,

@@ -27,10 +27,12 @@ pub const FRAME_BYTES_MAX: usize = 256;
 const RECORD: &[u8] = b"r";
 const SNAPSHOT: &[u8] = b"s";
 
-/// How a node comes into being, if nothing of it is stored yet.
+/// What a node does if its flash is empty: bootstrap a cluster, join one, or refuse to start.
+#[doc(alias = "Bootstrap")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Origin {
-    /// It founds a group.
+    /// It bootstraps a new cluster.
+    #[doc(alias = "Bootstrap")]
     Found,
     /// It waits to be let into this one.
     Join(GroupId),
@@ -99,10 +101,11 @@ impl<E> From<HandleError> for Failure<E> {
     }
 }
 
-/// A member of a group of up to `N`, whose state takes `BYTES` as a snapshot at most.
+/// A Raft node with its driver, for a cluster of up to `N` members and snapshots of up to `BYTES`.
 ///
 /// Give it what happens ([`handle_frame`](Node::handle_frame), [`handle_timeout`](Node::handle_timeout), and what you want of the
 /// [machine](Node::raft)), then let it [serve](Node::serve), then sleep until [`poll_timeout`](Node::poll_timeout) or the next frame.
+#[doc(alias("RaftNode", "Driver"))]
 #[derive(Debug)]
 pub struct Node<B, F, S, const N: usize, const BYTES: usize> {
     raft: Raft<B, N>,

@@ -2,7 +2,9 @@
 
 use raft_core::{Entry, EntryId};
 
-/// A state machine. Whatever a command does must follow from the state and the command alone.
+/// A replicated state machine. The effect of a command must depend only on the state and the
+/// command.
+#[doc(alias("StateMachine", "FSM"))]
 pub trait State: Default {
     /// A command is committed.
     fn apply(&mut self, command: &Entry<'_>);

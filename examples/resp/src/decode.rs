@@ -1,4 +1,4 @@
-//! Reads requests out of the bytes a client has sent so far, without copying them.
+//! An incremental, zero-copy parser of RESP requests.
 //!
 //! Bytes arrive in pieces that have nothing to do with requests: half of one, or thirty at once when a
 //! client pipelines. Parsing from the start after every piece is quadratic for a large request that
@@ -46,7 +46,8 @@ impl Limits {
         request_len_max: 4 * 1024 * 1024,
     };
 
-    /// For a client that has yet to authenticate: enough for `HELLO 3 AUTH user password SETNAME name`.
+    /// For an unauthenticated client: enough for `HELLO 3 AUTH user password SETNAME name`.
+    #[doc(alias = "UNAUTHENTICATED")]
     pub const STRANGER: Self = Self {
         args_max: 10,
         bulk_len_max: 16 * 1024,
@@ -114,7 +115,7 @@ enum Phase {
     Body { missing: usize, len: usize },
 }
 
-/// Finds requests at the front of a buffer that grows.
+/// An incremental parser that finds requests at the front of a growing buffer.
 ///
 /// ```
 /// use resp::decode::{Decoder, Limits};
@@ -128,6 +129,7 @@ enum Phase {
 /// assert_eq!(decoder.decode(rest)?.unwrap().args.at(0), Some(&b"PING"[..]));
 /// # Ok::<(), resp::decode::ProtocolError>(())
 /// ```
+#[doc(alias = "Parser")]
 #[derive(Debug)]
 pub struct Decoder {
     limits: Limits,

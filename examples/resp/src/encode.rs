@@ -1,4 +1,4 @@
-//! Writes replies, in the version of RESP their connection speaks.
+//! An encoder of RESP2 and RESP3 replies, and of requests.
 //!
 //! What a command answers is the same in both versions; only the spelling differs: a missing value is
 //! `_` or `$-1`, a map of n pairs is `%n` or an array of 2n, `true` is `#t` or `:1`. [`Encoder`] knows the

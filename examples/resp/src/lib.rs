@@ -1,12 +1,35 @@
-//! RESP, the protocol Redis clients speak, in its versions 2 and 3.
+//! A sans-IO codec for RESP2 and RESP3, the Redis serialization protocol.
 //!
-//! A request is an array of byte strings (`*2\r\n$3\r\nGET\r\n$1\r\nk\r\n`) or, typed by a person into a
-//! terminal, one line of words. A reply is a tagged value. Version 3 adds tags (null, map, boolean,
-//! double) that version 2 spells with the tags it has; a connection starts in version 2 and moves to
-//! version 3 by `HELLO 3`.
+//! ```
+//! use resp::decode::{Decoder, Limits};
+//! use resp::{Protocol, encode::Encoder};
 //!
-//! [`decode`] reads requests, [`encode`] writes replies; both are what the server needs. [`reply`] reads
-//! replies, which only a client needs.
+//! let input = b"*2\r\n$4\r\nECHO\r\n$2\r\nhi\r\n";
+//! let mut decoder = Decoder::new(Limits::TRUSTED);
+//! assert_eq!(decoder.decode(&input[..9]), Ok(None)); // incomplete: call again with more
+//! let request = decoder.decode(input).expect("valid").expect("complete");
+//! assert_eq!(request.consumed, input.len()); // drop these bytes from your buffer
+//!
+//! let mut output = Vec::new();
+//! Encoder::new(&mut output, Protocol::Resp2).bulk_or_null(request.args.at(1));
+//! assert_eq!(output, b"$2\r\nhi\r\n");
+//! ```
+//!
+//! A request is an array of byte strings or, when typed into a terminal, one line of words. A reply
+//! is a tagged value. RESP3 adds tags (null, map, boolean, double) that RESP2 spells with its own.
+//! A connection starts in RESP2 and switches with `HELLO 3`.
+//!
+//! # Main types
+//!
+//! - A server reads requests with [`decode::Decoder`], within [`decode::Limits`], and writes
+//!   replies with [`encode::Encoder`] in the connection's [`Protocol`].
+//! - A client writes requests with [`encode::request`] and reads replies with [`reply::parse`].
+//!
+//! # Limits
+//!
+//! The crate needs `std` and has no features. Sockets, commands and authentication are the server's
+//! job, as is refusing HTTP requests, which parse as inline requests. The reply parser limits
+//! nesting but not size, and does not support RESP3 attributes or streamed types.
 
 #![forbid(unsafe_code)]
 
@@ -34,3 +57,8 @@ impl Protocol {
         }
     }
 }
+
+/// The README's examples are tests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

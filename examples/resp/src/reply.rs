@@ -1,4 +1,4 @@
-//! Reads replies, as a client has to.
+//! A parser of RESP replies, for clients.
 //!
 //! Unlike requests, replies nest, so the reader bounds the depth; and a client believes its server, so it
 //! parses a partial reply again from its start when more has arrived. Byte strings stay in the buffer.

@@ -1,4 +1,4 @@
-//! How long a LoRa frame is on the air, in whole microseconds.
+//! LoRa time on air: how long a frame takes, in whole microseconds.
 //!
 //! LoRa buys range with time: each step of the spreading factor doubles the length of a symbol, and a frame of 64 bytes takes 0.1 to
 //! 2.8 seconds. Everything that shares the medium is planned in these times: when the next member may answer, and how much the law

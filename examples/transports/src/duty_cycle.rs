@@ -1,4 +1,4 @@
-//! How much a station may still send: a share of each hour.
+//! A duty cycle limiter: the share of each hour in which a radio may transmit.
 //!
 //! In many bands a sender may be on the air for one percent of the time, or a thousandth: over any hour, wherever it begins
 //! (ETSI EN 300 220-1, duty cycle). To wait after each frame until the share is met would keep a group from answering

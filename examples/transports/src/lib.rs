@@ -1,6 +1,43 @@
 #![no_std]
 #![forbid(unsafe_code)]
-#![doc = include_str!("../README.md")]
+//! Serial and LoRa transports for [`raft_core`] on microcontrollers, over [`embedded_hal`] and
+//! [`embedded_io`], without an allocator.
+//!
+//! ```
+//! use transports::serial::{Receiver, encode, line_bytes_max};
+//!
+//! const LINE: usize = line_bytes_max(64); // for frames of up to 64 bytes
+//!
+//! let bytes = encode::<LINE>(&[b"a Raft frame"]).expect("it fits"); // write these to the UART
+//!
+//! let mut receiver = Receiver::<LINE>::new();
+//! let mut frames = Vec::new();
+//! for byte in bytes {
+//!     frames.extend(receiver.accept(byte).map(<[u8]>::to_vec));
+//! }
+//! assert_eq!(frames, [b"a Raft frame"]);
+//! ```
+//!
+//! # Main types
+//!
+//! - [`serial::send`] and [`serial::Receiver`] frame a byte stream with COBS and a CRC-32.
+//! - [`radio::Radio`] drives an SX1276, SX1277 or SX1278 over SPI.
+//! - [`station::Station`] decides when a Raft node may transmit on a shared channel. It uses
+//!   [`airtime::Modulation`] and [`duty_cycle::DutyCycle`].
+//! - [`signal::Signal`] lets an interrupt handler wake the main loop.
+//!
+//! The README has the whole loop of a Raft node on LoRa, and its throughput under a duty cycle.
+//!
+//! # Features
+//!
+//! `defmt` and `serde` implement those crates' traits for the value and error types. Both are off
+//! by default.
+//!
+//! # Limits
+//!
+//! Frames are neither authenticated nor encrypted. A `Station` drives a [`raft_core::Raft`]
+//! directly, so it does not work with `raft-driver`, and node ids must not exceed 254. The radio
+//! driver is tested against a model of the chip, and has not run on real hardware.
 
 pub mod airtime;
 pub mod duty_cycle;
@@ -8,3 +45,10 @@ pub mod radio;
 pub mod serial;
 pub mod signal;
 pub mod station;
+
+pub use {embedded_hal, raft_core};
+
+/// The README's examples are tests.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

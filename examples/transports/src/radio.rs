@@ -1,4 +1,4 @@
-//! A driver for the LoRa radios SX1276, SX1277 and SX1278, register by register.
+//! A register-level SPI driver for the LoRa radios SX1276, SX1277 and SX1278.
 //!
 //! The chip keeps one frame of up to 255 bytes, either way, and listens whenever it does not send. It raises its pin DIO0 when it has
 //! heard or sent a frame; then, or now and then, the driver calls [`Radio::poll`]. Nothing here waits but the look whether the
@@ -39,7 +39,8 @@ pub struct Settings {
     pub modulation: Modulation,
 }
 
-/// What has happened since the driver last asked.
+/// A radio event since the last poll.
+#[doc(alias = "Event")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Happened {
     /// The frame is on the air no more, and the radio listens again.
@@ -72,7 +73,8 @@ pub fn reset<P: OutputPin>(pin: &mut P, delay: &mut impl DelayNs) -> Result<(), 
     Ok(())
 }
 
-/// A radio that listens, unless it sends.
+/// An SX127x LoRa radio, which receives whenever it is not transmitting.
+#[doc(alias("SX1276", "SX127x", "LoRa"))]
 #[derive(Debug)]
 pub struct Radio<S> {
     spi: S,

@@ -1,4 +1,4 @@
-//! Frames on a serial line.
+//! Framing for a serial line (UART), with COBS and a CRC-32.
 //!
 //! # The problem
 //!
@@ -79,7 +79,7 @@ pub fn encode<const LINE: usize>(parts: &[&[u8]]) -> Option<Vec<u8, LINE>> {
     Some(line)
 }
 
-/// Puts frames together from bytes as they arrive, one by one.
+/// A COBS decoder that assembles frames from bytes as they arrive.
 ///
 /// ```
 /// use transports::serial::{Receiver, send};
@@ -99,6 +99,7 @@ pub fn encode<const LINE: usize>(parts: &[&[u8]]) -> Option<Vec<u8, LINE>> {
 /// assert_eq!(frames, 1);
 /// # Ok::<(), transports::serial::Error<embedded_io::SliceWriteError>>(())
 /// ```
+#[doc(alias("COBS", "Decoder"))]
 #[derive(Clone, Debug, Default)]
 pub struct Receiver<const LINE: usize> {
     line: Vec<u8, LINE>,

@@ -1,4 +1,4 @@
-//! How an interrupt handler tells the main loop that there is something to do.
+//! A wake-up flag from an interrupt handler to the main loop, without compare-and-swap.
 //!
 //! A processor that sleeps must not miss what came while it was falling asleep. The handler first hands over its data, in a queue or a
 //! buffer, then [sets](Signal::set) the signal. The main loop first [takes](Signal::take) the signal, then looks at the data, and sleeps

@@ -1,4 +1,4 @@
-//! A member of a group whose members share one radio channel: who speaks when, and to whom.
+//! Medium access control (MAC) for a Raft cluster on one shared radio channel.
 //!
 //! # The problem
 //!
@@ -39,12 +39,14 @@ const ALL: u8 = 255;
 /// An acknowledgement when all is well. A longer one runs into the next slot, whose owner hears it and waits.
 const ACK_BYTES: usize = 36;
 
-/// What a member needs beside its machine and its radio. `F` is the length of the longest frame on the air: [`HEADER_BYTES`] more than the
-/// machine's [`frame_bytes_max`](raft_core::ConfigBuilder::frame_bytes_max).
+/// Medium access control (MAC) for one Raft node. `F` is the length of the longest frame on the
+/// air: [`HEADER_BYTES`] more than the node's
+/// [`frame_bytes_max`](raft_core::ConfigBuilder::frame_bytes_max).
 ///
 /// - *Something happened*: [`handle_frame`](Station::handle_frame), [`handle_sent`](Station::handle_sent),
 ///   [`handle_busy`](Station::handle_busy).
 /// - *The station needs, until met*: [`poll_frame`](Station::poll_frame), [`poll_timeout`](Station::poll_timeout).
+#[doc(alias = "MAC")]
 #[derive(Clone, Debug)]
 pub struct Station<const F: usize> {
     name: u8,
