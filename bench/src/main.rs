@@ -1,6 +1,6 @@
 //! The family beside its peers and beside the floor, in one run.
 //!
-//! `cargo run --release -p bench -- --instructions` prints every table of the README of this crate; that page says
+//! `cargo run --profile lto -p bench -- --instructions` prints every table of the README of this crate; that page says
 //! how each figure comes about.
 
 mod alloc;
@@ -105,6 +105,9 @@ struct CellArgs {
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
+    if std::env::current_exe().is_ok_and(|path| path.ends_with("release/bench")) {
+        eprintln!("The published figures are measured with `--profile lto`, not `--release`.");
+    }
     let done = match cli.suite {
         None => run(consensus::plan, cli.options),
         Some(Suite::Consensus(options)) => run(consensus::plan, options),

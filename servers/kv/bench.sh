@@ -11,8 +11,8 @@ for tool in redis-benchmark redis-cli; do
   command -v "$tool" >/dev/null || { echo "bench.sh: $tool is missing: install redis-tools" >&2; exit 1; }
 done
 if [ -z "${KV:-}" ]; then
-  cargo build --release --bin kv
-  KV="${CARGO_TARGET_DIR:-target}/release/kv"
+  cargo build --profile lto --bin kv
+  KV="${CARGO_TARGET_DIR:-target}/lto/kv"
 fi
 runs="${RUNS:-5}"
 pipelined="${REQUESTS:-600000}"

@@ -10,9 +10,9 @@ x-node: &node
     dockerfile_inline: |
       FROM rust:1-bookworm AS build
       COPY . /source
-      RUN cd /source && cargo build --release --bin kv
+      RUN cd /source && cargo build --profile lto --bin kv
       FROM debian:bookworm-slim
-      COPY --from=build /source/target/release/kv /usr/local/bin/kv
+      COPY --from=build /source/target/lto/kv /usr/local/bin/kv
   command:
     - sh
     - -euc

@@ -8,9 +8,9 @@ cd "$(dirname "$0")/../.."
 for tool in redis-benchmark redis-cli; do
   command -v "$tool" >/dev/null || { echo "compare.sh: $tool is missing: install redis-tools" >&2; exit 1; }
 done
-if [ -z "${MESH:-}" ] || [ -z "${KV:-}" ]; then cargo build --release --bin mesh --bin kv; fi
-mesh="${MESH:-${CARGO_TARGET_DIR:-target}/release/mesh}"
-kv="${KV:-${CARGO_TARGET_DIR:-target}/release/kv}"
+if [ -z "${MESH:-}" ] || [ -z "${KV:-}" ]; then cargo build --profile lto --bin mesh --bin kv; fi
+mesh="${MESH:-${CARGO_TARGET_DIR:-target}/lto/mesh}"
+kv="${KV:-${CARGO_TARGET_DIR:-target}/lto/kv}"
 base="${PORT:-7500}"
 directory="$(mktemp -d "${TMPDIR:-/tmp}/mesh-compare-XXXXXX")"
 declare -A processes=([mesh]="" [kv]="")

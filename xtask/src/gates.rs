@@ -270,8 +270,8 @@ fn ntp(context: &Context) -> Result<()> {
 
 fn simulate(context: &Context) -> Result<()> {
     context.needs_file(SIMULATOR_BINARY)?;
-    context.run(&mut context.cargo(&["build", "--release", "-p", "simulator"]))?;
-    let released = context.target.join("release/simulator");
+    context.run(&mut context.cargo(&["build", "--profile", "lto", "-p", "simulator"]))?;
+    let released = context.target.join("lto/simulator");
     let command = |program: &Path, words: &str| {
         let mut command = Command::new(program);
         command.args(words.split(' ')).current_dir(&context.root);

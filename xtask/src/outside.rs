@@ -1,9 +1,11 @@
-//! Do the packages and the first examples work for a stranger?
+//! Checks that every library works for a user who has only its README.
 //!
-//! A stranger adds a crate as its README says, pastes the first example and runs it. Here that happens outside the repository:
-//! once with the last commit in the place of the public address, and once with what `cargo package` makes of the files as they
-//! are. With raft-core a group of three nodes runs besides, and with raft-driver three servers that are killed.
+//! In a project outside the repository, the README's `cargo add` lines are run and its first example
+//! is pasted. That is done with each library taken from a checkout, from a git URL, and from what
+//! `cargo package` makes. The libraries are found by [`workspace::libraries`], not listed here.
 
+mod package;
+mod readme;
 mod server;
 
 use std::fs;
@@ -13,18 +15,19 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::gates::CORE_CRATES;
-use crate::tools::{self, Context, Scratch};
+use crate::tools::{Context, Scratch};
+use crate::workspace::{self, Package};
 
+/// Its first example is a server, of which three are started and killed.
 const DRIVER: &str = "raft-driver";
-const GROUP: &str = "raft-core/examples/group.rs";
-const LICENSES: [&str; 2] = ["LICENSE-MIT", "LICENSE-APACHE"];
+/// An example that needs nothing but its crate, and is run too.
+const GROUP: (&str, &str) = ("raft-core", "examples/group.rs");
 /// The crates have the version of their workspace.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const FIRST_VERSION: &str = "0.1.0";
 
-/// What is shared of cargo's home. Sources that it unpacked are not: it knows them by their version, so of a package that has
-/// changed since it would take the old ones.
+/// What is shared of cargo's home. Unpacked sources are not: cargo knows them by their version, so
+/// it would take the old sources of a package that has changed.
 const HOME: [&str; 5] = [
     ".package-cache",
     ".package-cache-mutate",
@@ -33,47 +36,46 @@ const HOME: [&str; 5] = [
     "registry/index",
 ];
 
+/// Where a user takes the libraries from.
+#[derive(Clone, Copy)]
+enum Source {
+    Checkout,
+    Git,
+    Packages,
+}
+
 pub(crate) fn gate(context: &Context) -> Result<()> {
-    let stranger = Stranger::new(context)?;
-    let packages = stranger.package()?;
-    for name in CORE_CRATES {
-        let findings = missing(context, name, &packages.join(format!("{name}-{VERSION}")))?;
-        ensure!(findings.is_empty(), "{name}: {}", findings.join(", "));
-    }
-    println!("   {} package and verify together", CORE_CRATES.join(", "));
+    let user = User::new(context)?;
+    user.front_page_shows_the_driver()?;
+    package::check(&user)?;
+    println!(
+        "   {} libraries package, and cannot resolve to other crates of their names",
+        user.libraries.len()
+    );
 
-    let committed = |path: &str| {
-        let mut git = Command::new("git");
-        git.args(["show", &format!("HEAD:{path}")]);
-        let (success, text) = tools::capture(git.current_dir(&context.root))?;
-        ensure!(success, "the last commit has no {path}: {text}");
-        Ok(text)
-    };
-    for name in CORE_CRATES {
-        stranger.add(name, &committed(&format!("{name}/README.md"))?)?;
+    // One at a time: in one build, each program would get the features that the others ask for.
+    let project = user.project(Source::Checkout)?;
+    for library in &user.libraries {
+        context.run(&mut user.cargo(&["check", "-p", &program(&library.name)], &project))?;
     }
-    stranger.run(&committed)?;
-    println!("   their first examples and a group of three nodes run with the last commit");
-    stranger.serve(&committed)?;
+    user.links_work()?;
+    println!("   each README's first example compiles with only its own dependency line");
+
+    user.run(&user.project(Source::Git)?)?;
+    user.run(&user.project(Source::Packages)?)?;
+    println!("   they run with the libraries from a git URL, and from packages");
     println!("   three servers of {DRIVER}'s README lose nothing when one is killed, or all");
-
-    stranger.depend_on(&packages)?;
-    let packaged = |path: &str| {
-        let path = path.replacen('/', &format!("-{VERSION}/"), 1);
-        fs::read_to_string(packages.join(&path)).context(path)
-    };
-    stranger.run(&packaged)?;
-    println!("   and with the packages");
     Ok(())
 }
 
-/// A workspace of somebody else, with a program for each core crate that depends on nothing but that crate.
-struct Stranger<'a> {
+/// A user's machine: a checkout of the files as they are now, and a home for cargo.
+struct User<'a> {
     context: &'a Context,
+    libraries: Vec<Package>,
     scratch: Scratch,
 }
 
-impl<'a> Stranger<'a> {
+impl<'a> User<'a> {
     fn new(context: &'a Context) -> Result<Self> {
         let scratch = Scratch::new("outside")?;
         let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
@@ -85,241 +87,193 @@ impl<'a> Stranger<'a> {
                 symlink(home.join(part), scratch.path().join("home").join(part))?;
             }
         }
-        let members: Vec<_> = CORE_CRATES
-            .into_iter()
-            .chain([DRIVER])
-            .map(program)
-            .collect();
-        let manifest = format!("[workspace]\nresolver = \"3\"\nmembers = {members:?}\n");
-        scratch.write("Cargo.toml", &manifest)?;
-        for name in members {
-            let manifest = format!("[package]\nname = {name:?}\nedition = \"2024\"\n");
-            scratch.write(&format!("{name}/Cargo.toml"), &manifest)?;
-            scratch.write(&format!("{name}/src/main.rs"), "fn main() {}\n")?;
-        }
-        scratch.lock(context)?;
-        Ok(Self { context, scratch })
+        let user = Self {
+            context,
+            libraries: workspace::libraries(context)?,
+            scratch,
+        };
+        user.commit_working_tree()?;
+        Ok(user)
     }
 
-    fn cargo(&self, arguments: &[&str], directory: &Path) -> Command {
-        let mut cargo = self.context.cargo(arguments);
-        cargo
+    fn checkout(&self) -> PathBuf {
+        self.scratch.path().join("checkout")
+    }
+
+    /// Makes a repository with one commit, so that uncommitted changes are checked too.
+    fn commit_working_tree(&self) -> Result<()> {
+        fs::create_dir_all(self.checkout())?;
+        let git = |words: &[&str]| {
+            let mut git = Command::new("git");
+            git.args(["-c", "user.name=ci", "-c", "user.email=ci@localhost"]);
+            git.args(["-c", "commit.gpgsign=false"]).args(words);
+            self.context.run(git.current_dir(self.checkout()))
+        };
+        let files = format!("--work-tree={}", self.context.root.display());
+        git(&["init"])?;
+        git(&[&files, "add", "--all"])?;
+        git(&["commit", "--message", "The working tree"])?;
+        git(&["reset", "--hard"])
+    }
+
+    /// Where the package of a library lies unpacked, once [`package::check`] has made it.
+    fn packaged(&self, library: &Package) -> PathBuf {
+        let folder = format!("target/package/{}-{VERSION}", library.name);
+        self.scratch.path().join(folder)
+    }
+
+    fn command(&self, program: &str, arguments: &[&str], directory: &Path) -> Command {
+        let mut command = Command::new(program);
+        command
+            .args(arguments)
             .current_dir(directory)
+            .env("QUORATE", self.checkout())
             .env("CARGO_HOME", self.scratch.path().join("home"))
             .env("CARGO_TARGET_DIR", self.scratch.path().join("target"))
             .env("CARGO_INCREMENTAL", "0")
             .env("CARGO_PROFILE_DEV_DEBUG", "0");
-        cargo
+        command
     }
 
-    /// Packages the core crates and verifies them with each other. Returns where they lie unpacked.
-    fn package(&self) -> Result<PathBuf> {
-        let mut cargo = self.cargo(&["package", "--allow-dirty"], &self.context.root);
-        cargo.args(CORE_CRATES.into_iter().flat_map(|name| ["-p", name]));
-        let (success, output) = tools::capture(&mut cargo)?;
-        let is_complete = !output.contains("manifest has no");
+    fn cargo(&self, arguments: &[&str], directory: &Path) -> Command {
+        self.command("cargo", arguments, directory)
+    }
+
+    /// The repository's README has the driver's dependency line and example, so this checks it too.
+    fn front_page_shows_the_driver(&self) -> Result<()> {
+        let front = fs::read_to_string(self.checkout().join("README.md"))?;
+        let driver = fs::read_to_string(self.checkout().join(DRIVER).join("README.md"))?;
         ensure!(
-            success && is_complete,
-            "`{}` failed or lacks something:\n{output}",
-            tools::line(&cargo)
+            readme::dependency_lines(&front) == readme::dependency_lines(&driver)
+                && readme::first_example(&front) == readme::first_example(&driver),
+            "README.md must have the dependency line and the first example of {DRIVER}/README.md"
         );
-        Ok(self.scratch.path().join("target/package"))
+        Ok(())
     }
 
-    /// Runs the command by which the README of a crate adds it, for the program of this crate.
-    fn add(&self, name: &str, readme: &str) -> Result<()> {
-        let (address, arguments) =
-            added(readme).with_context(|| format!("{name}'s README does not add the crate"))?;
-        let manifest = fs::read_to_string(self.context.root.join("Cargo.toml"))?;
-        ensure!(
-            manifest.contains(&format!("\nrepository = {address:?}\n")),
-            "{name}'s README and Cargo.toml have different addresses"
-        );
-        let root = format!("file://{}", self.context.root.display());
-        let mut cargo = self.cargo(
-            &["add", "--git", &root],
-            &self.scratch.path().join(program(name)),
-        );
-        self.context.run(cargo.args(arguments))?;
-
-        // The command also writes which version it found. Whoever ran it long ago has that of the first release, and an
-        // update has to work for them too.
-        let manifest = format!("{}/Cargo.toml", program(name));
-        let text = fs::read_to_string(self.scratch.path().join(&manifest))?;
-        let [found, first] = [VERSION, FIRST_VERSION].map(|it| format!("version = {it:?}"));
-        self.scratch.write(&manifest, &text.replace(&found, &first))
-    }
-
-    /// Takes the packages instead of the repository.
-    fn depend_on(&self, packages: &Path) -> Result<()> {
-        let root = format!("git = \"file://{}\"", self.context.root.display());
-        let mut patches = String::from("[patch.crates-io]\n");
-        for name in CORE_CRATES {
-            let path = format!("path = {:?}", packages.join(format!("{name}-{VERSION}")));
-            let manifest = format!("{}/Cargo.toml", program(name));
-            let text = fs::read_to_string(self.scratch.path().join(&manifest))?;
-            ensure!(
-                text.contains(&root),
-                "{name} does not come from {root}:\n{text}"
-            );
-            self.scratch.write(&manifest, &text.replace(&root, &path))?;
-            patches += &format!("{name} = {{ {path} }}\n");
+    /// Writes a workspace with one program for each library, made from its README.
+    fn project(&self, source: Source) -> Result<PathBuf> {
+        let home = match source {
+            Source::Checkout => "from-checkout",
+            Source::Git => "from-git",
+            Source::Packages => "from-packages",
+        };
+        let mut members = Vec::new();
+        for library in &self.libraries {
+            let name = program(&library.name);
+            self.empty_program(&format!("{home}/{name}"), &name)?;
+            members.push(name);
         }
-        let manifest = fs::read_to_string(self.scratch.path().join("Cargo.toml"))?;
-        self.scratch.write("Cargo.toml", &(manifest + &patches))
-    }
-
-    /// Builds the first example of the driver, and runs it as three servers.
-    fn serve(&self, read: &dyn Fn(&str) -> Result<String>) -> Result<()> {
-        let readme = read(&format!("{DRIVER}/README.md"))?;
-        self.add(DRIVER, &readme)?;
-        let code = quickstart(&readme).context("the driver has no example")?;
-        let name = program(DRIVER);
-        self.scratch.write(&format!("{name}/src/main.rs"), &code)?;
-        self.scratch.lock(self.context)?;
-        let mut cargo = self.cargo(&["build", "-p", &name], self.scratch.path());
-        self.context.run(&mut cargo)?;
-        let directory = self.scratch.path();
-        server::run(&directory.join("target/debug").join(&name), directory)
-    }
-
-    /// Builds and runs the first example of each crate, and the group. `read` has the files of what is depended on.
-    fn run(&self, read: &dyn Fn(&str) -> Result<String>) -> Result<()> {
-        for name in CORE_CRATES {
-            let readme = format!("{name}/README.md");
-            let code = quickstart(&read(&readme)?);
-            let code = code.with_context(|| format!("{readme} has no Rust code"))?;
-            let path = format!("{}/src/main.rs", program(name));
-            self.scratch.write(&path, &code)?;
+        let mut manifest = format!("[workspace]\nresolver = \"3\"\nmembers = {members:?}\n");
+        if let Source::Packages = source {
+            manifest += "[patch.crates-io]\n";
+            for library in &self.libraries {
+                let path = self.packaged(library);
+                manifest += &format!("{} = {{ path = {path:?} }}\n", library.name);
+            }
         }
-        let group = format!("{}/src/bin/group.rs", program("raft-core"));
-        self.scratch.write(&group, &read(GROUP)?)?;
-
+        self.scratch
+            .write(&format!("{home}/Cargo.toml"), &manifest)?;
+        for library in &self.libraries {
+            let folder = format!("{home}/{}", program(&library.name));
+            self.follow_readme(library, source, &folder)
+                .with_context(|| format!("{}/README.md", library.folder))?;
+        }
         // Only now, because cargo forgets the versions of what nothing depends on yet.
-        self.scratch.lock(self.context)?;
-        let mut cargo = self.cargo(&["build"], self.scratch.path());
-        let packages = CORE_CRATES.map(program);
-        let packages = packages.iter().flat_map(|name| ["-p", name]);
-        self.context.run(cargo.args(packages))?;
-        let programs = CORE_CRATES.map(program).into_iter();
-        for name in programs.chain(["group".to_owned()]) {
-            let path = self.scratch.path().join("target/debug").join(name);
-            self.context.run(&mut Command::new(path))?;
+        let project = self.scratch.path().join(home);
+        fs::copy(
+            self.checkout().join("Cargo.lock"),
+            project.join("Cargo.lock"),
+        )?;
+        Ok(project)
+    }
+
+    fn empty_program(&self, folder: &str, name: &str) -> Result<PathBuf> {
+        let write = |file: &str, text: &str| self.scratch.write(&format!("{folder}/{file}"), text);
+        let manifest = format!("[package]\nname = {name:?}\nedition = \"2024\"\n");
+        write("Cargo.toml", &manifest)?;
+        write("src/main.rs", "fn main() {}\n")?;
+        Ok(self.scratch.path().join(folder))
+    }
+
+    /// Runs the README's dependency lines in a shell, and pastes its first example.
+    fn follow_readme(&self, library: &Package, source: Source, folder: &str) -> Result<()> {
+        let as_typed = format!("--path \"$QUORATE/{}\"", library.folder);
+        let (files, instead) = match source {
+            Source::Checkout => (self.checkout().join(&library.folder), as_typed.clone()),
+            Source::Git => (
+                self.checkout().join(&library.folder),
+                format!("--git \"file://$QUORATE\" {}", library.name),
+            ),
+            Source::Packages => (
+                self.packaged(library),
+                format!("--path {:?}", self.packaged(library)),
+            ),
+        };
+        let page = fs::read_to_string(files.join("README.md"))?;
+        let lines = readme::dependency_lines(&page);
+        ensure!(
+            lines.first().is_some_and(|line| line.contains(&as_typed)),
+            "its first dependency line must be `cargo add {as_typed}`"
+        );
+        let directory = self.scratch.path().join(folder);
+        for line in lines {
+            let line = line.replace(&as_typed, &instead);
+            let mut shell = self.command("sh", &["-c", &line], &directory);
+            self.context.run(&mut shell)?;
+        }
+
+        // `cargo add` writes the version that it found. Manifests that were written for the first
+        // release have that version, and must still resolve.
+        let write = |file: &str, text: &str| self.scratch.write(&format!("{folder}/{file}"), text);
+        let manifest = fs::read_to_string(directory.join("Cargo.toml"))?;
+        let [found, first] = [VERSION, FIRST_VERSION].map(|it| format!("version = {it:?}"));
+        write("Cargo.toml", &manifest.replace(&found, &first))?;
+
+        let example = readme::first_example(&page).context("it has no Rust example")?;
+        write("src/main.rs", &example)?;
+        if library.name == GROUP.0 {
+            write(
+                "src/bin/group.rs",
+                &fs::read_to_string(files.join(GROUP.1))?,
+            )?;
+        }
+        Ok(())
+    }
+
+    /// A library that has moved can still be used through the link at its released path.
+    fn links_work(&self) -> Result<()> {
+        for Package { name, .. } in &self.libraries {
+            if self.checkout().join("examples").join(name).is_symlink() {
+                let project = self.empty_program(&format!("linked-{name}"), "linked")?;
+                let mut manifest = fs::read_to_string(project.join("Cargo.toml"))?;
+                manifest += &format!(
+                    "[dependencies]\n{name} = {{ path = \"../checkout/examples/{name}\" }}\n"
+                );
+                fs::write(project.join("Cargo.toml"), manifest)?;
+                self.context.run(&mut self.cargo(&["check"], &project))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Builds and runs the programs of a project.
+    fn run(&self, project: &Path) -> Result<()> {
+        self.context.run(&mut self.cargo(&["build"], project))?;
+        let names = self.libraries.iter().map(|library| program(&library.name));
+        for name in names.chain(["group".to_owned()]) {
+            let path = self.scratch.path().join("target/debug").join(&name);
+            if name == program(DRIVER) {
+                server::run(&path, project)?;
+            } else {
+                self.context.run(Command::new(path).current_dir(project))?;
+            }
         }
         Ok(())
     }
 }
 
-/// The program that uses a crate.
+/// The program that uses a library.
 fn program(name: &str) -> String {
     format!("with-{name}")
-}
-
-/// What the unpacked package of a crate should have and has not: licences, and files that its pages link to.
-fn missing(context: &Context, name: &str, package: &Path) -> Result<Vec<String>> {
-    let mut findings = Vec::new();
-    for license in LICENSES {
-        let text = fs::read(package.join(license)).ok();
-        if text != Some(fs::read(context.root.join(license))?) {
-            findings.push(format!("{license} is missing or another one"));
-        }
-    }
-    for path in context.files()? {
-        let page = path
-            .strip_prefix(name)
-            .and_then(|path| path.strip_prefix('/'));
-        let Some(page) = page.filter(|page| page.ends_with(".md")) else {
-            continue;
-        };
-        // Not every page is part of the package.
-        let Ok(text) = fs::read_to_string(package.join(page)) else {
-            continue;
-        };
-        let directory = Path::new(page).parent().unwrap_or(Path::new(""));
-        for link in links(&text) {
-            if link.contains("..") || !package.join(directory).join(link).exists() {
-                findings.push(format!(
-                    "{page} links to {link}, which is not in the package"
-                ));
-            }
-        }
-    }
-    Ok(findings)
-}
-
-/// The files that a page links to.
-fn links(page: &str) -> impl Iterator<Item = &str> {
-    let targets = page.split("](").skip(1);
-    let targets = targets.filter_map(|rest| rest.split([')', '#']).next());
-    targets.filter(|target| !target.is_empty() && !target.contains("://"))
-}
-
-/// The address in a page's first `cargo add --git ADDRESS ...`, and what follows it.
-fn added(readme: &str) -> Option<(&str, Vec<&str>)> {
-    let mut commands = readme.lines();
-    let arguments = commands.find_map(|line| line.strip_prefix("cargo add --git "))?;
-    let (address, rest) = arguments.split_once(' ')?;
-    Some((address, rest.split(' ').collect()))
-}
-
-/// The first block of Rust code, as a program.
-fn quickstart(readme: &str) -> Option<String> {
-    let block = readme
-        .lines()
-        .skip_while(|line| !line.starts_with("```rust"))
-        .skip(1);
-    let lines: Vec<&str> = block.take_while(|line| !line.starts_with("```")).collect();
-    if lines.is_empty() {
-        return None;
-    }
-    // rustdoc hides lines that start with "# "; a program needs them.
-    let lines = lines
-        .into_iter()
-        .map(|line| line.strip_prefix("# ").unwrap_or(line));
-    let code = lines.collect::<Vec<_>>().join("\n");
-    Some(if code.contains("fn main(") {
-        code
-    } else {
-        format!("fn main() {{\n{code}\n}}\n")
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{added, links, quickstart};
-
-    #[test]
-    fn quickstart_is_the_first_rust_block() {
-        let readme = "# A\n```toml\nx = 1\n```\n```rust\nright();\n# hidden();\n```\n```rust\nlate();\n```\n";
-        let program = "fn main() {\nright();\nhidden();\n}\n";
-        assert_eq!(quickstart(readme).as_deref(), Some(program));
-    }
-
-    #[test]
-    fn quickstart_with_a_main_is_taken_as_it_stands() {
-        let readme = "```rust\nfn main() {}\n```\n";
-        assert_eq!(quickstart(readme).as_deref(), Some("fn main() {}"));
-    }
-
-    #[test]
-    fn readme_without_rust_code_has_no_quickstart() {
-        assert_eq!(quickstart("# Title\n```sh\nls\n```\n"), None);
-    }
-
-    #[test]
-    fn links_are_those_to_files() {
-        let page = "[a](a.md) ![b](../b.svg) [c](https://c.d/e) [f](#f) [g](g.md#h) f(x)";
-        assert_eq!(
-            links(page).collect::<Vec<_>>(),
-            ["a.md", "../b.svg", "g.md"]
-        );
-    }
-
-    #[test]
-    fn readme_says_how_to_add_the_crate() {
-        let readme = "```sh\ncargo add --git https://a.b/c d --features e,f\n```\n";
-        let arguments = vec!["d", "--features", "e,f"];
-        assert_eq!(added(readme), Some(("https://a.b/c", arguments)));
-        assert_eq!(added("cargo add d\n"), None);
-    }
 }

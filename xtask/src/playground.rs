@@ -88,8 +88,9 @@ fn build(context: &Context, finish: Finish) -> Result<PathBuf> {
     cargo.args(["--target", WEB]);
     for (setting, value) in [
         ("OPT_LEVEL", level),
+        ("LTO", "fat"),
+        ("CODEGEN_UNITS", "1"),
         ("PANIC", "abort"),
-        ("DEBUG", "0"),
         ("STRIP", "true"),
     ] {
         cargo.env(format!("CARGO_PROFILE_RELEASE_{setting}"), value);

@@ -55,6 +55,7 @@ impl Context {
             // And nobody debugs: a panic says where it was all the same. Programs build a tenth faster.
             command.env("CARGO_PROFILE_DEV_DEBUG", "0");
             command.env("CARGO_PROFILE_RELEASE_DEBUG", "0");
+            command.env("CARGO_PROFILE_LTO_DEBUG", "0");
             // With huge pages the compiler is 4 % faster.
             command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
         }

@@ -6,7 +6,7 @@
 //! many messages and how long the first panic took, and the distinct places; fails if there is none.
 //!
 //! ```text
-//! cargo run --release -p bench --bin hostile_control -- [EPISODES]
+//! cargo run --profile lto -p bench --bin hostile_control -- [EPISODES]
 //! ```
 
 use std::cell::{Cell, RefCell};

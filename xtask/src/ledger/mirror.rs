@@ -74,7 +74,12 @@ impl Mirror {
     ) -> Command {
         let mut cargo = sysroot.cargo(context, arguments);
         cargo.current_dir(self.0.path());
-        for (setting, value) in [("OPT_LEVEL", "s"), ("PANIC", "abort"), ("DEBUG", "0")] {
+        for (setting, value) in [
+            ("OPT_LEVEL", "s"),
+            ("LTO", "fat"),
+            ("CODEGEN_UNITS", "1"),
+            ("PANIC", "abort"),
+        ] {
             cargo.env(format!("CARGO_PROFILE_RELEASE_{setting}"), value);
         }
         cargo

@@ -42,6 +42,10 @@ pub(super) fn write(context: &Context) -> Result<()> {
 }
 
 /// `bench` is not a default member, because it depends on the libraries that it compares with.
+/// Those change the features of shared crates, so it is built apart, and without optimisation.
 fn bench(context: &Context) -> Command {
-    context.cargo(&["test", "-p", "bench", "--bin", "bench", TEST])
+    let mut cargo = context.cargo(&["test", "--release", "-p", "bench", "--bin", "bench", TEST]);
+    cargo.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
+    cargo.env("CARGO_TARGET_DIR", context.target.join("bench-unoptimised"));
+    cargo
 }
