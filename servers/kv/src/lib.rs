@@ -1,80 +1,48 @@
 //! A replicated key-value server that speaks the Redis protocol.
 //!
-//! Three or more of these processes hold one map between them. Clients talk to any of them as to a Redis
-//! Cluster; a write is acknowledged once a majority has it on disk and it has been applied; a read sees
-//! every write acknowledged before it began. The processes agree through `raft-core` or `paxos-core`, and what this
-//! crate adds is everything around it:
+//! The nodes of a cluster replicate one map with Raft (`raft-core`) or Multi-Paxos (`paxos-core`).
+//! Clients connect as they would to a Redis Cluster. A write is acknowledged once a majority has it
+//! on disk and it has been applied. A read at the leader sees every write that was acknowledged
+//! before the read began. A write takes this path:
 //!
 //! ```text
-//! client ── RESP ──▶ resp::decode ─▶ command ─▶ operation ──▶ the log ──▶ store ─▶ answer ── RESP ──▶ client
-//!                                       └── session, slots: answered from what this node knows
+//! client ─▶ resp::decode ─▶ command ─▶ operation ─▶ replicated log ─▶ store ─▶ answer ─▶ client
 //! ```
 //!
-//! The modules along that line are pure: bytes in, bytes out, no clock and no socket. [`demo`] is a client
-//! that streams writes at such a group while it kills its leaders, and checks that nothing was lost; [`storm`] are clients that do
-//! everything else while the group suffers whatever may happen, and holds all answers against each other.
+//! # Layers
 //!
-//! # Levels
+//! Each layer imports only from those above it in this table. A test checks that.
 //!
-//! A file counts as one with those in the folder of its name. None uses what stands behind it in this list:
+//! | layer | contents |
+//! |---|---|
+//! | [`base`] | addresses, clocks, TLS, sockets and reply buffers |
+//! | [`state`] | the replicated state machine: commands, log entries, the map and its replies |
+//! | [`io`] | storage, peer transport, client sessions, publish/subscribe and scripts |
+//! | [`replicate`] | the Raft and Multi-Paxos engines, bootstrap and joining |
+//! | [`run`] | the event loop, client connections and shutdown |
+//! | [`admin`] | status, backup, restore and disaster recovery |
+//! | [`chaos`] | fault injection against real processes: `kv demo` and `kv storm` |
 //!
-//! ```text
-//! values and tools   allocator backlog complaints files glob outbox protocol tls version watch endpoint protection stream timestamp port
-//! what is agreed on  operation command store answer transaction archive
-//! around the log     storage transport settings slots pubsub script session clients
-//! clients of others  demo access overview backup storm
-//! the replica        info metrics replica engine paxos blocking
-//! the server         node shutdown serve connection http setup recover restore server
-//! ```
+//! The modules of the layers are also re-exported at the root: `kv::store` is [`state::store`].
 
 #![forbid(unsafe_code)]
 
-pub mod access;
-pub mod allocator;
-pub mod answer;
-pub mod archive;
-pub mod backlog;
-pub mod backup;
-mod blocking;
-pub mod clients;
-pub mod command;
-pub mod complaints;
-pub mod connection;
-pub mod demo;
-pub mod endpoint;
-pub mod engine;
-pub mod files;
-pub mod glob;
-pub mod http;
-pub mod info;
-pub mod metrics;
-pub mod node;
-pub mod operation;
-pub mod outbox;
-pub mod overview;
-pub mod paxos;
-pub mod port;
-pub mod protection;
-pub mod protocol;
-pub mod pubsub;
-pub mod recover;
-pub mod replica;
-pub mod restore;
-pub mod script;
-mod serve;
-pub mod server;
-pub mod session;
-pub mod settings;
-pub mod setup;
-pub mod shutdown;
-pub mod slots;
-pub mod storage;
-pub mod store;
-pub mod storm;
-pub mod stream;
-pub mod timestamp;
-pub mod tls;
-pub mod transaction;
-pub mod transport;
-pub mod version;
-pub mod watch;
+pub mod admin;
+pub mod base;
+pub mod chaos;
+pub mod io;
+pub mod replicate;
+pub mod run;
+pub mod state;
+
+// Released paths. Code in this crate names the layer instead.
+pub use admin::{backup, overview, recover, restore};
+pub use base::{
+    allocator, backlog, complaints, endpoint, files, glob, outbox, port, protection, protocol,
+    stream, timestamp, tls, version, watch,
+};
+pub use chaos::{demo, storm};
+pub use io::{access, clients, pubsub, script, session, settings, slots, storage, transport};
+pub use replicate::{engine, info, metrics, paxos, replica, setup};
+pub use run::{connection, http, node, server, shutdown};
+pub use state::{answer, archive, command, operation, store, transaction};

@@ -10,14 +10,14 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use clap::{Args, Parser, Subcommand};
-use kv::access::Access;
-use kv::endpoint::Endpoint;
-use kv::protection::{Password, Protection, Trust};
-use kv::protocol::Protocol;
-use kv::settings::{Changes, Settings};
-use kv::setup;
-use kv::tls::{self, Files};
-use kv::{archive, backup, overview, recover, restore, server};
+use kv::admin::{backup, overview, recover, restore};
+use kv::base::endpoint::Endpoint;
+use kv::base::protection::{Password, Protection, Trust};
+use kv::base::protocol::Protocol;
+use kv::base::tls::{self, Files};
+use kv::io::access::Access;
+use kv::io::settings::{Changes, Settings};
+use kv::{chaos, replicate::setup, run::server, state::archive};
 
 /// A replicated key-value server that speaks the Redis protocol.
 #[derive(Debug, Parser)]
@@ -330,14 +330,14 @@ struct Storm {
     #[arg(long)]
     seed: Option<u64>,
     #[command(flatten)]
-    mix: kv::storm::Mix,
+    mix: chaos::storm::Mix,
 }
 
 fn main() -> ExitCode {
     proof_kit::pipe::end_with_reader();
     let arguments = Arguments::parse();
     if matches!(arguments.command, Command::Serve { .. }) {
-        kv::allocator::fix_bounds();
+        kv::base::allocator::fix_bounds();
     }
     let is_colourless = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     tracing_subscriber::fmt()
@@ -444,7 +444,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             print!("{}", tokio::runtime::Runtime::new()?.block_on(table)?);
         }
         Command::Demo(demo) => {
-            let options = kv::demo::Options {
+            let options = chaos::demo::Options {
                 protocol: demo.agreement.protocol,
                 input: demo.input,
                 writes_min: demo.writes,
@@ -453,7 +453,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
                 window: demo.in_flight.into(),
                 rate: Some(demo.rate).filter(|rate| *rate > 0),
             };
-            let run = kv::demo::run(&options);
+            let run = chaos::demo::run(&options);
             let is_flawless = tokio::runtime::Runtime::new()?.block_on(run)?;
             return Ok(match is_flawless {
                 true => ExitCode::SUCCESS,
@@ -461,13 +461,13 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             });
         }
         Command::Storm(storm) => {
-            let options = kv::storm::Options {
+            let options = chaos::storm::Options {
                 protocol: storm.agreement.protocol,
                 time: Duration::from_secs(storm.seconds),
                 seed: storm.seed.unwrap_or_else(any_seed),
                 mix: storm.mix,
             };
-            let report = tokio::runtime::Runtime::new()?.block_on(kv::storm::run(&options))?;
+            let report = tokio::runtime::Runtime::new()?.block_on(chaos::storm::run(&options))?;
             println!("\n{report}");
             return Ok(match report.is_sound() {
                 true => ExitCode::SUCCESS,

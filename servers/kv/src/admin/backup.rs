@@ -12,10 +12,10 @@ use std::time::Instant as Clock;
 use anyhow::{Context, anyhow, bail};
 use tokio::time::sleep;
 
-use crate::access::Access;
-use crate::archive::{MAGIC, Origin};
-use crate::demo::client::Connection;
-use crate::endpoint::Endpoint;
+use crate::base::endpoint::Endpoint;
+use crate::chaos::demo::client::Connection;
+use crate::io::access::Access;
+use crate::state::archive::{MAGIC, Origin};
 use resp::reply::Reply;
 
 /// How long to look for a leader.

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use anyhow::{Context, anyhow, bail};
 use tokio::task::JoinSet;
 
-use crate::access::Access;
-use crate::endpoint::Endpoint;
+use crate::base::endpoint::Endpoint;
+use crate::io::access::Access;
 use resp::reply::Reply;
 
 /// What a node answers to `RAFT.STATUS`.

@@ -13,10 +13,10 @@ use clocks::Instant;
 use raft_core::error::RecoverError;
 use raft_core::{Raft, Survivor};
 
-use crate::engine::machine::Machine;
-use crate::settings::seed;
-use crate::setup::{self, Stored, first_record};
-use crate::storage::{Journal, Snapshots};
+use crate::io::settings::seed;
+use crate::io::storage::{Journal, Snapshots};
+use crate::replicate::engine::machine::Machine;
+use crate::replicate::setup::{self, Stored, first_record};
 
 /// Whether the operator takes what it costs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,7 +103,7 @@ fn describe(survivor: &Survivor) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::start_record;
+    use crate::io::storage::start_record;
 
     #[test]
     fn a_failed_write_says_that_the_outcome_is_unknown_and_what_to_do() {

@@ -9,15 +9,15 @@ use anyhow::{Context, anyhow};
 use clocks::Instant;
 use raft_core::{EntryId, LogIndex, Raft, Snapshot, Term};
 
-use crate::archive;
-use crate::engine::machine::Machine;
-use crate::operation::{Change, Operation};
-use crate::paxos;
-use crate::protocol::Protocol;
-use crate::settings::{Settings, seed};
-use crate::setup::{self, first_record};
-use crate::storage::{Journal, Snapshots};
-use crate::store::Store;
+use crate::base::protocol::Protocol;
+use crate::io::settings::{Settings, seed};
+use crate::io::storage::{Journal, Snapshots};
+use crate::replicate::engine::machine::Machine;
+use crate::replicate::paxos;
+use crate::replicate::setup::{self, first_record};
+use crate::state::archive;
+use crate::state::operation::{Change, Operation};
+use crate::state::store::Store;
 
 /// Makes the data directory of the first node of a new group, with the map in this file. Returns a line for people.
 ///

@@ -6,7 +6,7 @@ use core::str::FromStr;
 
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::tls::address_name;
+use crate::base::tls::address_name;
 
 /// The longest that other nodes can be told.
 const BYTES_MAX: usize = 200;

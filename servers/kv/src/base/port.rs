@@ -16,9 +16,9 @@ use tokio::time::sleep;
 use tokio_rustls::TlsAcceptor;
 use tracing::debug;
 
-use crate::complaints::Complaints;
-use crate::stream::Stream;
-use crate::tls::explain;
+use crate::base::complaints::Complaints;
+use crate::base::stream::Stream;
+use crate::base::tls::explain;
 
 pub use unproven::Ticket;
 use unproven::Unproven;

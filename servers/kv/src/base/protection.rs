@@ -9,7 +9,7 @@ use core::net::SocketAddr;
 
 use anyhow::bail;
 
-use crate::tls::{Files, Tls};
+use crate::base::tls::{Files, Tls};
 
 /// What the operator has given.
 #[derive(Clone, Debug, Default)]
@@ -94,29 +94,5 @@ impl Protection {
             .as_ref()
             .map(|files| Tls::load(files, id))
             .transpose()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::server::Options;
-
-    #[test]
-    fn a_password_is_not_shown() {
-        let options = Options {
-            directory: "n1".into(),
-            window_len: 0,
-            changes: crate::settings::Changes::default(),
-            peers: Vec::new(),
-            password: Some(Password::new("open sesame")),
-            protection: Protection::default(),
-            drift: None,
-            metrics: None,
-            exits_with_stdin: false,
-        };
-        let shown = format!("{options:?} {options:#?}");
-        assert!(shown.contains("Password"), "{shown}");
-        assert!(!shown.contains("sesame"), "{shown}");
     }
 }

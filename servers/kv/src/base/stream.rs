@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-use crate::tls::NoTls;
+use crate::base::tls::NoTls;
 
 /// The first byte of everybody who speaks TLS.
 const TLS_HANDSHAKE: u8 = 0x16;

@@ -11,7 +11,7 @@
 use core::cell::Cell;
 use core::time::Duration;
 
-use crate::watch::{Watch, wall_clock};
+use crate::base::watch::{Watch, wall_clock};
 
 /// A wall clock that is off by no more than so many milliseconds is followed.
 const LEAP_MIN: u64 = 1000;

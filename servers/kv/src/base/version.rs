@@ -2,9 +2,9 @@
 //!
 //! A node that cannot read an operation of the log stops, and stops again at each start. While a group is being
 //! upgraded, some of its nodes run an older program. So each operation has a [`Version`], and each node says
-//! up to which one it reads when another node [connects](crate::transport::handshake) to it. The leader
-//! [refuses](crate::replica::Replica::objection) what is later than anything in the log until all members are connected
-//! and read it. From then on a node that reads less is [cut off](crate::transport::Links::require): it is sent nothing
+//! up to which one it reads when another node [connects](crate::io::transport::handshake) to it. The leader
+//! [refuses](crate::replicate::replica::Replica::objection) what is later than anything in the log until all members are connected
+//! and read it. From then on a node that reads less is [cut off](crate::io::transport::Links::require): it is sent nothing
 //! that would stop it.
 //!
 //! So a group whose log has nothing later than the first version goes back to the older program as it came.

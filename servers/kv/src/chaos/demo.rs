@@ -34,7 +34,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio::time::{interval, sleep};
 
-use crate::protocol::Protocol;
+use crate::base::protocol::Protocol;
 use group::{Group, NODES, PATIENCE};
 use input::Input;
 use ledger::Kill;

@@ -30,11 +30,11 @@ use proof_kit::Random;
 use proof_kit::random::Stream;
 use tokio::time::timeout;
 
-use crate::demo::group::{Group, NODES};
-use crate::demo::screen::Screen;
-use crate::demo::table::grouped;
-use crate::demo::unless_interrupted;
-use crate::protocol::Protocol;
+use crate::base::protocol::Protocol;
+use crate::chaos::demo::group::{Group, NODES};
+use crate::chaos::demo::screen::Screen;
+use crate::chaos::demo::table::grouped;
+use crate::chaos::demo::unless_interrupted;
 use clients::{Clients, Tally};
 use faults::{Fault, Faults};
 use guests::Guests;

@@ -10,9 +10,9 @@ use resilience_core::{Deadline, Duration, Instant, retry};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
-use crate::demo::client::{Connection, Lost};
-use crate::endpoint::Endpoint;
-use crate::protection::{Password, Trust};
+use crate::base::endpoint::Endpoint;
+use crate::base::protection::{Password, Trust};
+use crate::chaos::demo::client::{Connection, Lost};
 use resp::reply::Reply;
 
 /// A node that starts again is back by then, and one that hangs keeps nobody waiting for longer.

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Instant;
 
-use crate::command::Selection;
-use crate::outbox::Outbox;
-use crate::pubsub::Subscriber;
-use crate::session::ClientSession;
-use crate::transaction::{Queue, Transaction};
+use crate::base::outbox::Outbox;
+use crate::io::pubsub::Subscriber;
+use crate::io::session::ClientSession;
+use crate::state::command::Selection;
+use crate::state::transaction::{Queue, Transaction};
 
 /// All clients by their ids.
 #[derive(Debug, Default)]

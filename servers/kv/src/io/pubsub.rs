@@ -20,10 +20,10 @@ use std::rc::Rc;
 use raft_core::LogIndex;
 use resp::encode::{Encoder, push_decimal};
 
-use crate::answer::Reply;
-use crate::command::{Audience, PubSub, Write};
-use crate::glob;
-use crate::store::{Item, Store};
+use crate::base::glob;
+use crate::state::answer::Reply;
+use crate::state::command::{Audience, PubSub, Write};
+use crate::state::store::{Item, Store};
 pub use history::Place;
 use history::{History, Record};
 pub use name::Name;

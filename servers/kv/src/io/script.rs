@@ -1,7 +1,7 @@
 //! Scripts in Lua, which run at the leader alone.
 //!
 //! If every replica ran a script, all releases would have to run it in the same way for ever. So only its writes enter the log, as
-//! one [transaction](crate::operation::Transaction). That takes place only if each key that the script used still holds what the script
+//! one [transaction](crate::state::operation::Transaction). That takes place only if each key that the script used still holds what the script
 //! saw; otherwise the script runs again.
 //!
 //! Many clients often run scripts on one key, and then nearly all of them would run again. So a script sees the map as it will be once
@@ -32,7 +32,7 @@ use resp::Protocol;
 use resp::encode::Encoder;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
-use crate::command::{Call, Source};
+use crate::state::command::{Call, Source};
 pub use ahead::{Ahead, Horizon};
 pub use attempt::Attempt;
 pub use bounds::{Excess, MEMORY_BYTES_MAX, TIME_MAX, WRITTEN_BYTES_MAX};

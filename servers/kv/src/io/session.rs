@@ -1,7 +1,7 @@
 //! One client's connection: what it has said about itself, and the commands that concern nothing else.
 
-use crate::command::{Credentials, Session};
-use crate::transaction::Transaction;
+use crate::state::command::{Credentials, Session};
+use crate::state::transaction::Transaction;
 use resp::Protocol;
 use resp::encode::Encoder;
 

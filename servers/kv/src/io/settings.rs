@@ -12,11 +12,11 @@ use anyhow::{Context, anyhow, bail};
 use quorum::NodeId;
 use raft_core::Config;
 
-use crate::endpoint::Endpoint;
-use crate::protection::Protection;
-use crate::storage::notes;
-use crate::transport::FRAME_BYTES_MAX;
-use crate::watch;
+use crate::base::endpoint::Endpoint;
+use crate::base::protection::Protection;
+use crate::base::watch;
+use crate::io::storage::notes;
+use crate::io::transport::FRAME_BYTES_MAX;
 
 /// The file in the data directory.
 pub(crate) const FILE_NAME: &str = "addresses";
@@ -277,7 +277,7 @@ mod tests {
     #[test]
     fn others_have_to_be_told_where_to_come() {
         let open = Protection {
-            trust: crate::protection::Trust::Network,
+            trust: crate::base::protection::Trust::Network,
             ..Protection::default()
         };
         let mut settings = Settings::decode(b"1 0.0.0.0:1 127.0.0.1:2").unwrap().0;

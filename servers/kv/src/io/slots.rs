@@ -5,7 +5,7 @@
 //! its replicas. To a client that is a cluster of one shard, so what it already does when a master fails
 //! over is what it has to do when a leader does: follow `MOVED`, ask again for the slots.
 
-use crate::command::Cluster;
+use crate::state::command::Cluster;
 use resp::encode::Encoder;
 
 /// How many slots there are, in every Redis Cluster.

@@ -20,7 +20,7 @@ use std::thread::{self, JoinHandle};
 use raft_core::{EntryId, Snapshot};
 use tokio::sync::mpsc as channel;
 
-use crate::store::{Frozen, Store};
+use crate::state::store::{Frozen, Store};
 pub use journal::{FILE_NAME, Failure, Journal, start_record};
 pub use snapshots::{Snapshots, Source};
 pub use trouble::Trouble;

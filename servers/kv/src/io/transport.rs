@@ -24,7 +24,7 @@ use std::time::Instant as Clock;
 use quorum::NodeId;
 use raft_core::{Identity, wire};
 
-use crate::version::Version;
+use crate::base::version::Version;
 use handshake::Hello;
 
 /// The longest frame, without its length.

@@ -16,15 +16,15 @@ use std::rc::Rc;
 
 use tokio::time::{Instant, Sleep, sleep};
 
-use crate::answer::{Following, Inquiry, Reply};
-use crate::command::{self, Block, Command, Follow, Write};
-use crate::operation::GroupRead;
-use crate::outbox::Outbox;
-use crate::replica::{Replica, Taken};
-use crate::session::{ClientSession, Consistency};
-use crate::store::stream::BATCH_LEN_MAX;
-use crate::store::{Mark, Store};
-use crate::timestamp::Timestamp;
+use crate::base::outbox::Outbox;
+use crate::base::timestamp::Timestamp;
+use crate::io::session::{ClientSession, Consistency};
+use crate::replicate::replica::{Replica, Taken};
+use crate::state::answer::{Following, Inquiry, Reply};
+use crate::state::command::{self, Block, Command, Follow, Write};
+use crate::state::operation::GroupRead;
+use crate::state::store::stream::BATCH_LEN_MAX;
+use crate::state::store::{Mark, Store};
 use resp::Protocol;
 use resp::decode::{Args, OwnedArgs};
 use resp::encode::Encoder;

@@ -1,4 +1,4 @@
-//! The engine: drives the Raft node and applies what it commits. [`paxos`](crate::paxos) is its sibling.
+//! The engine: drives the Raft node and applies what it commits. [`paxos`](crate::replicate::paxos) is its sibling.
 //!
 //! Connections hand requests to the engine, which proposes them; peers hand it frames, the storage thread
 //! its reports. None of them acts at once on what comes of that. They only mark the engine as due, and
@@ -41,15 +41,15 @@ use raft_core::error::FrameError;
 use raft_core::{Body, Committed, EntryKind, LogIndex, Ready, Role, Term, Ticket, wire};
 use tracing::{debug, info, warn};
 
-use crate::complaints::Complaints;
-use crate::metrics::Metrics;
-use crate::operation::{Change, Operation, version_of};
-use crate::replica::Replica as _;
-use crate::settings::Settings;
-use crate::storage::{Done, Job, Storage, Trouble, start_record};
-use crate::store::{FETCHED_MAX, Store};
-use crate::transport::{FRAME_BYTES_MAX, Links};
-use crate::watch::Watch;
+use crate::base::complaints::Complaints;
+use crate::base::watch::Watch;
+use crate::io::settings::Settings;
+use crate::io::storage::{Done, Job, Storage, Trouble, start_record};
+use crate::io::transport::{FRAME_BYTES_MAX, Links};
+use crate::replicate::metrics::Metrics;
+use crate::replicate::replica::Replica as _;
+use crate::state::operation::{Change, Operation, version_of};
+use crate::state::store::{FETCHED_MAX, Store};
 use backups::Backups;
 use checkpoint::Checkpoint;
 use machine::Machine;

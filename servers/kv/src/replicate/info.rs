@@ -6,7 +6,7 @@ mod replication;
 use core::fmt::{self, Write as _};
 use core::time::Duration;
 
-use crate::session::REDIS_VERSION;
+use crate::io::session::REDIS_VERSION;
 pub use raft::{PeerFacts, RaftFacts};
 use resp::decode::Args;
 

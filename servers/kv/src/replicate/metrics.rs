@@ -15,7 +15,7 @@ use prometheus::{
     Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGaugeVec, Opts, TextEncoder,
 };
 
-use crate::info::{Facts, PeerFacts, RaftFacts};
+use crate::replicate::info::{Facts, PeerFacts, RaftFacts};
 
 /// From a fast disk to a client that has given up.
 const SECONDS: &[f64] = &[

@@ -1,7 +1,7 @@
 //! The engine of a group that agrees by Paxos: drives the machine and applies what is decided.
 //!
-//! The sibling of [`engine`](crate::engine), behind the same [`Replica`](crate::replica::Replica): requests, frames and
-//! reports only mark it as due, and [`pump`](crate::replica::Replica::pump) runs after all that was ready was taken in.
+//! The sibling of [`engine`](crate::replicate::engine), behind the same [`Replica`](crate::replicate::replica::Replica): requests, frames and
+//! reports only mark it as due, and [`pump`](crate::replicate::replica::Replica::pump) runs after all that was ready was taken in.
 //! Writes and reads that wait, and whether the node is ready, are kept by the same code. What differs is the log:
 //!
 //! - `batch`: a slot of it holds all writes that came while the ones before were on their way.
@@ -40,16 +40,16 @@ use quorum::NodeId;
 use raft_core::{EntryId, GroupId, Identity, Term};
 use tracing::info;
 
-use crate::engine::backups::Backups;
-use crate::engine::pending::Pending;
-use crate::engine::readiness::Readiness;
-use crate::engine::reads::Reads;
-use crate::metrics::Metrics;
-use crate::settings::Settings;
-use crate::storage::{Storage, Trouble};
-use crate::store::Store;
-use crate::transport::{FRAME_BYTES_MAX, Links};
-use crate::watch::Watch;
+use crate::base::watch::Watch;
+use crate::io::settings::Settings;
+use crate::io::storage::{Storage, Trouble};
+use crate::io::transport::{FRAME_BYTES_MAX, Links};
+use crate::replicate::engine::backups::Backups;
+use crate::replicate::engine::pending::Pending;
+use crate::replicate::engine::readiness::Readiness;
+use crate::replicate::engine::reads::Reads;
+use crate::replicate::metrics::Metrics;
+use crate::state::store::Store;
 use batch::{Batch, Gathering};
 use checkpoint::Checkpoint;
 use machine::{Machine, place};

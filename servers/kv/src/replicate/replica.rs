@@ -1,8 +1,8 @@
 //! What a server wants of a replica, whichever protocol makes the members agree.
 //!
 //! Connections hand it requests, the transport frames, the storage thread its reports; the loop in
-//! [`node`](crate::node) lets it take its turns. [`engine`](crate::engine) does all that with Raft,
-//! [`paxos`](crate::paxos) with Paxos.
+//! [`node`](crate::run::node) lets it take its turns. [`engine`](crate::replicate::engine) does all that with Raft,
+//! [`paxos`](crate::replicate::paxos) with Paxos.
 
 use core::fmt::Debug;
 use std::rc::Rc;
@@ -11,21 +11,21 @@ use std::time::Instant as Clock;
 use quorum::NodeId;
 use raft_core::{GroupId, Identity, LogIndex};
 
-use crate::answer::{self, Inquiry, Reply};
-use crate::command::{Raft, Read, Write};
-use crate::info::Facts;
-use crate::metrics::Metrics;
-use crate::outbox::Outbox;
-use crate::pubsub::Hub;
-use crate::script::Horizon;
-use crate::settings::Settings;
-use crate::slots::Topology;
-use crate::storage::{Done, Storage};
-use crate::store::{Mark, Store};
-use crate::timestamp::Now;
-use crate::transport::Links;
-use crate::transport::handshake::Hello;
-use crate::version::Version;
+use crate::base::outbox::Outbox;
+use crate::base::timestamp::Now;
+use crate::base::version::Version;
+use crate::io::pubsub::Hub;
+use crate::io::script::Horizon;
+use crate::io::settings::Settings;
+use crate::io::slots::Topology;
+use crate::io::storage::{Done, Storage};
+use crate::io::transport::Links;
+use crate::io::transport::handshake::Hello;
+use crate::replicate::info::Facts;
+use crate::replicate::metrics::Metrics;
+use crate::state::answer::{self, Inquiry, Reply};
+use crate::state::command::{Raft, Read, Write};
+use crate::state::store::{Mark, Store};
 use resp::Protocol as Spelling;
 use resp::encode::Encoder;
 

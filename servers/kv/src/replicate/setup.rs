@@ -11,15 +11,15 @@ use clocks::Instant;
 use raft_core::error::RestoreError;
 use raft_core::{GroupId, RECORD_HEADER_BYTES_MAX, Raft, Recovered, Snapshot};
 
-use crate::access::Access;
-use crate::endpoint::Endpoint;
-use crate::engine::machine::{MEMBERS_MAX, Machine};
-use crate::paxos;
-use crate::protection::Protection;
-use crate::protocol::Protocol;
-use crate::settings::{self, Changes, Kind, Settings, fit_for_leases, seed};
-use crate::storage::{self, FILE_NAME, Journal, Snapshots, start_record};
-use crate::store::Store;
+use crate::base::endpoint::Endpoint;
+use crate::base::protection::Protection;
+use crate::base::protocol::Protocol;
+use crate::io::access::Access;
+use crate::io::settings::{self, Changes, Kind, Settings, fit_for_leases, seed};
+use crate::io::storage::{self, FILE_NAME, Journal, Snapshots, start_record};
+use crate::replicate::engine::machine::{MEMBERS_MAX, Machine};
+use crate::replicate::paxos;
+use crate::state::store::Store;
 use admission::{Denied, ask_admission, ask_group};
 
 /// A window that is just large enough to write the first record.

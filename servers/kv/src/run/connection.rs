@@ -2,7 +2,7 @@
 //!
 //! All requests that have arrived are taken at once, and all replies that are known leave in one piece. No more
 //! are taken while more than [`WAITING_MAX`] of a client's requests are unanswered, or [`KEPT_BYTES_MAX`] of reads. A client
-//! that sends without reading has its replies kept, as long as there is [room](crate::backlog::BACKLOG_BYTES_MAX). Where a password is set, a stranger gets less, and is cut off if it does not give the password in
+//! that sends without reading has its replies kept, as long as there is [room](crate::base::backlog::BACKLOG_BYTES_MAX). Where a password is set, a stranger gets less, and is cut off if it does not give the password in
 //! time: whoever reaches the port could else take all the room there is for clients, and the memory.
 
 use core::future::poll_fn;
@@ -17,17 +17,17 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use tracing::debug;
 
-use crate::backlog::{KEPT_BYTES_MAX, Share};
-use crate::blocking::{Blocked, Progress};
-use crate::clients::Client;
-use crate::node::Node;
-use crate::outbox::Outbox;
-use crate::port::Ticket;
-use crate::pubsub::Subscriber;
-use crate::serve::{Served, Service};
-use crate::session::{ClientSession, Next};
-use crate::stream::{self, Stream};
-use crate::transaction::Watching;
+use crate::base::backlog::{KEPT_BYTES_MAX, Share};
+use crate::base::outbox::Outbox;
+use crate::base::port::Ticket;
+use crate::base::stream::{self, Stream};
+use crate::io::clients::Client;
+use crate::io::pubsub::Subscriber;
+use crate::io::session::{ClientSession, Next};
+use crate::replicate::blocking::{Blocked, Progress};
+use crate::run::node::Node;
+use crate::run::serve::{Served, Service};
+use crate::state::transaction::Watching;
 use resp::decode::{Decoder, Limits, ProtocolError};
 use resp::encode::Encoder;
 
@@ -416,7 +416,7 @@ fn limits(session: &ClientSession) -> Limits {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backlog::{BACKLOG_BYTES_MAX, Backlog};
+    use crate::base::backlog::{BACKLOG_BYTES_MAX, Backlog};
     use core::net::Ipv4Addr;
     use tokio::net::{TcpListener, TcpStream};
     use tokio::runtime::Builder;

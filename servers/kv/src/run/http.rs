@@ -23,8 +23,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tracing::debug;
 
-use crate::node::Node;
-use crate::port::Ticket;
+use crate::base::port::Ticket;
+use crate::run::node::Node;
 
 /// The most connections at a time.
 pub const CONNECTIONS_MAX: usize = 64;

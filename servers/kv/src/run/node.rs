@@ -25,21 +25,21 @@ use tokio::sync::watch;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::backlog::Backlog;
-use crate::blocking::Demands;
-use crate::clients::Clients;
-use crate::complaints::Complaints;
-use crate::protection::Password;
-use crate::replica::Replica;
-use crate::script::{Ahead, Scripts};
-use crate::settings::seed;
-use crate::storage::{Done, Storage};
-use crate::tls::Tls;
-use crate::transport::handshake::Hello;
-use crate::transport::lives::{LIFE_TIME, Lives};
-use crate::transport::speaking::Speaking;
-use crate::transport::{self, Link};
-use crate::version::Version;
+use crate::base::backlog::Backlog;
+use crate::base::complaints::Complaints;
+use crate::base::protection::Password;
+use crate::base::tls::Tls;
+use crate::base::version::Version;
+use crate::io::clients::Clients;
+use crate::io::script::{Ahead, Scripts};
+use crate::io::settings::seed;
+use crate::io::storage::{Done, Storage};
+use crate::io::transport::handshake::Hello;
+use crate::io::transport::lives::{LIFE_TIME, Lives};
+use crate::io::transport::speaking::Speaking;
+use crate::io::transport::{self, Link};
+use crate::replicate::blocking::Demands;
+use crate::replicate::replica::Replica;
 use effort::Effort;
 
 /// How long the loop sleeps when nothing is due.

@@ -5,20 +5,20 @@ mod subscribe;
 
 use std::rc::Rc;
 
-use crate::answer::{Inquiry, Reply};
-use crate::backlog::KEPT_BYTES_MAX;
-use crate::blocking::Blocked;
-use crate::clients::Client;
-use crate::command::{
+use crate::base::backlog::KEPT_BYTES_MAX;
+use crate::base::outbox::{Job, Outbox};
+use crate::base::watch::wall_clock;
+use crate::io::clients::Client;
+use crate::io::session::{ClientSession, Consistency, Next};
+use crate::replicate::blocking::Blocked;
+use crate::replicate::replica::{Replica, Taken};
+use crate::run::node::Node;
+use crate::state::answer::{Inquiry, Reply};
+use crate::state::command::{
     self, Client as ClientCommand, Command, PubSub, Read, Script as ScriptCommand, Session,
     Transaction, Write, table,
 };
-use crate::node::Node;
-use crate::outbox::{Job, Outbox};
-use crate::replica::{Replica, Taken};
-use crate::session::{ClientSession, Consistency, Next};
-use crate::transaction::{QUEUED_BYTES_MAX, Queue, WATCHED_MAX};
-use crate::watch::wall_clock;
+use crate::state::transaction::{QUEUED_BYTES_MAX, Queue, WATCHED_MAX};
 use resp::Protocol;
 use resp::decode::Args;
 use resp::encode::Encoder;

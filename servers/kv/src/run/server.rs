@@ -14,24 +14,26 @@ use tokio::task::{JoinHandle, LocalSet, spawn_blocking, spawn_local};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use crate::endpoint::Endpoint;
-use crate::engine::Engine;
-use crate::engine::machine::MEMBERS_MAX;
-use crate::metrics::Metrics;
-use crate::node::{Node, incoming};
-use crate::port::Port;
-use crate::protection::{Password, Protection};
-use crate::replica::Replica;
-use crate::settings::{Changes, Settings, seed};
-use crate::setup::{self, Member};
-use crate::shutdown::Signals;
-use crate::storage::{Done, Storage};
-use crate::tls::Tls;
-use crate::transport::STRANGERS_MAX;
-use crate::transport::handshake::{self, Refusal};
-use crate::transport::lives::Lives;
-use crate::watch::{Watch, set_wall_clock_ahead};
-use crate::{connection, files, http, paxos, shutdown};
+use crate::base::endpoint::Endpoint;
+use crate::base::files;
+use crate::base::port::Port;
+use crate::base::protection::{Password, Protection};
+use crate::base::tls::Tls;
+use crate::base::watch::{Watch, set_wall_clock_ahead};
+use crate::io::settings::{Changes, Settings, seed};
+use crate::io::storage::{Done, Storage};
+use crate::io::transport::STRANGERS_MAX;
+use crate::io::transport::handshake::{self, Refusal};
+use crate::io::transport::lives::Lives;
+use crate::replicate::engine::Engine;
+use crate::replicate::engine::machine::MEMBERS_MAX;
+use crate::replicate::metrics::Metrics;
+use crate::replicate::paxos;
+use crate::replicate::replica::Replica;
+use crate::replicate::setup::{self, Member};
+use crate::run::node::{Node, incoming};
+use crate::run::shutdown::Signals;
+use crate::run::{connection, http, shutdown};
 
 /// The most connections from other nodes, strangers included.
 const PEERS_MAX: usize = 256;
@@ -265,4 +267,27 @@ async fn end_of_stdin() {
         let _ = ended.send(());
     });
     let _ = end.await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_is_not_shown() {
+        let options = Options {
+            directory: "n1".into(),
+            window_len: 0,
+            changes: Changes::default(),
+            peers: Vec::new(),
+            password: Some(Password::new("open sesame")),
+            protection: Protection::default(),
+            drift: None,
+            metrics: None,
+            exits_with_stdin: false,
+        };
+        let shown = format!("{options:?} {options:#?}");
+        assert!(shown.contains("Password"), "{shown}");
+        assert!(!shown.contains("sesame"), "{shown}");
+    }
 }

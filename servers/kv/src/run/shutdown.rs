@@ -13,7 +13,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use crate::node::Node;
+use crate::run::node::Node;
 
 /// How long those who wait are given.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(4);

@@ -8,11 +8,11 @@ mod stream_info;
 
 use std::rc::Rc;
 
-use crate::command::{self, Command, Read};
-use crate::glob;
-use crate::operation::{Draft, Operation};
-use crate::store::{Hash, Lifetime, Outcome, Store, VALUE_BYTES_MAX, Value, WrongType};
-use crate::timestamp::{Now, Timestamp};
+use crate::base::glob;
+use crate::base::timestamp::{Now, Timestamp};
+use crate::state::command::{self, Command, Read};
+use crate::state::operation::{Draft, Operation};
+use crate::state::store::{Hash, Lifetime, Outcome, Store, VALUE_BYTES_MAX, Value, WrongType};
 use resp::Protocol;
 use resp::decode::OwnedArgs;
 use resp::encode::Encoder;
@@ -295,7 +295,7 @@ fn lifetime(lifetime: Lifetime, encoder: &mut Encoder<'_>, unit: impl Fn(u64) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operation::{Change, Expiry};
+    use crate::state::operation::{Change, Expiry};
 
     fn store() -> Store {
         let mut store = Store::default();

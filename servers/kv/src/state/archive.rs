@@ -1,7 +1,7 @@
 //! A backup: the map of a group as of one place in its log, in one file.
 //!
 //! The file begins with a line for people, `kv-backup 1 GROUP ENTRY TERM BYTES CHECKSUM`. Behind that the map stands as
-//! a node [saves](crate::store::Frozen::save) it, whose end is its checksum.
+//! a node [saves](crate::state::store::Frozen::save) it, whose end is its checksum.
 
 mod commands;
 
@@ -14,7 +14,7 @@ use std::path::Path;
 use anyhow::{Context, anyhow, bail};
 use raft_core::{EntryId, LogIndex, Snapshot, Term};
 
-use crate::store::Store;
+use crate::state::store::Store;
 use resp::encode;
 
 /// How the first line begins.
@@ -117,8 +117,8 @@ pub fn export(path: &Path, out: &mut impl Write) -> anyhow::Result<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operation::{Answer, Change, Condition, Expiry, Operation};
-    use crate::timestamp::Timestamp;
+    use crate::base::timestamp::Timestamp;
+    use crate::state::operation::{Answer, Change, Condition, Expiry, Operation};
 
     fn backup(directory: &Path) -> std::path::PathBuf {
         let mut store = Store::default();

@@ -27,7 +27,7 @@ mod write;
 use resp::Protocol;
 use resp::decode::Args;
 
-pub use crate::operation::integer;
+pub use crate::state::operation::integer;
 pub use client::Selection;
 pub use error::CommandError;
 pub use hash::{HashRead, Shown};

@@ -50,8 +50,8 @@ mod stream;
 mod strings;
 mod transaction;
 
-use crate::timestamp::Timestamp;
-use crate::version::Version;
+use crate::base::timestamp::Timestamp;
+use crate::base::version::Version;
 
 pub use error::DecodeError;
 pub use hash::{HashChange, decimal};

@@ -32,9 +32,9 @@ mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::operation::{Change, Id, Operation, first_keys_of};
-use crate::timestamp::Timestamp;
-use crate::version::Version;
+use crate::base::timestamp::Timestamp;
+use crate::base::version::Version;
+use crate::state::operation::{Change, Id, Operation, first_keys_of};
 
 pub use address::Address;
 use entry::Entry;
@@ -107,9 +107,9 @@ pub enum Lifetime {
 /// The replicated map and the list of where nodes listen.
 ///
 /// ```
-/// use kv::operation::{Change, Operation};
-/// use kv::store::{Outcome, Store};
-/// use kv::timestamp::Timestamp;
+/// use kv::state::operation::{Change, Operation};
+/// use kv::state::store::{Outcome, Store};
+/// use kv::base::timestamp::Timestamp;
 ///
 /// let mut store = Store::default();
 /// let stamp = Timestamp(1_000);

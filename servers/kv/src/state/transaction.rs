@@ -5,13 +5,13 @@
 //!
 //! A watched key counts as touched if this node has applied a change of it, if it has expired, or if the term is another
 //! one: then this node may not have applied all that the client has seen. What is still on its way in the log is found by
-//! the [operation](crate::operation::Transaction).
+//! the [operation](crate::state::operation::Transaction).
 
-use crate::answer::Script;
-use crate::command::{self, Command, When, Write};
-use crate::operation::{Draft, TimePlace};
-use crate::store::{Mark, Store};
-use crate::timestamp::{Now, Timestamp};
+use crate::base::timestamp::{Now, Timestamp};
+use crate::state::answer::Script;
+use crate::state::command::{self, Command, When, Write};
+use crate::state::operation::{Draft, TimePlace};
+use crate::state::store::{Mark, Store};
 
 /// The most bytes of requests in one transaction.
 pub const QUEUED_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -39,7 +39,7 @@ pub struct Queue {
     times: Vec<(TimePlace, When)>,
     /// Their requests, one after the other.
     pub requests: Vec<u8>,
-    /// One of them is a script or a message, so all are [tried out](crate::script::Attempt) first.
+    /// One of them is a script or a message, so all are [tried out](crate::io::script::Attempt) first.
     pub is_tried_out: bool,
     /// One of them was refused, so none will take place.
     pub is_refused: bool,

@@ -13,9 +13,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use crate::endpoint::Endpoint;
-use crate::stream::Stream;
-use crate::tls::explain;
+use crate::base::endpoint::Endpoint;
+use crate::base::stream::Stream;
+use crate::base::tls::explain;
 use resp::encode;
 use resp::reply::{self, Reply};
 

@@ -22,7 +22,7 @@ use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
 use super::view::View;
-use crate::protocol::Protocol;
+use crate::base::protocol::Protocol;
 
 /// How many nodes there are.
 pub const NODES: usize = 3;

@@ -20,7 +20,7 @@ const INPUT_LEN_MAX: u64 = 256 * 1024 * 1024;
 /// How deep below the current directory text files are looked for.
 const DEPTH_MAX: usize = 4;
 
-const README: &str = include_str!("../../README.md");
+const README: &str = include_str!("../../../README.md");
 
 /// One line and where it is from.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,12 +10,12 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::ledger::Fate;
 use super::verify::{Findings, read_back};
-use crate::answer;
-use crate::command::{self, Command, Write};
-use crate::operation::{Change, Operation};
-use crate::session::ClientSession;
-use crate::store::Store;
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
+use crate::io::session::ClientSession;
+use crate::state::answer;
+use crate::state::command::{self, Command, Write};
+use crate::state::operation::{Change, Operation};
+use crate::state::store::Store;
 use resp::Protocol;
 use resp::decode::{Decoder, Limits};
 use resp::encode::Encoder;

@@ -14,11 +14,11 @@ use tokio::time::{sleep, timeout};
 
 use super::clients::Clients;
 use super::network::{Network, Passage};
-use crate::demo::client::Connection;
-use crate::demo::group::{Group, PATIENCE};
-use crate::demo::screen::Screen;
-use crate::demo::{are_level, commit_of};
-use crate::watch::wall_clock;
+use crate::base::watch::wall_clock;
+use crate::chaos::demo::client::Connection;
+use crate::chaos::demo::group::{Group, PATIENCE};
+use crate::chaos::demo::screen::Screen;
+use crate::chaos::demo::{are_level, commit_of};
 use resp::reply::Reply;
 
 /// How long the second fault waits for, in milliseconds.

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::transport::handshake::Hello;
+use crate::io::transport::handshake::Hello;
 
 /// How long each piece takes on a slow way.
 const SLOWNESS: Duration = Duration::from_millis(80);

@@ -173,7 +173,7 @@ impl Names {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::table::{Access, COMMANDS, Group};
+    use crate::state::command::table::{Access, COMMANDS, Group};
 
     /// `FLUSHALL` is a fault, `FLUSHDB` the same, and `EVALSHA` is `EVAL` for scripts that the node happens to know.
     const ELSEWHERE: [&str; 4] = ["flushall", "flushdb", "evalsha", "raft.trial"];

@@ -1,7 +1,7 @@
 //! What the name of a channel or a pattern asks for.
 
 use super::Place;
-use crate::command::Audience;
+use crate::state::command::Audience;
 
 /// The channels on which Redis tells what happens to a key, and to which keys something happens.
 pub(super) const KEYSPACE: &[u8] = b"__keyspace@0__:";

@@ -9,9 +9,9 @@ use resp::encode::Encoder;
 
 use super::topic::Listener;
 use super::{Hub, Name, Place};
-use crate::backlog::{Backlog, KEPT_BYTES_MAX, Share};
-use crate::command::Audience;
-use crate::outbox::Outbox;
+use crate::base::backlog::{Backlog, KEPT_BYTES_MAX, Share};
+use crate::base::outbox::Outbox;
+use crate::state::command::Audience;
 
 /// The most bytes that the subscriptions of one client take. Each counts 256 besides its name.
 pub const SUBSCRIBED_BYTES_MAX: usize = 32 * 1024 * 1024;

@@ -9,8 +9,8 @@ use resp::encode::Encoder;
 use tracing::debug;
 
 use super::name::{Name, Table};
-use crate::backlog::Share;
-use crate::outbox::Outbox;
+use crate::base::backlog::Share;
+use crate::base::outbox::Outbox;
 
 /// A subscriber with more unread bytes than this is cut off, as in Redis.
 pub const UNREAD_BYTES_MAX: usize = 32 * 1024 * 1024;

@@ -8,9 +8,9 @@ use std::collections::HashMap;
 
 use raft_core::LogIndex;
 
-use crate::operation::{Change, Operation};
-use crate::store::{Outcome, Store};
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
+use crate::state::operation::{Change, Operation};
+use crate::state::store::{Outcome, Store};
 
 /// Room for so many keys is kept between two rounds of entries.
 const KEPT_MAX: usize = 1024;

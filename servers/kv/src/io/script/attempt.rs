@@ -8,12 +8,12 @@ use resp::encode::Encoder;
 use resp::reply::{self, Reply as Parsed};
 
 use super::Ahead;
-use crate::answer::{self, Reply};
-use crate::command::{Read, Write};
-use crate::operation::{Change, Draft, Operation};
-use crate::pubsub::Hub;
-use crate::store::Store;
-use crate::timestamp::Now;
+use crate::base::timestamp::Now;
+use crate::io::pubsub::Hub;
+use crate::state::answer::{self, Reply};
+use crate::state::command::{Read, Write};
+use crate::state::operation::{Change, Draft, Operation};
+use crate::state::store::Store;
 
 /// One try of a script, or of a transaction that has one.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use resp::Protocol;
 use resp::encode::Encoder;
 
 use super::bounds::Bounds;
-use crate::command::integer;
+use crate::state::command::integer;
 
 /// How deep the tables in a reply may nest; one may contain itself.
 const DEPTH_MAX: usize = 100;

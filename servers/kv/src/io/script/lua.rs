@@ -14,8 +14,8 @@ use resp::encode::Encoder;
 
 use super::bounds::{Bounds, Excess, MEMORY_BYTES_MAX, WRITTEN_BYTES_MAX};
 use super::{Attempt, bit, convert, json, msgpack, sha1, strings};
-use crate::answer::accepted;
-use crate::command::{self, Call, Command, CommandError, Session};
+use crate::state::answer::accepted;
+use crate::state::command::{self, Call, Command, CommandError, Session};
 
 /// The time is checked after so many instructions. One of them may copy all the memory of a script.
 const CHECK_INTERVAL: u32 = 32;

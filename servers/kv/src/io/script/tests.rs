@@ -6,12 +6,12 @@ use proptest::sample::select;
 use raft_core::LogIndex;
 
 use super::*;
-use crate::answer::{self, Reply, accepted};
-use crate::command::{self, Command, Script};
-use crate::operation::{Change, Operation};
-use crate::pubsub::Hub;
-use crate::store::{Outcome, Store};
-use crate::timestamp::{Now, Timestamp};
+use crate::base::timestamp::{Now, Timestamp};
+use crate::io::pubsub::Hub;
+use crate::state::answer::{self, Reply, accepted};
+use crate::state::command::{self, Command, Script};
+use crate::state::operation::{Change, Operation};
+use crate::state::store::{Outcome, Store};
 
 fn understand(words: &[&str], mut take: impl FnMut(Command<'_>)) {
     let mut request = Vec::new();

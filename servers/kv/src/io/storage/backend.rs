@@ -128,7 +128,7 @@ pub(super) mod tape {
     }
 
     /// From now on, on this thread, these files hear of it, or none.
-    pub(in crate::storage) fn tell(files: Option<Files>) {
+    pub(in crate::io::storage) fn tell(files: Option<Files>) {
         TAPE.set(files);
     }
 
@@ -136,7 +136,9 @@ pub(super) mod tape {
         operation: impl FnOnce(&Files, &str) -> Result<(), Failed>,
     ) -> io::Result<()> {
         TAPE.with_borrow(|files| match files {
-            Some(files) => operation(files, crate::storage::FILE_NAME).map_err(io::Error::other),
+            Some(files) => {
+                operation(files, crate::io::storage::FILE_NAME).map_err(io::Error::other)
+            }
             None => Ok(()),
         })
     }

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use raft_core::{EntryId, Snapshot};
 
-use crate::store::{Frozen, Store};
+use crate::state::store::{Frozen, Store};
 
 /// What is synced at a time, so that the syncs of the journal do not have to wait for all of it.
 const SYNC_INTERVAL_BYTES: usize = 8 * 1024 * 1024;
@@ -250,8 +250,8 @@ mod tests {
     use raft_core::{LogIndex, Term};
 
     use super::*;
-    use crate::operation::{Change, Operation};
-    use crate::timestamp::Timestamp;
+    use crate::base::timestamp::Timestamp;
+    use crate::state::operation::{Change, Operation};
 
     #[test]
     fn a_saved_snapshot_is_sent_received_and_loaded_and_damage_is_found() {

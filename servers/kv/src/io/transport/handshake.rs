@@ -23,7 +23,7 @@ use quorum::NodeId;
 use raft_core::{GroupId, Identity, Incarnation, wire};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-use crate::version::Version;
+use crate::base::version::Version;
 
 const MAGIC: &[u8; 8] = b"kv-peer\n";
 const VERSION: u8 = 1;

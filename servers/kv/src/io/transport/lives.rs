@@ -27,7 +27,7 @@ use raft_core::Identity;
 use tokio::sync::oneshot;
 use tracing::warn;
 
-use crate::storage::notes;
+use crate::io::storage::notes;
 
 /// The file in the data directory.
 const FILE_NAME: &str = "lives";

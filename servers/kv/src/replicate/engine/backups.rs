@@ -5,9 +5,9 @@
 
 use raft_core::{LogIndex, Snapshot};
 
-use crate::archive::Origin;
-use crate::command::Backup;
-use crate::storage::{Source, Storage};
+use crate::io::storage::{Source, Storage};
+use crate::state::archive::Origin;
+use crate::state::command::Backup;
 use resp::encode::Encoder;
 
 const PIECE_BYTES_MAX: u64 = 256 * 1024;

@@ -16,9 +16,9 @@ use raft_core::{
 use tracing::{error, info, warn};
 
 use super::machine::Machine;
-use crate::metrics::Metrics;
-use crate::storage::{Job, Source, Storage};
-use crate::store::Store;
+use crate::io::storage::{Job, Source, Storage};
+use crate::replicate::metrics::Metrics;
+use crate::state::store::Store;
 
 /// The window has room for one entry per so many bytes of it, however small the entries are.
 const WINDOW_BYTES_PER_ENTRY: u64 = 32;

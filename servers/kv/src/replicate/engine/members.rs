@@ -16,13 +16,13 @@ use raft_core::{Change, EntryId, Identity, LogIndex, Standing, Term};
 use super::machine::Machine;
 use super::newcomer::Newcomer;
 use super::office;
-use crate::operation::{Change as Applied, Operation};
-use crate::outbox::Asker;
-use crate::settings::Settings;
-use crate::store::Store;
-use crate::timestamp::Now;
-use crate::transport::Links;
-use crate::version::Version;
+use crate::base::outbox::Asker;
+use crate::base::timestamp::Now;
+use crate::base::version::Version;
+use crate::io::settings::Settings;
+use crate::io::transport::Links;
+use crate::state::operation::{Change as Applied, Operation};
+use crate::state::store::Store;
 
 /// A newcomer gets a vote when it lacks at most so many entries.
 const PROMOTION_LAG_MAX: u64 = 1000;

@@ -8,8 +8,8 @@ use core::time::Duration;
 use quorum::NodeId;
 use raft_core::Identity;
 
-use crate::store::Store;
-use crate::transport::Links;
+use crate::io::transport::Links;
+use crate::state::store::Store;
 
 /// Who was heard less than this ago is there: longer than a leader waits for answers.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(1);
@@ -67,8 +67,8 @@ impl Newcomer<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operation::{Change, Operation};
-    use crate::timestamp::Timestamp;
+    use crate::base::timestamp::Timestamp;
+    use crate::state::operation::{Change, Operation};
     use raft_core::Incarnation;
 
     #[test]

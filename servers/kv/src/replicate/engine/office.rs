@@ -10,8 +10,8 @@ use quorum::NodeId;
 use raft_core::{LogIndex, Standing};
 
 use super::machine::Machine;
-use crate::outbox::Asker;
-use crate::transport::Links;
+use crate::base::outbox::Asker;
+use crate::io::transport::Links;
 
 /// How long an operator waits to hear who leads: longer than the Raft node tries.
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -13,11 +13,11 @@ use prometheus::Histogram;
 use prometheus::local::LocalHistogram;
 use raft_core::{EntryId, LogIndex, Term};
 
-use crate::answer::{Reply, Told};
-use crate::operation::Operation;
-use crate::outbox::Asker;
-use crate::pubsub::Hub;
-use crate::store::Store;
+use crate::base::outbox::Asker;
+use crate::io::pubsub::Hub;
+use crate::state::answer::{Reply, Told};
+use crate::state::operation::Operation;
+use crate::state::store::Store;
 
 /// How long writes wait to hear from a new leader after this node lost the leadership.
 const UNCERTAIN_DELAY: Duration = Duration::from_secs(5);
@@ -197,12 +197,12 @@ impl Pending {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::answer::{Foreseen, Inquiry};
-    use crate::command::Write;
-    use crate::metrics::Metrics;
-    use crate::operation::{Change, Draft};
-    use crate::outbox::{Job, Outbox};
-    use crate::timestamp::Now;
+    use crate::base::outbox::{Job, Outbox};
+    use crate::base::timestamp::Now;
+    use crate::replicate::metrics::Metrics;
+    use crate::state::answer::{Foreseen, Inquiry};
+    use crate::state::command::Write;
+    use crate::state::operation::{Change, Draft};
     use resp::Protocol;
 
     const PAST: Duration = UNCERTAIN_DELAY;

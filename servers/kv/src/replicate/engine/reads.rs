@@ -17,10 +17,10 @@ use std::collections::VecDeque;
 use clocks::Instant;
 use raft_core::{EntryId, LogIndex, ReadOutcome, ReadTicket, Term};
 
-use crate::answer::Inquiry;
-use crate::outbox::Asker;
-use crate::store::Store;
-use crate::timestamp::{Now, Timestamp};
+use crate::base::outbox::Asker;
+use crate::base::timestamp::{Now, Timestamp};
+use crate::state::answer::Inquiry;
+use crate::state::store::Store;
 
 /// The reads in the order in which they came, all in one term. `T` is what the protocol gives for a question.
 #[derive(Debug)]

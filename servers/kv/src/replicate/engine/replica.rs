@@ -8,19 +8,19 @@ use raft_core::{EntryKind, GroupId, Identity, LogIndex};
 
 use super::Engine;
 use super::readiness::Readiness;
-use crate::answer::{Inquiry, Reply};
-use crate::command::{Raft, Write};
-use crate::info::Facts;
-use crate::metrics::Metrics;
-use crate::outbox::Outbox;
-use crate::pubsub::Hub;
-use crate::replica::{Outlook, Replica, Taken};
-use crate::script::Horizon;
-use crate::settings::Settings;
-use crate::slots::Topology;
-use crate::storage::{Done, Storage};
-use crate::store::{Mark, Store};
-use crate::transport::Links;
+use crate::base::outbox::Outbox;
+use crate::io::pubsub::Hub;
+use crate::io::script::Horizon;
+use crate::io::settings::Settings;
+use crate::io::slots::Topology;
+use crate::io::storage::{Done, Storage};
+use crate::io::transport::Links;
+use crate::replicate::info::Facts;
+use crate::replicate::metrics::Metrics;
+use crate::replicate::replica::{Outlook, Replica, Taken};
+use crate::state::answer::{Inquiry, Reply};
+use crate::state::command::{Raft, Write};
+use crate::state::store::{Mark, Store};
 use resp::Protocol;
 
 impl Replica for Engine {

@@ -5,10 +5,10 @@ use std::rc::Rc;
 use raft_core::error::ProposeError;
 
 use super::Engine;
-use crate::answer::{Inquiry, Reply};
-use crate::command::Write;
-use crate::outbox::{Asker, Outbox};
-use crate::replica::{Replica as _, Taken};
+use crate::base::outbox::{Asker, Outbox};
+use crate::replicate::replica::{Replica as _, Taken};
+use crate::state::answer::{Inquiry, Reply};
+use crate::state::command::Write;
 use resp::Protocol;
 use resp::encode::Encoder;
 

@@ -10,15 +10,15 @@ use raft_core::{CatchingUp, Identity, Incarnation, Role, Standing};
 use super::Engine;
 use super::members::Wish;
 use super::readiness::{Place, STORING_TIME_MAX};
-use crate::archive::Origin;
-use crate::command::Raft;
-use crate::info::{Facts, PeerFacts, RaftFacts};
-use crate::outbox::{Asker, Outbox};
-use crate::protocol::Protocol;
-use crate::replica::Replica as _;
-use crate::slots::{Node, Topology};
-use crate::store::Store;
-use crate::version::Version;
+use crate::base::outbox::{Asker, Outbox};
+use crate::base::protocol::Protocol;
+use crate::base::version::Version;
+use crate::io::slots::{Node, Topology};
+use crate::replicate::info::{Facts, PeerFacts, RaftFacts};
+use crate::replicate::replica::Replica as _;
+use crate::state::archive::Origin;
+use crate::state::command::Raft;
+use crate::state::store::Store;
 use resp::Protocol as Spelling;
 use resp::encode::Encoder;
 
@@ -317,12 +317,12 @@ fn role(role: Role) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::machine::Machine;
-    use crate::metrics::Metrics;
-    use crate::settings::Settings;
-    use crate::setup;
-    use crate::storage::Storage;
-    use crate::watch::Watch;
+    use crate::base::watch::Watch;
+    use crate::io::settings::Settings;
+    use crate::io::storage::Storage;
+    use crate::replicate::engine::machine::Machine;
+    use crate::replicate::metrics::Metrics;
+    use crate::replicate::setup;
     use raft_core::{
         Append, Body, Config, Entries, EntryId, GroupId, LogIndex, Message, Raft, Round, Term, wire,
     };

@@ -8,8 +8,8 @@ use core::time::Duration;
 
 use raft_core::MemberProgress;
 
-use crate::protocol::Protocol;
-use crate::version::Version;
+use crate::base::protocol::Protocol;
+use crate::base::version::Version;
 
 /// A node's part in its group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -11,9 +11,9 @@ use clocks::{BufferTooSmall, Canonical, DecodeError};
 use paxos_core::Ballot;
 use paxos_core::multi::Entry;
 
-use crate::operation::{Operation, version_of};
-use crate::transport::FRAME_BYTES_MAX;
-use crate::version::Version;
+use crate::base::version::Version;
+use crate::io::transport::FRAME_BYTES_MAX;
+use crate::state::operation::{Operation, version_of};
 
 /// The longest batch: what fits a frame, with all that stands around it.
 pub(super) const BATCH_BYTES_MAX: usize = FRAME_BYTES_MAX - 256;
@@ -184,8 +184,8 @@ mod tests {
     use quorum::Member;
 
     use super::*;
-    use crate::operation::Change;
-    use crate::timestamp::Timestamp;
+    use crate::base::timestamp::Timestamp;
+    use crate::state::operation::Change;
 
     fn add<'a>(key: &'a [u8]) -> Operation<'a> {
         Operation {

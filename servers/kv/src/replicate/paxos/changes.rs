@@ -8,10 +8,10 @@ use raft_core::Identity;
 use super::Engine;
 use super::members::{PROMOTION_LAG_MAX, Task, Wish, identity, wanted};
 use super::state::{Seat, Seats, Standing};
-use crate::engine::newcomer::{Newcomer, answers};
-use crate::operation::{Change, Operation};
-use crate::replica::Replica as _;
-use crate::version::Version;
+use crate::base::version::Version;
+use crate::replicate::engine::newcomer::{Newcomer, answers};
+use crate::replicate::replica::Replica as _;
+use crate::state::operation::{Change, Operation};
 
 impl Engine {
     /// Why a wish cannot be fulfilled now, or had better not be.

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant as Clock};
 use tracing::error;
 
 use super::machine::SLOTS;
-use crate::metrics::Metrics;
+use crate::replicate::metrics::Metrics;
 
 /// How long to wait after a map could not be saved.
 const RETRY_DELAY: Duration = Duration::from_secs(1);

@@ -11,10 +11,10 @@ use super::machine::{self, place};
 use super::message::{self, Body, Whereabouts};
 use super::speak::send;
 use super::state::State;
-use crate::engine::readiness::Readiness;
-use crate::replica::Replica as _;
-use crate::storage::Done;
-use crate::store::Store;
+use crate::io::storage::Done;
+use crate::replicate::engine::readiness::Readiness;
+use crate::replicate::replica::Replica as _;
+use crate::state::store::Store;
 
 impl Engine {
     pub(super) fn hear(&mut self, from: NodeId, message: &[u8]) -> anyhow::Result<()> {

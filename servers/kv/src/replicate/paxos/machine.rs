@@ -12,8 +12,8 @@ use raft_core::LogIndex;
 
 use super::batch::Batch;
 use super::state::{PATIENCE, Rule, Seats, State};
-use crate::engine::machine::MEMBERS_MAX;
-use crate::settings::seed;
+use crate::io::settings::seed;
+use crate::replicate::engine::machine::MEMBERS_MAX;
 
 /// The slots of the window. A slot holds many writes, so this is what comes between two snapshots at least.
 pub(super) const SLOTS: usize = 16 * 1024;

@@ -10,8 +10,8 @@ use quorum::NodeId;
 use raft_core::{Identity, Incarnation};
 
 use super::state::{Seat, Seats, Standing};
-use crate::engine::machine::MEMBERS_MAX;
-use crate::outbox::Asker;
+use crate::base::outbox::Asker;
+use crate::replicate::engine::machine::MEMBERS_MAX;
 
 /// A newcomer gets a vote when it lacks at most so many slots.
 pub(super) const PROMOTION_LAG_MAX: u64 = 64;

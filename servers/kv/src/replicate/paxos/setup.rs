@@ -13,10 +13,10 @@ use raft_core::{GroupId, Identity, Incarnation, Snapshot};
 use super::batch::{self, Batch};
 use super::machine::{self, Machine, Memory, with_room};
 use super::state::{Seats, State};
-use crate::settings::Settings;
-use crate::storage::{Journal, Snapshots, start_record};
-use crate::store::Store;
-use crate::version::Version;
+use crate::base::version::Version;
+use crate::io::settings::Settings;
+use crate::io::storage::{Journal, Snapshots, start_record};
+use crate::state::store::Store;
 
 /// A node as it was found on the disk.
 #[derive(Debug)]

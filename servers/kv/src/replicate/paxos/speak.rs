@@ -5,8 +5,8 @@ use quorum::{MemberSet, NodeId};
 
 use super::Engine;
 use super::message::{self, Body, Whereabouts};
-use crate::transport::Links;
-use crate::version::Version;
+use crate::base::version::Version;
+use crate::io::transport::Links;
 
 impl Engine {
     pub(super) fn whereabouts(&self) -> Whereabouts {

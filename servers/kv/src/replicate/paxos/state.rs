@@ -11,7 +11,7 @@ use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet, NodeId};
 use raft_core::{EntryId, LogIndex, Snapshot, Term};
 
-use crate::engine::machine::MEMBERS_MAX;
+use crate::replicate::engine::machine::MEMBERS_MAX;
 
 /// The length of a round of the election, and after how long what nobody answers is said again.
 pub(super) const PATIENCE: Duration = Duration::from_millis(150);

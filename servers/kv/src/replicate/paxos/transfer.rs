@@ -12,8 +12,8 @@ use tracing::{error, info};
 
 use super::message::{Body, PIECE_BYTES_MAX};
 use super::state::State;
-use crate::storage::{Job, Source, Storage};
-use crate::store::Store;
+use crate::io::storage::{Job, Source, Storage};
+use crate::state::store::Store;
 
 /// How often the same is said again.
 const INTERVAL: Duration = Duration::from_millis(200);

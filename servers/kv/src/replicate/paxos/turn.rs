@@ -11,13 +11,13 @@ use super::batch::{self, Batch, OPERATIONS_MAX};
 use super::machine::{SLOTS, place};
 use super::state::Seats;
 use super::{APPLY_MAX, Engine, UNDECIDED_MAX};
-use crate::engine::readiness::Readiness;
-use crate::engine::reads::Proof;
-use crate::operation::Operation;
-use crate::outbox::Asker;
-use crate::replica::Replica as _;
-use crate::storage::{Job, start_record};
-use crate::store::FETCHED_MAX;
+use crate::base::outbox::Asker;
+use crate::io::storage::{Job, start_record};
+use crate::replicate::engine::readiness::Readiness;
+use crate::replicate::engine::reads::Proof;
+use crate::replicate::replica::Replica as _;
+use crate::state::operation::Operation;
+use crate::state::store::FETCHED_MAX;
 
 impl Engine {
     pub(super) fn turn(&mut self) -> anyhow::Result<bool> {

@@ -9,10 +9,10 @@ use raft_core::GroupId;
 use tokio::time::sleep;
 use tracing::info;
 
-use crate::access::Access;
-use crate::endpoint::Endpoint;
-use crate::protocol::Protocol;
-use crate::settings::Settings;
+use crate::base::endpoint::Endpoint;
+use crate::base::protocol::Protocol;
+use crate::io::access::Access;
+use crate::io::settings::Settings;
 use resp::reply::Reply;
 
 /// How long a new node asks to be let in.

@@ -10,12 +10,12 @@ use resp::Protocol;
 use tokio::time::sleep;
 
 use super::Node;
-use crate::answer::Reply;
-use crate::command::Write;
-use crate::operation::Strings;
-use crate::outbox::Outbox;
-use crate::replica::Replica;
-use crate::store::SWEEP_MAX;
+use crate::base::outbox::Outbox;
+use crate::replicate::replica::Replica;
+use crate::state::answer::Reply;
+use crate::state::command::Write;
+use crate::state::operation::Strings;
+use crate::state::store::SWEEP_MAX;
 
 /// How often the leader looks for keys that have expired.
 const INTERVAL: Duration = Duration::from_millis(100);

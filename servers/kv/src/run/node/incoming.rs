@@ -13,11 +13,11 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tracing::{debug, info};
 
 use super::{Node, outgoing};
-use crate::port::Ticket;
-use crate::stream::Stream;
-use crate::tls;
-use crate::transport::handshake::{self, Hello, Refusal};
-use crate::transport::{CONFIRMATION, LENGTH_BYTES, check};
+use crate::base::port::Ticket;
+use crate::base::stream::Stream;
+use crate::base::tls;
+use crate::io::transport::handshake::{self, Hello, Refusal};
+use crate::io::transport::{CONFIRMATION, LENGTH_BYTES, check};
 
 const HELLO_TIME_MAX: Duration = Duration::from_secs(5);
 const READ_BYTES: usize = 64 * 1024;
@@ -124,7 +124,7 @@ fn missing(bytes: &[u8]) -> io::Result<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transport::split;
+    use crate::io::transport::split;
 
     #[test]
     fn without_a_certificate_of_its_own_nobody_is_a_peer() {

@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use super::Node;
-use crate::stream::Stream;
-use crate::tls::{self, Tls};
-use crate::transport::handshake::{self, Hello, Welcome};
-use crate::transport::{CONFIRMATION, Link, QUEUED_BYTES_MAX, lives};
+use crate::base::stream::Stream;
+use crate::base::tls::{self, Tls};
+use crate::io::transport::handshake::{self, Hello, Welcome};
+use crate::io::transport::{CONFIRMATION, Link, QUEUED_BYTES_MAX, lives};
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(2);
 const BACKOFF_MIN: Duration = Duration::from_millis(20);

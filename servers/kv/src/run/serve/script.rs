@@ -7,14 +7,14 @@ use resp::Protocol;
 use resp::encode::Encoder;
 
 use super::{PROCEED, Served, Service, served};
-use crate::answer::{Foreseen, Inquiry, Reply, accepted};
-use crate::command::{self, Call, Command, Script, Write};
-use crate::operation::Draft;
-use crate::outbox::Job;
-use crate::replica::Outlook;
-use crate::script::{Ahead, Attempt, Excess, Scripts};
-use crate::session::Consistency;
-use crate::transaction::Watching;
+use crate::base::outbox::Job;
+use crate::io::script::{Ahead, Attempt, Excess, Scripts};
+use crate::io::session::Consistency;
+use crate::replicate::replica::Outlook;
+use crate::state::answer::{Foreseen, Inquiry, Reply, accepted};
+use crate::state::command::{self, Call, Command, Script, Write};
+use crate::state::operation::Draft;
+use crate::state::transaction::Watching;
 
 /// What a try came to.
 enum Tried {

@@ -7,10 +7,10 @@ use std::time::Instant;
 use resp::decode::Args;
 
 use super::{PROCEED, Served, Service};
-use crate::backlog::KEPT_BYTES_MAX;
-use crate::command::{Audience, Command, PubSub, Session};
-use crate::pubsub::{Name, Place, SUBSCRIBED_BYTES_MAX, Subscriber};
-use crate::session::Next;
+use crate::base::backlog::KEPT_BYTES_MAX;
+use crate::io::pubsub::{Name, Place, SUBSCRIBED_BYTES_MAX, Subscriber};
+use crate::io::session::Next;
+use crate::state::command::{Audience, Command, PubSub, Session};
 
 /// How long a subscription waits for this node to catch up.
 const WAITING_TIME_MAX: Duration = Duration::from_secs(5);

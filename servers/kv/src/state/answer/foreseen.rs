@@ -1,7 +1,7 @@
 //! The reply of a script, which is known before its transaction is applied.
 
-use crate::outbox::Job;
-use crate::timestamp::Now;
+use crate::base::outbox::Job;
+use crate::base::timestamp::Now;
 
 /// A reply that is true if the keys hold what its script saw.
 #[derive(Debug)]

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 
 use super::{KEYS_MAX, SCAN_MAX, limited, too_many};
-use crate::command::{HashRead, Shown};
-use crate::glob;
-use crate::store::Hash;
+use crate::base::glob;
+use crate::state::command::{HashRead, Shown};
+use crate::state::store::Hash;
 use resp::Protocol;
 use resp::encode::Encoder;
 

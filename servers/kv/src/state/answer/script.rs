@@ -7,10 +7,10 @@ use core::ops::Range;
 use std::sync::Arc;
 
 use super::{read, write};
-use crate::command::{self, Command};
-use crate::operation::{Change, Operation};
-use crate::store::{Observer, Outcome, Store};
-use crate::timestamp::Now;
+use crate::base::timestamp::Now;
+use crate::state::command::{self, Command};
+use crate::state::operation::{Change, Operation};
+use crate::state::store::{Observer, Outcome, Store};
 use resp::Protocol;
 use resp::decode::{Args, Decoder, Limits};
 use resp::encode::Encoder;

@@ -3,11 +3,13 @@
 use core::cell::Cell;
 
 use super::{KEYS_MAX, WRONG_TYPE, limited, stream_info, too_many};
-use crate::command::{Follow, Span, StreamRead};
-use crate::operation::Id;
-use crate::store::stream::{Claimed, Entries, Fields, Group, Item, no_group, no_stream_or_group};
-use crate::store::{Store, Stream};
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
+use crate::state::command::{Follow, Span, StreamRead};
+use crate::state::operation::Id;
+use crate::state::store::stream::{
+    Claimed, Entries, Fields, Group, Item, no_group, no_stream_or_group,
+};
+use crate::state::store::{Store, Stream};
 use resp::Protocol;
 use resp::encode::Encoder;
 

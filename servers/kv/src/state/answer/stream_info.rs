@@ -1,10 +1,10 @@
 //! What `XINFO` says of a stream, its groups and their consumers.
 
 use super::stream::{entry, id, number};
-use crate::operation::Id;
-use crate::store::Stream;
-use crate::store::stream::{Entries, Group};
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
+use crate::state::operation::Id;
+use crate::state::store::Stream;
+use crate::state::store::stream::{Entries, Group};
 use resp::encode::Encoder;
 
 /// Writes the name of a fact; its value has to follow.

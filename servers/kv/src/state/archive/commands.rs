@@ -2,10 +2,10 @@
 
 use std::io;
 
-use crate::operation::Id;
-use crate::store::stream::Group;
-use crate::store::{Stream, Value};
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
+use crate::state::operation::Id;
+use crate::state::store::stream::Group;
+use crate::state::store::{Stream, Value};
 
 /// Takes the words of one command.
 type Say<'a> = dyn FnMut(&[&[u8]]) -> io::Result<()> + 'a;

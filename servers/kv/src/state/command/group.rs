@@ -2,8 +2,8 @@
 
 use super::stream::{self, Span, StreamRead, any_id, at_least_zero, id, or_all, read, write};
 use super::{Command, CommandError, Describe, Words, integer, is};
-use crate::operation::{Claim, Delivered, GroupChange, Id, Position, StreamChange};
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
+use crate::state::operation::{Claim, Delivered, GroupChange, Id, Position, StreamChange};
 
 type Parsed<'a> = Result<Command<'a>, CommandError>;
 

@@ -1,7 +1,7 @@
 //! Commands about hashes.
 
 use super::{Args, Command, CommandError, Read, Words, Write, is, keys};
-use crate::operation::{HashChange, decimal};
+use crate::state::operation::{HashChange, decimal};
 
 type Parsed<'a> = Result<Command<'a>, CommandError>;
 

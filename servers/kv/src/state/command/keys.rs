@@ -1,6 +1,6 @@
 //! Commands about keys: the options of `SET` and `EXPIRE`, and the older commands they replaced.
 
-use crate::operation::{Answer, Comparison, Condition, ExpireCondition, Strings};
+use crate::state::operation::{Answer, Comparison, Condition, ExpireCondition, Strings};
 
 use super::{Command, CommandError, Read, Stay, When, Words, Write, is, unsigned};
 

@@ -1,6 +1,6 @@
 //! What `CONFIG GET` answers: the few settings of Redis that tools ask for, as they are here for good.
 
-use crate::glob;
+use crate::base::glob;
 use resp::decode::Args;
 use resp::encode::Encoder;
 

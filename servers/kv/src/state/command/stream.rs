@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::{Args, Command, CommandError, Read, Words, Write, integer, is, keys};
-use crate::operation::{GroupRead, Id, Keep, StreamChange, Trim};
+use crate::state::operation::{GroupRead, Id, Keep, StreamChange, Trim};
 
 type Parsed<'a> = Result<Command<'a>, CommandError>;
 

@@ -1,7 +1,7 @@
 use super::table::Group;
 use super::*;
-use crate::operation::{Answer, Change, Comparison, Condition, ExpireCondition, Operation};
-use crate::timestamp::{Now, Timestamp};
+use crate::base::timestamp::{Now, Timestamp};
+use crate::state::operation::{Answer, Change, Comparison, Condition, ExpireCondition, Operation};
 use resp::decode::{Decoder, Limits};
 use resp::encode::{self, Encoder};
 
@@ -356,7 +356,7 @@ fn manual() -> String {
 
 #[test]
 fn the_manual_has_all_commands() {
-    let (manual, readme) = (manual(), include_str!("../../README.md"));
+    let (manual, readme) = (manual(), include_str!("../../../README.md"));
     assert!(
         readme.contains(&manual),
         "README.md is to have this:\n{manual}"

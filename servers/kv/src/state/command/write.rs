@@ -1,11 +1,11 @@
 //! Commands that change the map, and the operations that they become.
 
 use super::Block;
-use crate::operation::{
+use crate::base::timestamp::{Now, Timestamp};
+use crate::state::operation::{
     Answer, Change, Comparison, Condition, ExpireCondition, Expiry, GroupRead, HashChange,
     Operation, StreamChange, Strings, Transaction,
 };
-use crate::timestamp::{Now, Timestamp};
 
 /// A command that changes the map, with times as the client gave them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

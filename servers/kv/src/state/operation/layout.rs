@@ -4,7 +4,7 @@
 //! something optional. A struct is its fields in order; an enum has the number of its variant in front of them.
 
 use super::{DecodeError, Strings, strings, take_array, take_byte};
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
 
 /// A value with exactly one encoding.
 pub(crate) trait Layout<'a>: Sized {

@@ -1,7 +1,7 @@
 //! The options of a change: when it takes place, until when it lasts, and what its client wants to hear.
 
 use super::{Change, DecodeError, EXPIRE_BOTH, strings, take_byte, take_time};
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
 
 /// When a `Set` takes place.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

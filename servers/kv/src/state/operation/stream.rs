@@ -7,7 +7,7 @@ use core::fmt;
 
 use super::layout::{Layout, layout};
 use super::{DecodeError, Strings};
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
 
 /// The id of an entry in a stream, `MILLIS-SEQUENCE`. Ids grow from entry to entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

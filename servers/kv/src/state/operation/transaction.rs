@@ -12,8 +12,8 @@
 
 use super::strings::{Gathered, Strings};
 use super::{Change, DecodeError, TRANSACTION, version};
-use crate::timestamp::Timestamp;
-use crate::version::Version;
+use crate::base::timestamp::Timestamp;
+use crate::base::version::Version;
 
 /// Changes, and what the map has to hold for them to take place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct Transaction<'a> {
 }
 
 impl<'a> Transaction<'a> {
-    /// The keys that were watched, and the [fingerprint](crate::store::Store::fingerprint) of what they have to hold.
+    /// The keys that were watched, and the [fingerprint](crate::state::store::Store::fingerprint) of what they have to hold.
     pub fn watched(&self) -> impl Iterator<Item = (&'a [u8], Option<u64>)> + use<'a> {
         let fingerprint = |held: &[u8]| Some(u64::from_le_bytes(held.try_into().ok()?));
         let pairs = self.watched.pairs();

@@ -1,8 +1,10 @@
 //! What each kind of operation does to one key, or to some.
 
 use super::{Outcome, Store, VALUE_BYTES_MAX, WrongType};
-use crate::operation::{Answer, Comparison, Condition, ExpireCondition, Expiry, Strings, integer};
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
+use crate::state::operation::{
+    Answer, Comparison, Condition, ExpireCondition, Expiry, Strings, integer,
+};
 
 impl Store {
     pub(super) fn set(

@@ -5,7 +5,7 @@
 //! the key (6 bits). Then come the length of a longer key, the time if the key goes away (8 bytes), the key, and the value.
 
 use super::value::{Collection, Value};
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
 
 /// The key stays.
 const STAYS: u8 = 0;

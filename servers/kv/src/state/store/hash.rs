@@ -12,7 +12,7 @@ use super::changes::count;
 use super::sorted::Sorted;
 use super::value::{Collection, Effect};
 use super::{Outcome, Store};
-use crate::operation::{DecodeError, HashChange, Layout, decimal, integer};
+use crate::state::operation::{DecodeError, HashChange, Layout, decimal, integer};
 
 /// A hash is large from the moment at which its fields take more bytes. This never changes, as all replicas have to agree on it.
 const SMALL_BYTES_MAX: usize = 2048;

@@ -110,7 +110,7 @@ impl Store {
         })
     }
 
-    /// The change that takes place has changed this key. Subscribers hear its [event](crate::operation::Change::event).
+    /// The change that takes place has changed this key. Subscribers hear its [event](crate::state::operation::Change::event).
     pub(super) fn touch(&mut self, key: &[u8]) {
         self.touch_as(key, self.news.event);
     }

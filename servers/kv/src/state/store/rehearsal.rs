@@ -2,10 +2,10 @@
 //!
 //! A script has to know what its writes will come to. So the keys that it changes are copied into a map of their own, and the
 //! changes are applied there by the same code. This works for every kind of value, as long as a change depends on nothing but its
-//! [keys](crate::operation::Change::keys) and the clock.
+//! [keys](crate::state::operation::Change::keys) and the clock.
 
 use super::Store;
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
 
 impl Store {
     /// Lets a key hold what it holds in another map, its expiry included.

@@ -32,9 +32,9 @@ use super::table::Table;
 use super::value::Collection;
 use super::watch::Watches;
 use super::{Address, Hash, Store, Stream, Value};
-use crate::operation::Layout;
-use crate::timestamp::Timestamp;
-use crate::version::Version;
+use crate::base::timestamp::Timestamp;
+use crate::base::version::Version;
+use crate::state::operation::Layout;
 
 const MAGIC: &[u8; 7] = b"kv-map\n";
 /// That of a map which operations of the first version led to.

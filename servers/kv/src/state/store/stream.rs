@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::sorted::Sorted;
-use crate::operation::{DecodeError, Id, Layout, Strings};
+use crate::state::operation::{DecodeError, Id, Layout, Strings};
 
 pub use group::{Claimed, Consumer, Delivery, Group};
 

@@ -1,8 +1,8 @@
 mod parts;
 
 use super::*;
-use crate::operation::{Answer, Condition, ExpireCondition, Expiry, Strings};
-use crate::operation::{Comparison, Draft};
+use crate::state::operation::{Answer, Condition, ExpireCondition, Expiry, Strings};
+use crate::state::operation::{Comparison, Draft};
 use proptest::prelude::*;
 
 const KEY: &[u8] = b"k";

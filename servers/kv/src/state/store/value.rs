@@ -5,7 +5,7 @@ use hashring::hash::xx64;
 
 use super::entry::Entry;
 use super::{Hash, Outcome, Store, Stream};
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
 
 /// What a key holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

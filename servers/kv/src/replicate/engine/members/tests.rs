@@ -4,7 +4,7 @@ use clocks::Instant;
 use raft_core::{Committed, Config, Incarnation, Raft};
 
 use super::*;
-use crate::outbox::Outbox;
+use crate::base::outbox::Outbox;
 use resp::Protocol;
 
 /// A group of one, with a map that has applied what was delivered.

@@ -5,10 +5,10 @@ use quorum::NodeId;
 use raft_core::{Config, Raft, ReadFailure};
 
 use super::*;
-use crate::engine::machine::Machine;
-use crate::operation::{Answer, Change, Condition, Expiry, Operation};
-use crate::outbox::Outbox;
-use crate::timestamp::Timestamp;
+use crate::base::outbox::Outbox;
+use crate::base::timestamp::Timestamp;
+use crate::replicate::engine::machine::Machine;
+use crate::state::operation::{Answer, Change, Condition, Expiry, Operation};
 use resp::Protocol;
 use resp::decode::{Decoder, Limits};
 

@@ -3,11 +3,11 @@
 use hashring::hash::xx64;
 
 use super::{Entries, Fields, Stream, no_group, no_stream_or_group};
-use crate::operation::{GroupChange, GroupRead, Id, Keep, Layout, StreamChange, Trim};
-use crate::store::changes::count;
-use crate::store::value::{Collection, Effect};
-use crate::store::{Outcome, Store};
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
+use crate::state::operation::{GroupChange, GroupRead, Id, Keep, Layout, StreamChange, Trim};
+use crate::state::store::changes::count;
+use crate::state::store::value::{Collection, Effect};
+use crate::state::store::{Outcome, Store};
 
 /// With `~`, so many entries are trimmed together or not at all.
 const ROUGH_STEP: usize = 100;
@@ -16,7 +16,7 @@ const KEY_REQUIRED: &str = "ERR The XGROUP subcommand requires the key to exist.
      MKSTREAM option to create an empty stream automatically.";
 
 impl Store {
-    pub(in crate::store) fn change_stream(
+    pub(in crate::state::store) fn change_stream(
         &mut self,
         key: &[u8],
         now: Timestamp,
@@ -59,7 +59,11 @@ impl Store {
     }
 
     /// Nothing is handed out unless every key has the group.
-    pub(in crate::store) fn read_group(&mut self, now: Timestamp, read: &GroupRead<'_>) -> Outcome {
+    pub(in crate::state::store) fn read_group(
+        &mut self,
+        now: Timestamp,
+        read: &GroupRead<'_>,
+    ) -> Outcome {
         for key in read.keys.iter() {
             let Ok(stream) = self.stream(key, self.clock) else {
                 return Outcome::WrongType;

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{BATCH_LEN_MAX, Entries, Item, batch};
-use crate::operation::{Claim, DecodeError, Delivered, GroupRead, Id, Layout, Position};
-use crate::store::Outcome;
-use crate::store::sorted::Sorted;
-use crate::timestamp::Timestamp;
+use crate::base::timestamp::Timestamp;
+use crate::state::operation::{Claim, DecodeError, Delivered, GroupRead, Id, Layout, Position};
+use crate::state::store::Outcome;
+use crate::state::store::sorted::Sorted;
 
 /// `XAUTOCLAIM` looks at so many pending entries for each one that it may take.
 const LOOKS_PER_CLAIM: usize = 10;

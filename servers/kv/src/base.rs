@@ -1,0 +1,19 @@
+//! Basic types and utilities: addresses, clocks, TLS, sockets and reply buffers.
+//!
+//! Nothing here knows about keys or replication.
+
+pub mod allocator;
+pub mod backlog;
+pub mod complaints;
+pub mod endpoint;
+pub mod files;
+pub mod glob;
+pub mod outbox;
+pub mod port;
+pub mod protection;
+pub mod protocol;
+pub mod stream;
+pub mod timestamp;
+pub mod tls;
+pub mod version;
+pub mod watch;

@@ -1,0 +1,15 @@
+//! Storage, peer transport and per-client state: what surrounds the replicated log.
+//!
+//! [`storage`] holds the write-ahead log and the snapshots, and [`transport`] connects the nodes.
+//! Sessions, publish/subscribe and Lua scripts keep their state outside the log. [`access`] is how
+//! this program connects to a cluster as a client.
+
+pub mod access;
+pub mod clients;
+pub mod pubsub;
+pub mod script;
+pub mod session;
+pub mod settings;
+pub mod slots;
+pub mod storage;
+pub mod transport;

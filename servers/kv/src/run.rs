@@ -1,0 +1,10 @@
+//! The running server: the event loop, client connections and graceful shutdown.
+//!
+//! [`server`] opens the ports and starts the tasks, and [`node`] drives the replication engine.
+
+pub mod connection;
+pub mod http;
+pub mod node;
+mod serve;
+pub mod server;
+pub mod shutdown;

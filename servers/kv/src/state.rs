@@ -1,0 +1,11 @@
+//! The replicated state machine: commands, log entries, the key-value map and its replies.
+//!
+//! [`command`] parses a request, [`operation`] encodes a write as a log entry, [`store`] applies it,
+//! and [`answer`] turns the outcome into a reply. [`archive`] is the file format of a backup.
+
+pub mod answer;
+pub mod archive;
+pub mod command;
+pub mod operation;
+pub mod store;
+pub mod transaction;
