@@ -11,9 +11,9 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use coordination_core::Instant;
-use kv::demo::group::Group;
-use kv::demo::unless_interrupted;
 use kv::protocol::Protocol;
+use server_kit::kv::group::Group;
+use server_kit::process::unless_interrupted;
 use tokio::time::sleep;
 
 use crate::audit::{self, Journey};

@@ -7,8 +7,8 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use anyhow::bail;
-use kv::demo::client::Connection;
 use resp::reply::Reply;
+use server_kit::client::Connection;
 use tokio::time::sleep;
 
 /// Before the next node is asked.

@@ -1,10 +1,11 @@
 //! Storage, peer transport and per-client state: what surrounds the replicated log.
 //!
 //! [`storage`] holds the write-ahead log and the snapshots, and [`transport`] connects the nodes.
-//! Sessions, publish/subscribe and Lua scripts keep their state outside the log. [`access`] is how
-//! this program connects to a cluster as a client.
+//! Sessions, publish/subscribe and Lua scripts keep their state outside the log. [`access`] and
+//! [`client`] connect to a cluster as a client does.
 
 pub mod access;
+pub mod client;
 pub mod clients;
 pub mod pubsub;
 pub mod script;

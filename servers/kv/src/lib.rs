@@ -35,6 +35,9 @@ pub mod replicate;
 pub mod run;
 pub mod state;
 
+#[cfg(test)]
+mod layers;
+
 // Released paths. Code in this crate names the layer instead.
 pub use admin::{backup, overview, recover, restore};
 pub use base::{

@@ -5,6 +5,7 @@
 
 mod audit;
 pub mod cluster;
+mod locate;
 mod script;
 mod subject;
 
@@ -14,7 +15,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
-use kv::demo::unless_interrupted;
+use server_kit::process::unless_interrupted;
 
 use audit::Audit;
 use script::Side;
@@ -26,7 +27,7 @@ pub struct Options {
     /// For how long the network is cut, at least.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
-    /// The program kv, if it does not lie beside this one.
+    /// The program kv, if it is neither beside this one nor on PATH.
     #[arg(long, value_name = "PROGRAM")]
     kv: Option<PathBuf>,
 }
@@ -47,20 +48,12 @@ struct Report {
 /// A store did not come up, or has lost something. All processes have ended and their data is gone.
 pub async fn run(options: Options) -> anyhow::Result<()> {
     let program = std::env::current_exe().context("cannot find this program")?;
-    let kv = options
-        .kv
-        .clone()
-        .unwrap_or_else(|| program.with_file_name("kv"));
-    ensure!(
-        kv.is_file() || options.kv.is_none(),
-        "there is no program {}",
-        kv.display()
-    );
+    let kv = locate::kv(options.kv, &program).await?;
     let time = Duration::from_secs(options.seconds);
     let both = async {
         let mut reports = vec![play(Subject::mesh(&program).await?, time).await?];
-        if kv.is_file() {
-            reports.push(play(Subject::kv(&kv).await?, time).await?);
+        if let Some(kv) = &kv {
+            reports.push(play(Subject::kv(kv).await?, time).await?);
         }
         Ok(reports)
     };
@@ -73,9 +66,7 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
         ))?;
     }
     say(match reports.len() {
-        1 => {
-            "Build kv beside this program to see the same script there:\n  cargo build --release --bin kv"
-        }
+        1 => locate::NOT_FOUND,
         _ => "kv has nothing to resolve, because it refused the writes of one side.",
     })?;
     for Report { name, audit, .. } in &reports {

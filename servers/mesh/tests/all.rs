@@ -1,5 +1,6 @@
 //! All tests of mesh, in one program.
 
 mod journal;
+mod locate;
 mod node;
 mod processes;

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use kv::demo::client::Connection;
 use mesh::demo::cluster::Cluster;
+use server_kit::client::Connection;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_mesh");
 
@@ -245,6 +245,9 @@ fn the_demonstration_loses_nothing_and_shows_the_conflicts() {
     let mut command = Command::new(PROGRAM);
     let output = command
         .args(["demo", "--seconds", "1"])
+        // The test neither builds kv nor uses one that is installed.
+        .env_remove("CARGO")
+        .env_remove("PATH")
         .stdin(Stdio::null())
         .output()
         .unwrap();

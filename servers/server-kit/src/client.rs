@@ -1,4 +1,4 @@
-//! One connection to a node, as a client has it: requests go out in any number before answers are awaited.
+//! A pipelining RESP client: any number of requests can be sent before their replies are read.
 //!
 //! A [`Connection`] can do two things: send what was queued, and receive the next answer. Everything that
 //! can go wrong with it is one error, [`Lost`], after which nobody knows which of the requests still
@@ -7,20 +7,16 @@
 use core::fmt;
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::io;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 
-use crate::base::endpoint::Endpoint;
-use crate::base::stream::Stream;
-use crate::base::tls::explain;
 use resp::encode;
 use resp::reply::{self, Reply};
 
 /// How long a connection may take to be made.
-const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
+pub const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// How long an answer may take: longer than any election, so that it means a node that hangs.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(15);
@@ -43,8 +39,8 @@ impl core::error::Error for Lost {}
 
 /// A connection to one node.
 #[derive(Debug)]
-pub struct Connection {
-    stream: Stream,
+pub struct Connection<S = TcpStream> {
+    stream: S,
     /// Requests that were not sent yet.
     out: Vec<u8>,
     /// What has arrived, from `parsed` on not looked at yet.
@@ -53,38 +49,30 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects to a node.
+    /// Connects to a node over TCP.
     ///
     /// # Errors
-    /// Nobody listens there, or does not answer in time.
+    /// The node refuses the connection, or does not answer in time.
     pub async fn open(address: SocketAddr) -> Result<Self, Lost> {
-        let opened = Self::open_with(&address.into(), None).await;
-        opened.map_err(|error| Lost(error.to_string()))
-    }
-
-    /// Connects to a node, encrypted if there is a way to see who it is.
-    ///
-    /// # Errors
-    /// As for [`Connection::open`], or it cannot prove that it has this address.
-    pub async fn open_with(address: &Endpoint, tls: Option<&TlsConnector>) -> io::Result<Self> {
-        let secure = match tls {
-            Some(connector) => Some((connector, address.server_name()?)),
-            None => None,
-        };
-        let connecting = timeout(CONNECT_TIME_MAX, Stream::connect(address.as_str(), secure));
-        let connected = connecting
+        let failed = |error| Lost(format!("{address}: {error}"));
+        let stream = timeout(CONNECT_TIME_MAX, TcpStream::connect(address))
             .await
-            .map_err(|_| io::Error::other(format!("{address} does not answer")))?;
-        let stream = connected.map_err(|error| {
-            let text = format!("{address}: {}", explain(&error));
-            io::Error::new(error.kind(), text)
-        })?;
-        Ok(Self {
+            .map_err(|_| Lost(format!("{address} does not answer")))?
+            .map_err(failed)?;
+        stream.set_nodelay(true).map_err(failed)?;
+        Ok(Self::new(stream))
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
+    /// Uses a stream that is already connected, such as one with TLS.
+    pub fn new(stream: S) -> Self {
+        Self {
             stream,
             out: Vec::new(),
             arrived: Vec::with_capacity(2 * READ_LEN),
             parsed: 0,
-        })
+        }
     }
 
     /// Queues a request.

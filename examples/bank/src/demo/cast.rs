@@ -2,10 +2,10 @@
 
 use core::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::Stdio;
 
 use anyhow::{Context, bail};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use server_kit::process::spawn_and_read_line;
+use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::watch;
 
@@ -52,16 +52,8 @@ impl Cast {
         for node in &self.stores[member] {
             command.args(["--node", &node.to_string()]);
         }
-        // A group of its own, so that Ctrl-C in a terminal reaches only this process, which then ends the others.
-        command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .process_group(0)
-            .kill_on_drop(true);
-        let mut child = command.spawn().context("cannot start a process")?;
+        let (mut child, line) = spawn_and_read_line(&mut command).await?;
         let stdin = child.stdin.take().context("a process without input")?;
-        let stdout = child.stdout.take().context("a process without output")?;
-        let line = BufReader::new(stdout).lines().next_line().await?;
         let address = line.context("a process has ended before it was ready")?;
         self.actors[member] = Some(Actor {
             child,

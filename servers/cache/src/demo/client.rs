@@ -1,27 +1,15 @@
 //! A client that sends many requests before it reads the answers.
 
 use core::net::SocketAddr;
-use core::time::Duration;
 use std::io;
 
-use resp::encode;
-use resp::reply::{self, Reply};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use resp::reply::Reply;
+use server_kit::client::Connection;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
-
-/// How long an answer may take: far longer than any does, so that it means a node that hangs.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
-const READ_LEN: usize = 64 * 1024;
 
 /// A connection to one node.
 #[derive(Debug)]
-pub struct Client {
-    stream: TcpStream,
-    out: Vec<u8>,
-    arrived: Vec<u8>,
-    parsed: usize,
-}
+pub struct Client(Connection);
 
 impl Client {
     /// Connects to a node.
@@ -31,17 +19,12 @@ impl Client {
     pub async fn open(address: SocketAddr) -> io::Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        Ok(Self {
-            stream,
-            out: Vec::new(),
-            arrived: Vec::with_capacity(2 * READ_LEN),
-            parsed: 0,
-        })
+        Ok(Self(Connection::new(stream)))
     }
 
     /// Queues a request.
     pub fn push(&mut self, words: &[&[u8]]) {
-        encode::request(&mut self.out, words.iter().copied());
+        self.0.push(words.iter().copied());
     }
 
     /// Sends what is queued.
@@ -49,9 +32,7 @@ impl Client {
     /// # Errors
     /// The connection broke.
     pub async fn send(&mut self) -> io::Result<()> {
-        self.stream.write_all(&self.out).await?;
-        self.out.clear();
-        Ok(())
+        self.0.send().await.map_err(io::Error::other)
     }
 
     /// Waits for the next answer and hands it to `look`.
@@ -59,21 +40,7 @@ impl Client {
     /// # Errors
     /// The connection broke, or no answer came.
     pub async fn receive<T>(&mut self, look: impl FnOnce(&Reply<'_>) -> T) -> io::Result<T> {
-        loop {
-            let fresh = self.arrived.get(self.parsed..).unwrap_or_default();
-            if let Some((reply, len)) = reply::parse(fresh).map_err(io::Error::other)? {
-                let seen = look(&reply);
-                self.parsed += len;
-                return Ok(seen);
-            }
-            self.arrived.drain(..self.parsed);
-            self.parsed = 0;
-            self.arrived.reserve(READ_LEN);
-            let reading = self.stream.read_buf(&mut self.arrived);
-            if timeout(ANSWER_TIME_MAX, reading).await?? == 0 {
-                return Err(io::ErrorKind::ConnectionAborted.into());
-            }
-        }
+        self.0.receive(look).await.map_err(io::Error::other)
     }
 
     /// Sends one request and returns the text of its answer.

@@ -4,10 +4,9 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::process::Stdio;
 
 use anyhow::{Context, bail};
-use tokio::io::{AsyncBufReadExt, BufReader};
+use server_kit::process::spawn_and_read_line;
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::time::{sleep, timeout};
 
@@ -79,17 +78,8 @@ impl Cluster {
         if let Some(node) = self.nodes.values().next() {
             command.args(["--join", &node.address.to_string()]);
         }
-        // A group of its own, so that Ctrl-C in a terminal reaches only this process, which then ends the others.
-        command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .process_group(0)
-            .kill_on_drop(true);
-        let mut child = command.spawn().context("cannot start a node")?;
-        let stdout = child.stdout.take().context("a node without output")?;
-        let mut lines = BufReader::new(stdout).lines();
-        let line = timeout(PATIENCE, lines.next_line()).await;
-        let line = line.context("a node does not start")??;
+        let started = timeout(PATIENCE, spawn_and_read_line(&mut command)).await;
+        let (mut child, line) = started.context("a node does not start")??;
         let address = line.as_deref().and_then(|line| line.rsplit(' ').next());
         let Some(address) = address else {
             bail!("node {id} ended before it served anybody");

@@ -13,8 +13,8 @@ use anyhow::{Context, anyhow, bail};
 use tokio::time::sleep;
 
 use crate::base::endpoint::Endpoint;
-use crate::chaos::demo::client::Connection;
 use crate::io::access::Access;
+use crate::io::client::Connection;
 use crate::state::archive::{MAGIC, Origin};
 use resp::reply::Reply;
 

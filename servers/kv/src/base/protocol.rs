@@ -25,3 +25,9 @@ impl Protocol {
         all.into_iter().find(|protocol| protocol.name() == name)
     }
 }
+
+impl AsRef<str> for Protocol {
+    fn as_ref(&self) -> &str {
+        self.name()
+    }
+}

@@ -10,15 +10,16 @@
 //! write, [`group`] holds the processes, [`view`] is what they say of themselves, [`verify`] reads back,
 //! [`screen`] and [`table`] show.
 
-pub mod client;
-pub mod group;
 pub mod input;
 pub mod ledger;
 pub mod screen;
 pub mod table;
 pub mod verify;
-pub mod view;
 pub mod writer;
+
+pub use crate::io::client;
+pub use server_kit::kv::{group, view};
+pub use server_kit::process::unless_interrupted;
 
 #[cfg(test)]
 mod tests;
@@ -30,7 +31,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, bail};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio::time::{interval, sleep};
 
@@ -100,24 +100,6 @@ pub async fn run(options: &Options) -> anyhow::Result<bool> {
     cleaned_up?;
     println!("\n{summary}");
     Ok(summary.is_flawless())
-}
-
-/// Carries something out, unless somebody wants this process to end.
-///
-/// # Errors
-/// Its own, or that it was interrupted.
-pub async fn unless_interrupted<T>(
-    work: impl Future<Output = anyhow::Result<T>>,
-) -> anyhow::Result<T> {
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut hang_up = signal(SignalKind::hangup())?;
-    tokio::select! {
-        done = work => done,
-        _ = interrupt.recv() => Err(anyhow::anyhow!("interrupted")),
-        _ = terminate.recv() => Err(anyhow::anyhow!("terminated")),
-        _ = hang_up.recv() => Err(anyhow::anyhow!("the terminal is gone")),
-    }
 }
 
 async fn demonstrate(

@@ -12,7 +12,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::base::endpoint::Endpoint;
 use crate::base::protection::{Password, Trust};
-use crate::chaos::demo::client::{Connection, Lost};
+use crate::io::client::{Connection, Lost};
 use resp::reply::Reply;
 
 /// A node that starts again is back by then, and one that hangs keeps nobody waiting for longer.

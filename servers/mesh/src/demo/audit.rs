@@ -4,8 +4,8 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::time::Instant;
 
-use kv::demo::client::Connection;
 use resp::reply::Reply;
+use server_kit::client::Connection;
 use tokio::time::sleep;
 
 use super::script::{COUNTER, NAMES, SHARED, Side, own_key, shared_key};

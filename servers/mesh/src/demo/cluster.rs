@@ -8,13 +8,13 @@ use core::time::Duration;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::Instant;
 
 use anyhow::{Context, bail};
-use kv::demo::client::Connection;
+use server_kit::client::Connection;
+use server_kit::process::spawn_and_read_line;
 use tempfile::TempDir;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 use tokio::select;
@@ -110,17 +110,9 @@ impl Cluster {
             .arg(self.directory(index));
         command.args(["--peer-announce", &self.nodes[index].announced.to_string()]);
         command.args(["--join", &self.nodes[0].announced.to_string()]);
-        command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(File::create(&log)?);
-        // A group of its own, so that Ctrl-C in a terminal reaches only this process, which then ends the others.
-        let mut child = command.process_group(0).kill_on_drop(true).spawn()?;
-        let mut lines =
-            BufReader::new(child.stdout.take().context("a process without output")?).lines();
-        let line = timeout(PATIENCE, lines.next_line())
-            .await??
-            .unwrap_or_default();
+        command.stderr(File::create(&log)?);
+        let (child, line) = timeout(PATIENCE, spawn_and_read_line(&mut command)).await??;
+        let line = line.unwrap_or_default();
         let addresses: Vec<SocketAddr> = line.split(' ').filter_map(|it| it.parse().ok()).collect();
         let [clients, nodes] = addresses[..] else {
             bail!(

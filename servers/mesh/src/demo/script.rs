@@ -6,8 +6,8 @@ use core::time::Duration;
 use std::time::Instant;
 
 use anyhow::ensure;
-use kv::demo::client::Connection;
 use resp::reply::Reply;
+use server_kit::client::Connection;
 use tokio::time::{sleep, timeout};
 
 /// The key that both sides increment.

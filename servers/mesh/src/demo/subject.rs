@@ -5,11 +5,10 @@ use core::time::Duration;
 use std::path::Path;
 
 use anyhow::bail;
-use kv::demo::client::Connection;
-use kv::demo::group::{Group, NODES};
-use kv::demo::view::View;
-use kv::protocol::Protocol;
-use kv::storm::network::{Network, Passage};
+use server_kit::client::Connection;
+use server_kit::kv::group::{Group, NODES};
+use server_kit::kv::network::{Network, Passage};
+use server_kit::kv::view::View;
 use tokio::time::sleep;
 
 use super::cluster::Cluster;
@@ -31,7 +30,7 @@ impl Subject {
         let mut group = Group::prepare(std::path::absolute(program)?)?;
         let (network, addresses) = Network::between(&group.peer_addresses()).await?;
         group.announce(&addresses);
-        group.found(Protocol::Raft).await?;
+        group.found("raft").await?;
         // Newcomers get their votes a little later.
         for _ in 0..VOTE_LOOKS_MAX {
             let leader = group.leader().await?;

@@ -1,9 +1,7 @@
 //! The three server processes: founded, started, killed without warning, started again, and cleaned up.
 //!
 //! Everything goes through the command line that people use; nothing here knows how a node works inside.
-//! The processes form their own process groups, so that Ctrl-C in a terminal reaches only the
-//! demonstration, which then ends them; and each gets a pipe for its standard input and ends when that
-//! closes, so that none outlives a demonstration that was itself killed.
+//! The processes are started by [`process::spawn`], so none outlives its parent.
 
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
@@ -22,7 +20,7 @@ use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
 use super::view::View;
-use crate::base::protocol::Protocol;
+use crate::process;
 
 /// How many nodes there are.
 pub const NODES: usize = 3;
@@ -132,15 +130,16 @@ impl Group {
     }
 
     /// Founds the group with the first node and lets the others join, one after the other.
+    /// The protocol is `raft` or `paxos`.
     ///
     /// # Errors
     /// One of the commands failed or a node did not come up; with what it said.
-    pub async fn found(&mut self, protocol: Protocol) -> anyhow::Result<()> {
+    pub async fn found(&mut self, protocol: impl AsRef<str>) -> anyhow::Result<()> {
         let member = self.nodes[0].address.to_string();
         for index in 0..NODES {
             match index {
                 0 => {
-                    let words = ["--protocol", protocol.name()];
+                    let words = ["--protocol", protocol.as_ref()];
                     self.run(index, "init", &words).await?;
                 }
                 _ => self.run(index, "join", &["--member", &member]).await?,
@@ -196,16 +195,13 @@ impl Group {
     pub fn start(&mut self, index: usize) -> anyhow::Result<()> {
         let node = &mut self.nodes[index];
         let log = File::options().create(true).append(true).open(&node.log)?;
-        let child = Command::new(&self.program)
+        let mut command = Command::new(&self.program);
+        command
             .args(["serve", "--exit-with-stdin", "--dir"])
             .arg(&node.directory)
-            .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
-            .stderr(log)
-            .process_group(0)
-            .kill_on_drop(true)
-            .spawn()
-            .context("cannot start a server process")?;
+            .stderr(log);
+        let child = process::spawn(&mut command).context("cannot start a server process")?;
         node.process = Some(child);
         Ok(())
     }

@@ -20,7 +20,9 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::io::transport::handshake::Hello;
+/// How kv's peer handshake begins: its magic bytes and its version. A test in kv sends a real
+/// handshake through this proxy, so the two cannot drift apart.
+const HELLO_PREFIX: &[u8] = b"kv-peer\n\x01";
 
 /// How long each piece takes on a slow way.
 const SLOWNESS: Duration = Duration::from_millis(80);
@@ -110,8 +112,8 @@ async fn carry(
     mut troubles: watch::Receiver<Troubles>,
 ) -> io::Result<()> {
     dialer.set_nodelay(true)?;
-    let hello = Hello::read(&mut dialer).await.map_err(io::Error::other)?;
-    let way = (hello.from.node.value(), to);
+    let (from, hello) = read_hello(&mut dialer).await?;
+    let way = (from, to);
     let mut byte = [0];
     select! {
         () = pass(&mut troubles, way) => {}
@@ -120,7 +122,7 @@ async fn carry(
     }
     let mut node = TcpStream::connect(node).await?;
     node.set_nodelay(true)?;
-    node.write_all(&hello.encode()).await?;
+    node.write_all(&hello).await?;
     let (mut from_dialer, mut to_dialer) = dialer.split();
     let (mut from_node, mut to_node) = node.split();
     let messages = async {
@@ -140,56 +142,28 @@ async fn carry(
     }
 }
 
+/// Reads a peer handshake, and returns the id of its sender and all of its bytes.
+async fn read_hello(dialer: &mut TcpStream) -> io::Result<(u64, Vec<u8>)> {
+    let mut prefix = [0; HELLO_PREFIX.len()];
+    dialer.read_exact(&mut prefix).await?;
+    if prefix != HELLO_PREFIX {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
+    let len = dialer.read_u16_le().await?;
+    let mut body = vec![0; len.into()];
+    dialer.read_exact(&mut body).await?;
+    let mut fields = &body[..];
+    let _cluster_id = fields.read_u64_le().await?;
+    let from = fields.read_u64_le().await?;
+    Ok((from, [HELLO_PREFIX, &len.to_le_bytes(), &body].concat()))
+}
+
 /// Takes as long as a message does that goes this way.
 async fn pass(troubles: &mut watch::Receiver<Troubles>, way: Way) {
     if troubles.borrow().get(&way) == Some(&Passage::Slow) {
         sleep(SLOWNESS).await;
     }
     let is_open = |troubles: &Troubles| troubles.get(&way) != Some(&Passage::Closed);
-    // An error means that the storm is over.
+    // An error means that the network was dropped.
     let _ = troubles.wait_for(is_open).await;
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use quorum::NodeId;
-    use raft_core::{GroupId, Identity, Incarnation};
-
-    #[tokio::test]
-    async fn what_meets_a_closed_way_arrives_when_it_opens() {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-        let node = (2, listener.local_addr().unwrap());
-        let (network, addresses) = Network::between(&[node]).await.unwrap();
-        let hello = Hello {
-            group: GroupId::new(7),
-            from: Identity::new(NodeId::new(1), Incarnation::new(9)),
-            to: NodeId::new(2),
-            peer: "a".into(),
-            client: "b".into(),
-            life: 1,
-            is_moved: false,
-        };
-        let mut dialer = TcpStream::connect(addresses[0]).await.unwrap();
-        dialer.write_all(&hello.encode()).await.unwrap();
-        let (mut stream, _) = listener.accept().await.unwrap();
-        assert_eq!(Hello::read(&mut stream).await, Ok(hello));
-        dialer.write_all(b"early").await.unwrap();
-        let mut bytes = [0; 5];
-        stream.read_exact(&mut bytes).await.unwrap();
-
-        network.trouble([(1, 2)], Passage::Closed);
-        dialer.write_all(b"later").await.unwrap();
-        // The other direction is open.
-        stream.write_all(b"there").await.unwrap();
-        dialer.read_exact(&mut bytes).await.unwrap();
-        assert_eq!(&bytes, b"there");
-        select! {
-            _ = stream.read_exact(&mut bytes) => panic!("the way is closed"),
-            () = sleep(Duration::from_millis(100)) => {}
-        }
-        network.mend();
-        stream.read_exact(&mut bytes).await.unwrap();
-        assert_eq!(&bytes, b"later");
-    }
 }

@@ -2,7 +2,7 @@
 
 use core::net::SocketAddr;
 
-use super::client::{Connection, Lost};
+use crate::client::{Connection, Lost};
 use resp::reply::Reply;
 
 /// A node's own view of the group.

@@ -8,9 +8,9 @@ use core::fmt::Write as _;
 use core::net::SocketAddr;
 use core::ops::Range;
 
-use super::client::{Connection, Lost};
 use super::input::Input;
 use super::ledger::Fate;
+use crate::io::client::{Connection, Lost};
 use resp::reply::Reply;
 
 /// Keys in one `MGET`.

@@ -15,9 +15,9 @@ use std::time::Instant;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::client::{Connection, Lost};
 use super::input::Input;
 use super::ledger::{Ledger, Pending};
+use crate::io::client::{Connection, Lost};
 use resp::reply::Reply;
 
 /// How long a writer waits before it tries another node.

@@ -18,7 +18,7 @@ use super::history::{Done, Errand, Histories};
 use super::model::{Request, Together};
 use super::requests::Wish;
 use super::verdict::{Judgement, judge};
-use crate::chaos::demo::client::{Connection, Lost};
+use crate::io::client::{Connection, Lost};
 
 /// After so long without an answer a client asks another node; nobody knows then what became of its request.
 const PATIENCE: Duration = Duration::from_millis(1200);

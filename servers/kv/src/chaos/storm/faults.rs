@@ -15,10 +15,10 @@ use tokio::time::{sleep, timeout};
 use super::clients::Clients;
 use super::network::{Network, Passage};
 use crate::base::watch::wall_clock;
-use crate::chaos::demo::client::Connection;
 use crate::chaos::demo::group::{Group, PATIENCE};
 use crate::chaos::demo::screen::Screen;
 use crate::chaos::demo::{are_level, commit_of};
+use crate::io::client::Connection;
 use resp::reply::Reply;
 
 /// How long the second fault waits for, in milliseconds.

@@ -1,0 +1,56 @@
+//! A proxy between the nodes that injects partitions and delays.
+
+pub use server_kit::kv::network::{Network, Passage, Way};
+
+#[cfg(test)]
+mod tests {
+    use core::net::Ipv4Addr;
+    use core::time::Duration;
+
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::{TcpListener, TcpStream};
+    use tokio::select;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::io::transport::handshake::Hello;
+    use quorum::NodeId;
+    use raft_core::{GroupId, Identity, Incarnation};
+
+    #[tokio::test]
+    async fn what_meets_a_closed_way_arrives_when_it_opens() {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let node = (2, listener.local_addr().unwrap());
+        let (network, addresses) = Network::between(&[node]).await.unwrap();
+        let hello = Hello {
+            group: GroupId::new(7),
+            from: Identity::new(NodeId::new(1), Incarnation::new(9)),
+            to: NodeId::new(2),
+            peer: "a".into(),
+            client: "b".into(),
+            life: 1,
+            is_moved: false,
+        };
+        let mut dialer = TcpStream::connect(addresses[0]).await.unwrap();
+        dialer.write_all(&hello.encode()).await.unwrap();
+        let (mut stream, _) = listener.accept().await.unwrap();
+        assert_eq!(Hello::read(&mut stream).await, Ok(hello));
+        dialer.write_all(b"early").await.unwrap();
+        let mut bytes = [0; 5];
+        stream.read_exact(&mut bytes).await.unwrap();
+
+        network.trouble([(1, 2)], Passage::Closed);
+        dialer.write_all(b"later").await.unwrap();
+        // The other direction is open.
+        stream.write_all(b"there").await.unwrap();
+        dialer.read_exact(&mut bytes).await.unwrap();
+        assert_eq!(&bytes, b"there");
+        select! {
+            _ = stream.read_exact(&mut bytes) => panic!("the way is closed"),
+            () = sleep(Duration::from_millis(100)) => {}
+        }
+        network.mend();
+        stream.read_exact(&mut bytes).await.unwrap();
+        assert_eq!(&bytes, b"later");
+    }
+}

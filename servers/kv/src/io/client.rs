@@ -1,0 +1,93 @@
+//! A pipelining RESP client that connects to a node with or without TLS.
+
+use core::net::SocketAddr;
+use std::io;
+
+use resp::reply::Reply;
+use server_kit::client::CONNECT_TIME_MAX;
+pub use server_kit::client::Lost;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+use crate::base::endpoint::Endpoint;
+use crate::base::stream::Stream;
+use crate::base::tls::explain;
+
+/// A connection to one node: a [`server_kit::client::Connection`] over a [`Stream`].
+#[derive(Debug)]
+pub struct Connection(server_kit::client::Connection<Stream>);
+
+impl Connection {
+    /// Connects to a node without TLS.
+    ///
+    /// # Errors
+    /// The node refuses the connection, or does not answer in time.
+    pub async fn open(address: SocketAddr) -> Result<Self, Lost> {
+        let opened = Self::open_with(&address.into(), None).await;
+        opened.map_err(|error| Lost(error.to_string()))
+    }
+
+    /// Connects to a node, with TLS if a connector is given.
+    ///
+    /// # Errors
+    /// As for [`Connection::open`], or the node's certificate is not valid for this address.
+    pub async fn open_with(address: &Endpoint, tls: Option<&TlsConnector>) -> io::Result<Self> {
+        let secure = match tls {
+            Some(connector) => Some((connector, address.server_name()?)),
+            None => None,
+        };
+        let connecting = timeout(CONNECT_TIME_MAX, Stream::connect(address.as_str(), secure));
+        let connected = connecting
+            .await
+            .map_err(|_| io::Error::other(format!("{address} does not answer")))?;
+        let stream = connected.map_err(|error| {
+            let text = format!("{address}: {}", explain(&error));
+            io::Error::new(error.kind(), text)
+        })?;
+        Ok(Self(server_kit::client::Connection::new(stream)))
+    }
+
+    /// Queues a request.
+    pub fn push<'a>(&mut self, args: impl ExactSizeIterator<Item = &'a [u8]>) {
+        self.0.push(args);
+    }
+
+    /// Sends the queued requests.
+    ///
+    /// # Errors
+    /// The connection broke. Some of the requests may have arrived.
+    pub async fn send(&mut self) -> Result<(), Lost> {
+        self.0.send().await
+    }
+
+    /// Waits for the next reply and passes it to `look`.
+    ///
+    /// # Errors
+    /// The connection broke, or no valid reply arrived in time.
+    pub async fn receive<T>(&mut self, look: impl FnOnce(&Reply<'_>) -> T) -> Result<T, Lost> {
+        self.0.receive(look).await
+    }
+
+    /// Passes the next reply to `look` if it has already arrived.
+    ///
+    /// # Errors
+    /// The bytes that arrived are not a valid reply.
+    pub fn receive_arrived<T>(
+        &mut self,
+        look: impl FnOnce(&Reply<'_>) -> T,
+    ) -> Result<Option<T>, Lost> {
+        self.0.receive_arrived(look)
+    }
+
+    /// Sends one request and waits for its reply. All earlier replies must have been received.
+    ///
+    /// # Errors
+    /// As for [`Connection::send`] and [`Connection::receive`].
+    pub async fn call<T>(
+        &mut self,
+        args: &[&[u8]],
+        look: impl FnOnce(&Reply<'_>) -> T,
+    ) -> Result<T, Lost> {
+        self.0.call(args, look).await
+    }
+}

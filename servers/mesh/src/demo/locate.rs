@@ -1,0 +1,99 @@
+//! Finds the program `kv`, which the demo compares mesh with.
+
+use core::time::Duration;
+use std::env;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use anyhow::ensure;
+use tokio::process::Command;
+use tokio::time::timeout;
+
+/// How long a program on `PATH` may take to print its help.
+const HELP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What the demo prints instead of the comparison if there is no `kv`.
+pub(super) const NOT_FOUND: &str = "\
+The comparison with kv was skipped: there is no kv beside mesh or on PATH.
+Name it with --kv PROGRAM, or build both programs in a checkout:
+  cargo build --release --bin mesh --bin kv";
+
+/// Returns `explicit`, else the `kv` beside the program `mesh`, else the one on `PATH`. Under
+/// `cargo run` a missing `kv` is first built beside `mesh`.
+///
+/// # Errors
+/// `explicit` is not a file.
+pub(super) async fn kv(explicit: Option<PathBuf>, mesh: &Path) -> anyhow::Result<Option<PathBuf>> {
+    if let Some(path) = explicit {
+        ensure!(path.is_file(), "there is no program {}", path.display());
+        return Ok(Some(path));
+    }
+    let beside = mesh.with_file_name("kv");
+    if !beside.is_file()
+        && let Some(mut build) = build_command(mesh)
+    {
+        eprintln!("mesh: building kv for the comparison");
+        match build.status().await {
+            Ok(status) if status.success() => {}
+            Ok(status) => eprintln!("mesh: cannot build kv: cargo ended with {status}"),
+            Err(error) => eprintln!("mesh: cannot run cargo: {error}"),
+        }
+    }
+    if beside.is_file() {
+        return Ok(Some(beside));
+    }
+    let path = env::var_os("PATH").unwrap_or_default();
+    // An empty or relative entry would run a file of the current directory.
+    for directory in env::split_paths(&path).filter(|it| it.is_absolute()) {
+        let candidate = directory.join("kv");
+        if is_our_kv(&candidate).await {
+            return Ok(Some(candidate));
+        }
+    }
+    Ok(None)
+}
+
+/// The command that builds `kv` beside `mesh`, if cargo has started `mesh` from a checkout.
+fn build_command(mesh: &Path) -> Option<Command> {
+    let cargo = env::var_os("CARGO")?;
+    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+    // Other programs that cargo starts pass their own variables on to their children.
+    if Path::new(&env::var_os("CARGO_MANIFEST_DIR")?) != package {
+        return None;
+    }
+    let workspace = package.parent()?.parent()?;
+    let output = mesh.parent()?;
+    let profile = match output.file_name()?.to_str()? {
+        "debug" => "dev",
+        name => name,
+    };
+    let mut command = Command::new(cargo);
+    command
+        .args(["build", "--bin", "kv", "--profile", profile, "--target-dir"])
+        .arg(output.parent()?)
+        .arg("--manifest-path")
+        .arg(workspace.join("Cargo.toml"))
+        .stdin(Stdio::null())
+        .kill_on_drop(true);
+    // Build scripts watch these variables, so inheriting them would make the next build start over.
+    for (name, _) in env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(&name);
+        }
+    }
+    Some(command)
+}
+
+/// Unrelated programs are called `kv` too, and must not be given `init` or `join`.
+async fn is_our_kv(program: &Path) -> bool {
+    let mut command = Command::new(program);
+    command
+        .args(["serve", "--help"])
+        .stdin(Stdio::null())
+        .kill_on_drop(true);
+    let Ok(Ok(help)) = timeout(HELP_TIMEOUT, command.output()).await else {
+        return false;
+    };
+    String::from_utf8_lossy(&help.stdout).contains("--peer-announce")
+}
