@@ -7,4 +7,6 @@ mod lines;
 mod members;
 mod outcomes;
 mod snapshots;
+mod stored;
+mod wire;
 mod world;

@@ -30,7 +30,7 @@ impl State for Map {
 }
 
 /// So many places where nobody listens.
-fn addresses(count: u64) -> Vec<(u64, String)> {
+pub(crate) fn addresses(count: u64) -> Vec<(u64, String)> {
     let free = || TcpListener::bind("127.0.0.1:0").expect("a free port");
     let listeners: Vec<_> = (1..=count).map(|id| (id, free())).collect();
     let address = |listener: TcpListener| listener.local_addr().expect("it listens").to_string();

@@ -1,0 +1,286 @@
+//! Files and flash images that commit a278bbd8 wrote: the current code reads all of them and keeps
+//! writing to them. `tests/specimens/README.md` says how they were made.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use embedded_storage::nor_flash::{NorFlash as _, ReadNorFlash as _};
+use raft_core::Change;
+use raft_driver::{
+    Config, Disk, Duration, Files, Flash, Instant, Member, Node, NodeId, Origin, Outcome, Output,
+    Place, tcp, udp,
+};
+
+use crate::members::addresses;
+use crate::world::List;
+
+/// The members at the end. Node 3 was a seed and has been removed; node 4 joined later.
+const MEMBERS: [u64; 3] = [1, 2, 4];
+/// The commands are the numbers from 1. The snapshots end at `SAVED`, the logs at `LOGGED`.
+const SAVED: u32 = 10;
+pub(crate) const LOGGED: u32 = 15;
+const PAGE_BYTES: usize = 2048;
+const PAGES: usize = 3;
+
+type Chip = simulator::contract::Flash<4, PAGE_BYTES>;
+type OnFlash = Flash<Chip, [u8; PAGE_BYTES], 256>;
+pub(crate) type Command = [u8; 4];
+pub(crate) type Driver<D> = Node<List, D, Command, Vec<u8>, [Place<Command>; 8], 5, 256>;
+
+pub(crate) fn start<D: Disk<List>>(
+    id: u64,
+    origin: Origin<'_>,
+    disk: D,
+    now: Instant,
+) -> Driver<D> {
+    let settings = Config::builder(NodeId::new(id))
+        .election_timeout(Duration::from_millis(200), Duration::from_millis(400))
+        .heartbeat_interval(Duration::from_millis(40));
+    let memory = (vec![0; 1600], Default::default());
+    Node::start(settings, origin, disk, memory, 7, now).expect("the disk is readable")
+}
+
+/// Nodes on any kind of disk, and a network without faults.
+pub(crate) struct Cluster<D> {
+    pub(crate) nodes: Vec<(NodeId, Driver<D>)>,
+    pub(crate) now: Instant,
+    /// What the clients were told.
+    pub(crate) outcomes: Vec<Outcome<usize>>,
+}
+
+impl<D: Disk<List>> Cluster<D> {
+    fn start(ids: &[u64], origin: Origin<'_>, disk: impl Fn(u64) -> D) -> Self {
+        let now = Instant::ZERO;
+        let node = |&id| (NodeId::new(id), start(id, origin, disk(id), now));
+        Cluster {
+            nodes: ids.iter().map(node).collect(),
+            now,
+            outcomes: Vec::new(),
+        }
+    }
+
+    pub(crate) fn run_until(&mut self, is_met: impl Fn(&Self) -> bool) {
+        let mut in_flight = Vec::<(NodeId, NodeId, Vec<u8>)>::new();
+        for _ in 0..10_000 {
+            if in_flight.is_empty() && is_met(self) {
+                return;
+            }
+            self.now = self.now.saturating_add(Duration::from_millis(1));
+            let arrived = std::mem::take(&mut in_flight);
+            for (id, node) in &mut self.nodes {
+                let out = &mut |output: Output<'_, List, Command>| match output {
+                    Output::Send { to, bytes } => in_flight.push((*id, to, bytes.to_vec())),
+                    Output::Answer { outcome, .. } => self.outcomes.push(outcome),
+                    _ => {}
+                };
+                for (from, _, bytes) in arrived.iter().filter(|(_, to, _)| to == id) {
+                    node.handle(self.now, *from, bytes, out).unwrap();
+                }
+                node.serve(self.now, out).unwrap();
+            }
+        }
+        panic!("the cluster makes no progress");
+    }
+
+    pub(crate) fn leader(&self) -> Option<usize> {
+        let leads = |node: &Driver<D>| node.raft().is_some_and(|raft| raft.is_established());
+        self.nodes.iter().position(|(_, node)| leads(node))
+    }
+
+    /// Runs until there is a leader, the nodes are exactly the voters, and each has applied the
+    /// commands up to `last`.
+    pub(crate) fn settle(&mut self, last: u32) {
+        let count = self.nodes.len();
+        let is_ready = |node: &Driver<D>| {
+            let is_voter = node.raft().is_some_and(|raft| {
+                raft.is_voter() && !raft.is_joint() && raft.members().count() == count
+            });
+            is_voter && node.state().0.iter().copied().eq(1..=last)
+        };
+        self.run_until(|it| it.leader().is_some() && it.nodes.iter().all(|it| is_ready(&it.1)));
+    }
+
+    fn execute(&mut self, commands: impl Iterator<Item = u32>) {
+        for command in commands {
+            let leader = self.leader().unwrap();
+            let node = &mut self.nodes[leader].1;
+            node.execute(self.now, command.to_le_bytes(), &mut |_| {});
+            self.settle(command);
+            assert_eq!(self.outcomes.pop(), Some(Outcome::Done(command as usize)));
+        }
+    }
+
+    fn compact(&mut self) {
+        for (_, node) in &mut self.nodes {
+            assert!(node.checkpoint().unwrap());
+            node.serve(self.now, &mut |_| {}).unwrap();
+        }
+    }
+
+    /// The identity, vote, log and configuration of each node.
+    fn describe(&self) -> String {
+        let mut text = String::new();
+        for (id, node) in &self.nodes {
+            let raft = node.raft().unwrap();
+            let (group, incarnation) = (raft.group().value(), raft.identity().incarnation.value());
+            let vote = raft.hard_state().vote.map(|vote| vote.node.value());
+            let (id, term, base, last) = (id.value(), raft.term(), raft.base(), raft.last());
+            writeln!(
+                text,
+                "node {id}: group {group}, incarnation {incarnation}, term {term}, vote {vote:?}, \
+                 snapshot {}/{}, last entry {}/{}",
+                base.index, base.term, last.index, last.term
+            )
+            .unwrap();
+            for seat in raft.members() {
+                let (node, standing) = (seat.identity.node.value(), seat.standing);
+                let incarnation = seat.identity.incarnation.value();
+                writeln!(text, "  {standing:?} {node}, incarnation {incarnation}").unwrap();
+            }
+        }
+        text
+    }
+}
+
+fn fixtures() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens")
+}
+
+fn copy_directories(to: &Path) {
+    for id in MEMBERS {
+        let to = to.join(id.to_string());
+        fs::create_dir(&to).unwrap();
+        for file in fs::read_dir(fixtures().join(format!("files/{id}"))).unwrap() {
+            let file = file.unwrap();
+            fs::copy(file.path(), to.join(file.file_name())).unwrap();
+        }
+    }
+}
+
+pub(crate) fn empty_flash() -> OnFlash {
+    flash(&Chip::new(PAGES))
+}
+
+fn flash(chip: &Chip) -> OnFlash {
+    Flash::new(chip.clone(), [0; PAGE_BYTES])
+}
+
+fn stored_chip(id: u64) -> Chip {
+    let image = fs::read(fixtures().join(format!("flash/{id}.bin"))).unwrap();
+    let mut chip = Chip::new(PAGES);
+    let words = (0..).step_by(4).zip(image.chunks(4));
+    for (offset, word) in words.filter(|(_, word)| *word != [0xff; 4]) {
+        chip.write(offset, word).unwrap();
+    }
+    chip
+}
+
+/// The stored cluster, just after its start.
+pub(crate) fn stored_cluster() -> Cluster<OnFlash> {
+    Cluster::start(&MEMBERS, Origin::Before, |id| flash(&stored_chip(id)))
+}
+
+fn reads_everything_and_keeps_writing<D: Disk<List>>(disk: impl Fn(u64) -> D) {
+    let mut cluster = Cluster::start(&MEMBERS, Origin::Before, &disk);
+    let known = fs::read_to_string(fixtures().join("known.txt")).unwrap();
+    assert_eq!(cluster.describe(), known);
+    for (_, node) in &cluster.nodes {
+        assert_eq!(node.state().0, Vec::from_iter(1..=SAVED));
+    }
+    cluster.settle(LOGGED);
+
+    // First the old journal is appended to, then the old snapshot is replaced.
+    cluster.execute(LOGGED + 1..=LOGGED + 2);
+    drop(cluster);
+    let mut cluster = Cluster::start(&MEMBERS, Origin::Before, &disk);
+    cluster.settle(LOGGED + 2);
+    cluster.compact();
+    drop(cluster);
+    for (_, node) in Cluster::start(&MEMBERS, Origin::Before, &disk).nodes {
+        assert_eq!(node.state().0, Vec::from_iter(1..=LOGGED + 2));
+    }
+}
+
+#[test]
+fn released_files_are_read_and_written_to() {
+    let root = tempfile::tempdir().unwrap();
+    copy_directories(root.path());
+    reads_everything_and_keeps_writing(|id| Files::open(root.path().join(id.to_string())).unwrap());
+}
+
+#[test]
+fn released_flash_images_are_read_and_written_to() {
+    let chips = BTreeMap::from(MEMBERS.map(|id| (id, stored_chip(id))));
+    reads_everything_and_keeps_writing(|id| flash(&chips[&id]));
+}
+
+fn members_serve_the_files(start: impl Fn(u64, &[(u64, String)], PathBuf) -> Member<List>) {
+    let root = tempfile::tempdir().unwrap();
+    copy_directories(root.path());
+    let mut all = addresses(4);
+    all.retain(|(id, _)| MEMBERS.contains(id));
+    let members = MEMBERS.map(|id| start(id, &all, root.path().join(id.to_string())));
+    for member in &members {
+        let state = (0..10).find_map(|_| member.read(List::clone));
+        assert_eq!(state, Some(List((1..=LOGGED).collect())));
+    }
+    // A change of leader leaves the outcome of a command unknown, so the command may be repeated.
+    let is_done =
+        |_| matches!(members[0].execute(&[9; 4]), Outcome::Done(len) if len > LOGGED as usize);
+    assert!((0..10).any(is_done));
+}
+
+#[test]
+fn udp_members_start_from_released_files() {
+    members_serve_the_files(|id, all, path| udp::start(id, all, path).unwrap());
+}
+
+#[test]
+fn tcp_members_start_from_released_files() {
+    members_serve_the_files(|id, all, path| tcp::start(id, all, path).unwrap());
+}
+
+/// Returns the description of the nodes before they stop.
+fn write_history<D: Disk<List>>(disk: impl Fn(u64) -> D) -> String {
+    let seeds = [1, 2, 3].map(NodeId::new);
+    let mut cluster = Cluster::start(&[1, 2, 3], Origin::Seeds(&seeds), &disk);
+    cluster.settle(0);
+    cluster.execute(1..=SAVED);
+    cluster.compact();
+    // A restart begins a second term.
+    drop(cluster);
+    let mut cluster = Cluster::start(&[1, 2, 3], Origin::Seeds(&seeds), &disk);
+    cluster.settle(SAVED);
+    // Node 4 receives its snapshot from the leader.
+    let newcomer = start(4, Origin::Seeds(&seeds), disk(4), cluster.now);
+    cluster.nodes.push((NodeId::new(4), newcomer));
+    cluster.settle(SAVED);
+    cluster.execute(SAVED + 1..LOGGED);
+    let (removed, _) = cluster.nodes.remove(2);
+    let leader = cluster.leader().unwrap();
+    let raft = cluster.nodes[leader].1.raft_mut().unwrap();
+    raft.change(cluster.now, &[Change::Remove(removed)])
+        .unwrap();
+    cluster.settle(LOGGED - 1);
+    cluster.execute(LOGGED..=LOGGED);
+    cluster.describe()
+}
+
+#[test]
+#[ignore = "writes the fixtures, which only commit a278bbd8 may do"]
+fn fixtures_are_written() {
+    let to = PathBuf::from(std::env::var_os("SPECIMENS").expect("where to write them"));
+    let known = write_history(|id| Files::open(to.join(format!("files/{id}"))).unwrap());
+    fs::remove_dir_all(to.join("files/3")).unwrap();
+    let chips = [(); 4].map(|()| Chip::new(PAGES));
+    assert_eq!(write_history(|id| flash(&chips[id as usize - 1])), known);
+    fs::create_dir(to.join("flash")).unwrap();
+    for id in MEMBERS {
+        let mut image = [0; PAGES * PAGE_BYTES];
+        chips[id as usize - 1].clone().read(0, &mut image).unwrap();
+        fs::write(to.join(format!("flash/{id}.bin")), image).unwrap();
+    }
+    fs::write(to.join("known.txt"), known).unwrap();
+}
