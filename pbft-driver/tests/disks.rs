@@ -1,6 +1,7 @@
 //! The disks of `raft-driver` keep a member's journal and snapshots: those that it has saved, and those that it has fetched.
 
 use std::cell::RefCell;
+use std::ops::RangeInclusive;
 
 use embedded_storage::nor_flash::{ErrorType, NorFlash, NorFlashErrorKind, ReadNorFlash};
 use pbft_core::{Config, Group, Instant, Message, Party, Request, Service};
@@ -12,6 +13,7 @@ use self::keys::Toy;
 #[expect(dead_code, reason = "the tests of pbft-core use the rest")]
 #[path = "../../pbft-core/tests/keys.rs"]
 mod keys;
+mod stored;
 
 /// All commands, one behind the other. A snapshot of ten needs several frames.
 #[derive(Default)]
@@ -61,29 +63,30 @@ fn settle<D: Disk<Saved<Tape, 1, 1>>>(
     }
 }
 
-fn saves_fetches_and_restarts<D: Disk<Saved<Tape, 1, 1>>>(disk: impl Fn(u8) -> D) {
-    let (group, client) = (Group::new(1, 4).unwrap(), Toy::client(0));
-    let start = |me| {
-        let buffer = vec![0; Member::<D>::BUFFER_BYTES];
-        Member::start(
-            Config::new(group, me),
-            Toy::member(me),
-            disk(me),
-            buffer,
-            0,
-            Instant::ZERO,
-        )
-        .unwrap()
-    };
-    let mut members: Vec<_> = (0..3).map(start).collect();
-    for number in 1..=11 {
-        let (command, primary) = ([number], Party::Member(0));
+fn group() -> Group {
+    Group::new(1, 4).unwrap()
+}
+
+fn start<D: Disk<Saved<Tape, 1, 1>>>(me: u8, disk: D) -> Member<D> {
+    let (config, buffer) = (Config::new(group(), me), vec![0; Member::<D>::BUFFER_BYTES]);
+    Member::start(config, Toy::member(me), disk, buffer, 0, Instant::ZERO).unwrap()
+}
+
+/// The client sends each of these numbers as a command, and the members execute it.
+fn request<D: Disk<Saved<Tape, 1, 1>>>(members: &mut [Member<D>], numbers: RangeInclusive<u8>) {
+    let (group, client, primary) = (group(), Toy::client(0), Party::Member(0));
+    for number in numbers {
+        let command = [number];
         let request = Message::Request(Request::new(group, &client, 0, number.into(), &command));
-        settle(
-            &mut members,
-            vec![(primary, client.frame(group, primary, &request))],
-        );
+        let frame = client.frame(group, primary, &request);
+        settle(members, vec![(primary, frame)]);
     }
+}
+
+fn saves_fetches_and_restarts<D: Disk<Saved<Tape, 1, 1>>>(disk: impl Fn(u8) -> D) {
+    let start = |me| start(me, disk(me));
+    let mut members: Vec<_> = (0..3).map(start).collect();
+    request(&mut members, 1..=11);
     let expected: Vec<u8> = (1..=11).flat_map(|number| [number; 100]).collect();
     members.push(start(3));
     settle(&mut members, Vec::new());
