@@ -4,3 +4,5 @@ mod journal;
 mod locate;
 mod node;
 mod processes;
+mod stored;
+mod wire;

@@ -9,22 +9,22 @@ use mesh::roster::Id;
 use mesh::value::{Answer, Operation};
 use replication_core::Instant;
 
-fn id(number: u8) -> Id {
+pub(crate) fn id(number: u8) -> Id {
     Id::try_from(number).unwrap()
 }
 
-fn open(directory: &Path, number: u8) -> Node {
+pub(crate) fn open(directory: &Path, number: u8) -> Node {
     Node::open(&directory.join(number.to_string()), id(number), "nowhere:1").unwrap()
 }
 
-fn perform(node: &mut Node, key: &str, operation: Operation<'_>) -> Answer {
+pub(crate) fn perform(node: &mut Node, key: &str, operation: Operation<'_>) -> Answer {
     match node.perform(key.as_bytes(), operation) {
         Outcome::Here(answer) => answer,
         Outcome::Forwarded(_) => panic!("every node owns every key"),
     }
 }
 
-fn connect(from: &mut Node, to: &mut Node) {
+pub(crate) fn connect(from: &mut Node, to: &mut Node) {
     let hello = to.hello(None);
     from.handle_hello(frame::take(&mut &hello[..]).unwrap().unwrap())
         .unwrap();
@@ -32,7 +32,7 @@ fn connect(from: &mut Node, to: &mut Node) {
 }
 
 /// Hands over what one node may send, and says how many records that were.
-fn carry(from: &mut Node, to: &mut Node) -> usize {
+pub(crate) fn carry(from: &mut Node, to: &mut Node) -> usize {
     from.advance(Instant::ZERO);
     from.release();
     let outbox = std::mem::take(&mut from.links.get_mut(&to.id).unwrap().outbox);

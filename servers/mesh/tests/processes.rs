@@ -9,7 +9,7 @@ use server_kit::client::Connection;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_mesh");
 
-async fn start(count: usize) -> Cluster {
+pub(crate) async fn start(count: usize) -> Cluster {
     Cluster::start(Path::new(PROGRAM), count).await.unwrap()
 }
 
@@ -19,7 +19,7 @@ fn flat(answer: &str) -> String {
 }
 
 /// Each line is a request, an arrow, and the answer; of an error, its beginning.
-async fn talk(cluster: &Cluster, index: usize, script: &str) {
+pub(crate) async fn talk(cluster: &Cluster, index: usize, script: &str) {
     for line in script.trim().lines() {
         let (request, expected) = line.split_once("->").unwrap();
         let (words, expected): (Vec<_>, _) =
