@@ -19,7 +19,7 @@ const STORM_TICKS: u32 = 400;
 const TICKS_MAX: u32 = 3_000;
 /// In each tick.
 const DELIVERIES: u32 = 30;
-const CLIENT: Peer = Peer::Client(core::net::SocketAddr::new(
+pub(crate) const CLIENT: Peer = Peer::Client(core::net::SocketAddr::new(
     core::net::IpAddr::V4(core::net::Ipv4Addr::LOCALHOST),
     1,
 ));
@@ -39,7 +39,7 @@ struct World {
     damage: Damage,
 }
 
-fn member(index: usize) -> Member {
+pub(crate) fn member(index: usize) -> Member {
     Member::new(index).unwrap()
 }
 

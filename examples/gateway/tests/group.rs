@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use device::Origin;
 use device::member::{LETTER_BYTES_MAX, MEMORY_BYTES, Member};
-use gateway::{FlashFile, Gateway, Lines};
+use gateway::{ADDRESS, FlashFile, Gateway, Lines};
 use transports::serial::{Receiver, encode, line_bytes_max};
 
 const LINE_BYTES: usize = line_bytes_max(2 + LETTER_BYTES_MAX);
@@ -109,4 +109,49 @@ async fn devices_and_gateway_agree_and_go_on_after_each_was_away() {
     latest = [0; 4];
     wait(&mut gateway, &mut latest, next + 5).await;
     devices.into_iter().for_each(Device::stop);
+}
+
+/// The files of the gateway and of its two devices in `tests/specimens`.
+const FLASH_FILES: [&str; 3] = ["gateway.flash", "a.flash", "b.flash"];
+
+/// Runs the group in this directory until both meters read `until`. Returns the group's id.
+async fn run_group(directory: &Path, seed: u64, until: u32) -> u64 {
+    let paths = ["a", "b"].map(|name| directory.join(name));
+    let file = FlashFile::open(&directory.join(FLASH_FILES[0])).expect("a file");
+    let lines = Lines::open(&paths).expect("sockets");
+    let mut gateway = Gateway::new(file, lines, seed).expect("it starts");
+    let group = gateway.group();
+    let devices = [0, 1].map(|place| Device::start(place as u8 + 2, group, &paths[place]));
+    wait(&mut gateway, &mut [0; 4], until).await;
+    devices.into_iter().for_each(Device::stop);
+    group
+}
+
+#[tokio::test]
+async fn released_flash_files_are_read_and_written_to() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens");
+    for name in FLASH_FILES {
+        std::fs::copy(fixtures.join(name), directory.path().join(name)).expect("a fixture");
+    }
+    let file = FlashFile::open(&directory.path().join(FLASH_FILES[0])).expect("a file");
+    let (memory, now) = (MEMORY_BYTES.map(|len| vec![0; len]), clocks::Instant::ZERO);
+    let mut stored =
+        Member::start(ADDRESS, Origin::Found, file, memory, 2, now).expect("it starts");
+    let raft = stored.raft();
+    let (group, last) = (raft.group().value(), raft.last().index.value());
+    assert_eq!(group, 10_451_216_379_200_822_465);
+    assert_eq!((raft.members().count(), last), (3, 52));
+    assert_eq!(run_group(directory.path(), 2, 30).await, group);
+}
+
+#[tokio::test]
+#[ignore = "writes the fixtures, which only commit a278bbd8 may do"]
+async fn fixtures_are_written() {
+    let directory = tempfile::tempdir().expect("a directory");
+    run_group(directory.path(), 1, 5).await;
+    let to = PathBuf::from(std::env::var_os("SPECIMENS").expect("where to write them"));
+    for name in FLASH_FILES {
+        std::fs::copy(directory.path().join(name), to.join(name)).expect("a file to write");
+    }
 }
