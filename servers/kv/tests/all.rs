@@ -17,6 +17,7 @@ mod scripts;
 mod shutdown;
 mod status;
 mod stored;
+mod stored_types;
 mod storm;
 mod subscribers;
 mod support;

@@ -42,7 +42,7 @@ fn nodes(protocol: &str, root: &Path) -> Vec<Node> {
 }
 
 /// Keeps other runs of this test away from these addresses.
-fn reserve(protocol: &str) -> File {
+pub(crate) fn reserve(protocol: &str) -> File {
     let path = std::env::temp_dir().join(format!("kv-specimen-{protocol}.lock"));
     let file = File::options()
         .create(true)
@@ -58,7 +58,7 @@ fn archive(protocol: &str) -> PathBuf {
     home.join(format!("{protocol}.tar.gz"))
 }
 
-fn unpack(protocol: &str, root: &Path) {
+pub(crate) fn unpack(protocol: &str, root: &Path) {
     let archive = archive(protocol);
     let mut tar = Command::new("tar");
     let unpacked = tar.arg("-xzf").arg(archive).arg("-C").arg(root).status();
@@ -161,14 +161,16 @@ fn specimens_are_written(protocol: &str) {
     client.push(&["RAFT.NODE", "REMOVE", "3"]);
     sleep(Duration::from_millis(300));
     nodes[0].kill();
+    pack(protocol, root.path());
+}
+
+/// Writes the data directories below `root` into an archive of this name.
+pub(crate) fn pack(name: &str, root: &Path) {
     let archive = std::env::var_os("SPECIMENS").expect("where to write them");
-    let archive = Path::new(&archive).join(format!("{protocol}.tar.gz"));
-    let script = "tar -cf - n1 n2 n3 | gzip -9n > \"$0\"";
+    let archive = Path::new(&archive).join(format!("{name}.tar.gz"));
+    let script = "tar -cf - n? | gzip -9n > \"$0\"";
     let mut shell = Command::new("sh");
-    let packed = shell
-        .args(["-c", script])
-        .arg(archive)
-        .current_dir(root.path());
+    let packed = shell.args(["-c", script]).arg(archive).current_dir(root);
     assert!(packed.status().unwrap().success());
 }
 
