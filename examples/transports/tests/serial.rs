@@ -73,3 +73,11 @@ fn a_frame_that_fills_its_last_block_is_ended_by_a_zero() {
         );
     }
 }
+
+#[test]
+fn a_frame_has_its_released_bytes() {
+    // The frame and its CRC-32 in COBS, then a zero.
+    let line = [2, 1, 6, 2, 0x09, 0xd2, 0x8d, 0x10, 0];
+    assert_eq!(sent(&[1, 0, 2]), line);
+    assert_eq!(received(&mut Receiver::new(), &line), [[1, 0, 2]]);
+}

@@ -4,6 +4,7 @@ mod groups;
 mod laws;
 mod model;
 mod traps;
+mod wire;
 
 use clocks::{Duration, Instant};
 use membership_core::swim::{Config, Event, Swim};

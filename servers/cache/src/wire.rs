@@ -122,6 +122,21 @@ mod tests {
         }
     }
 
+    #[test]
+    fn records_have_their_released_form() {
+        let text = |text: &str| Bytes::from(text.as_bytes());
+        let record = Record {
+            value: Some(text("value")),
+            version: version(77, 3),
+            expires_at: Some(1234),
+        };
+        let answer = ["77 3 1234 0 1", "value"].map(|it| Outcome::Value(text(it)));
+        assert_eq!(known(Some(&record)), Outcome::Array(answer.into()));
+        let mut items = vec![Outcome::Integer(9)];
+        items.extend(["key", "77 3 1234 5 1", "value"].map(|it| Outcome::Value(text(it))));
+        assert_eq!(batch(9, &[(text("key"), record, 5)]), Outcome::Array(items));
+    }
+
     proptest::proptest! {
         #[test]
         fn any_header_is_read_or_refused(header in proptest::collection::vec(0u8..=255, 0..40)) {
