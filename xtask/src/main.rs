@@ -20,8 +20,6 @@ mod mutants;
 mod outside;
 mod playground;
 mod promises;
-#[cfg(test)]
-mod serde_forms;
 mod source;
 mod style;
 mod sysroot;

@@ -54,7 +54,7 @@ struct Fixture {
 impl Fixture {
     fn open(library: &str) -> Self {
         let file = format!("{library}.txt");
-        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("specimens");
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens");
         let mut unchecked = BTreeMap::<_, Vec<_>>::new();
         for line in fs::read_to_string(directory.join(&file)).unwrap().lines() {
             let [name, json, hex] = line.split('|').collect::<Vec<_>>()[..] else {
