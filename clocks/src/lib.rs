@@ -56,6 +56,8 @@
 //! [`bounded::Clock`] and the NTP client do not recover by themselves; the README says what to do
 //! for each.
 
+#[cfg(all(feature = "serde", feature = "vector"))]
+mod array;
 mod canonical;
 mod causality;
 #[cfg(any(feature = "vector", feature = "version"))]

@@ -65,8 +65,6 @@
 //! that forgets its own counter, because it restarted, stamps new events like old ones. The first message that
 //! knows better is refused with [`ObserveError::Forgotten`]; keep the clock, or come back as a new process.
 
-#[cfg(feature = "serde")]
-mod array;
 mod bloom;
 pub mod delta;
 mod dense;

@@ -39,7 +39,7 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError, Jitter};
 #[cfg_attr(feature = "serde", serde(transparent))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Bloom<const M: usize, const K: usize> {
-    #[cfg_attr(feature = "serde", serde(with = "super::array"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::array"))]
     counters: [u32; M],
 }
 

@@ -36,7 +36,7 @@ const CHUNK: usize = 8;
 #[cfg_attr(feature = "serde", serde(transparent))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Dense<const N: usize> {
-    #[cfg_attr(feature = "serde", serde(with = "super::array"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::array"))]
     pub(super) counters: [u64; N],
 }
 

@@ -38,7 +38,7 @@ use crate::{BufferTooSmall, Canonical, DecodeError};
 pub struct Matrix<const N: usize> {
     /// Whose clock it is: below `N`.
     place: u16,
-    #[cfg_attr(feature = "serde", serde(with = "super::array"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::array"))]
     rows: [Dense<N>; N],
 }
 
@@ -151,7 +151,7 @@ impl<const N: usize> Canonical for Matrix<N> {
 #[serde(rename = "Matrix")]
 struct Parts<const N: usize> {
     place: u16,
-    #[serde(with = "super::array")]
+    #[serde(with = "crate::array")]
     rows: [Dense<N>; N],
 }
 

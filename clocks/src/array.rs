@@ -6,7 +6,7 @@ use core::marker::PhantomData;
 use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeTuple, Serializer};
 
-pub(super) fn serialize<T: Serialize, S: Serializer, const N: usize>(
+pub(crate) fn serialize<T: Serialize, S: Serializer, const N: usize>(
     array: &[T; N],
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
@@ -17,7 +17,7 @@ pub(super) fn serialize<T: Serialize, S: Serializer, const N: usize>(
     tuple.end()
 }
 
-pub(super) fn deserialize<'de, T, D, const N: usize>(deserializer: D) -> Result<[T; N], D::Error>
+pub(crate) fn deserialize<'de, T, D, const N: usize>(deserializer: D) -> Result<[T; N], D::Error>
 where
     T: Deserialize<'de> + Default,
     D: Deserializer<'de>,
