@@ -72,6 +72,14 @@ pub use clocks::{Duration, Instant};
 #[cfg(any(feature = "commit", feature = "deadlock", feature = "election"))]
 pub use quorum::{Member, MemberSet};
 
+pub use clocks;
+#[cfg(feature = "deadlock")]
+pub use heapless;
+#[cfg(feature = "paxos")]
+pub use paxos_core;
+#[cfg(any(feature = "commit", feature = "deadlock", feature = "election"))]
+pub use quorum;
+
 /// The README's program is a test.
 #[cfg(all(doctest, feature = "lock"))]
 #[doc = include_str!("../README.md")]

@@ -61,6 +61,7 @@
 mod area;
 mod journal;
 
+pub use embedded_storage;
 pub use journal::{Error, Journal, Misfit};
 
 pub use embedded_storage;

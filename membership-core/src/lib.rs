@@ -52,5 +52,6 @@ pub mod phi;
 pub mod swim;
 
 pub use awake::Awake;
+pub use clocks;
 pub use clocks::{Canonical, Duration, Instant};
 pub use swim::Swim;

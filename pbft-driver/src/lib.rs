@@ -61,9 +61,16 @@ mod node;
 mod snapshot;
 
 pub use node::{Failure, Node, Output};
-pub use pbft_core;
-pub use raft_driver;
 pub use snapshot::Saved;
+
+pub use pbft_core::{
+    Client, Config, Digest, Duration, Group, Instant, Keys, Party, Refusal, Replica, Replicated,
+    Request, Sequence, Service, Signature, Tag, Verifier,
+};
+pub use raft_driver::{Disk, Stored};
+
+pub use pbft_core::clocks;
+pub use {pbft_core, raft_core, raft_driver};
 
 /// The examples of the README run as doctests.
 #[cfg(doctest)]

@@ -113,6 +113,7 @@ pub use prove::{Format, Seeds, SmallWorld, Word, noticed, prove, run};
 pub use random::Random;
 pub use story::Story;
 pub use world::World;
+pub use {clap, clocks, serde};
 
 use serde::{Serialize, de::DeserializeOwned};
 

@@ -119,8 +119,17 @@ pub use {
 // What the types above are made of, so that users need no other dependency.
 pub use clocks::{Duration, Instant};
 pub use quorum::NodeId;
-pub use raft_core::Change;
-pub use raft_core::{Config, Entry, EntryId, Event, GroupId, Raft, Ready, Snapshot};
+pub use raft_core::{
+    Change, Config, ConfigBuilder, Entry, EntryId, EntryKind, Event, GroupId, Identity,
+    Incarnation, LogIndex, Raft, Ready, Role, Seat, Snapshot, Standing, Status, Term, error,
+    session,
+};
+
+#[cfg(feature = "std")]
+pub use serde;
+pub use {clocks, quorum, raft_core};
+#[cfg(feature = "flash")]
+pub use {embedded_storage, flashlog};
 
 /// The examples of the README run as doctests.
 #[cfg(all(doctest, feature = "std"))]

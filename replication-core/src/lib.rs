@@ -64,6 +64,7 @@ pub mod reconcile;
 
 pub use clocks::{Duration, Instant};
 pub use quorum::{Member, MemberSet};
+pub use {clocks, quorum};
 
 /// The README's program is a test.
 #[cfg(all(doctest, feature = "crdt"))]

@@ -67,6 +67,7 @@ pub mod client;
 #[cfg(feature = "atomic")]
 pub mod atomic;
 
+pub use clocks;
 pub use clocks::{Duration, Instant};
 
 pub use breaker::Breaker;

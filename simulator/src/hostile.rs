@@ -29,6 +29,7 @@ pub mod shrink;
 pub mod subject;
 pub mod traitor;
 
+pub use begun::Begun;
 pub use episode::{Failure, Manner, Sabotage, Stage, Tally};
 pub use rules::{Broken, Rule};
 pub use shrink::{Shrunk, shrink};

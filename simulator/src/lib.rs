@@ -70,6 +70,8 @@ pub use run::{History, report, run, run_in};
 pub use world::sabotage::Sabotage;
 pub use world::{Options, World};
 
+pub use {clocks, embedded_storage, proof_kit, quorum, raft_core, raft_driver};
+
 /// The README's examples are tests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

@@ -47,6 +47,7 @@ mod node;
 mod state;
 
 pub use raft_core::GroupId;
+pub use {clocks, embedded_storage, flashlog, quorum, raft_core};
 
 pub use node::{FRAME_BYTES_MAX, Failure, Node, Origin, Output};
 pub use state::State;

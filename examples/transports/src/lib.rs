@@ -46,7 +46,7 @@ pub mod serial;
 pub mod signal;
 pub mod station;
 
-pub use {embedded_hal, raft_core};
+pub use {clocks, embedded_hal, embedded_io, heapless, quorum, raft_core};
 
 /// The README's examples are tests.
 #[cfg(doctest)]

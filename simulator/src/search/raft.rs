@@ -54,9 +54,10 @@ mod words;
 use std::time::Duration;
 
 pub use audit::audit;
+pub use changing::Move;
 pub use coverage::Coverage;
 pub use group::{Action, RaftSpace, State};
-pub use profile::{Ending, Profile, Reduction, profile, profiles};
+pub use profile::{Ending, Menu, Profile, Reduction, Time, profile, profiles};
 pub use sabotage::Sabotage;
 pub use situation::Grain;
 pub use step::Input;
