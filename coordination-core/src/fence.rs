@@ -103,6 +103,33 @@ impl Mark {
         exclusive: None,
     };
 
+    /// The form in which a resource can store it: the greatest token, then the greatest exclusive
+    /// one, each as a little-endian `u64` that is 0 if there is none. So [`BLANK`](Self::BLANK) is
+    /// all zeros. There is no checksum.
+    #[must_use]
+    pub fn to_bytes(self) -> [u8; 16] {
+        let [latest, exclusive] =
+            [self.latest, self.exclusive].map(|it| it.map_or(0, Token::value));
+        (u128::from(exclusive) << 64 | u128::from(latest)).to_le_bytes()
+    }
+
+    /// Reads what [`to_bytes`](Self::to_bytes) wrote. `None` if no [`Fence`] makes such a mark.
+    ///
+    /// Erased flash (all `0xff`) gives `None`, and so may damaged bytes. Start from
+    /// [`BLANK`](Self::BLANK) only if nothing was ever stored: it lets stale holders pass.
+    #[must_use]
+    pub fn from_bytes(bytes: [u8; 16]) -> Option<Self> {
+        let latest = Token::new(u64::from_le_bytes(*bytes.first_chunk()?));
+        let exclusive = Token::new(u64::from_le_bytes(*bytes.last_chunk()?));
+        let is_possible = match latest {
+            Some(token) if token.is_shared() => {
+                exclusive.is_none_or(|earlier| !earlier.is_shared() && earlier < token)
+            }
+            _ => exclusive == latest,
+        };
+        is_possible.then_some(Self { latest, exclusive })
+    }
+
     /// The greatest of both.
     fn with(self, other: Self) -> Self {
         Self {
@@ -122,7 +149,8 @@ impl Mark {
 ///
 /// // The first request under a new token has to wait for a write.
 /// let Err(Refused::Unstored(mark)) = fence.admit(present) else { panic!("it is new") };
-/// // Store `mark` here, in place of the one before.
+/// let stored = mark.to_bytes(); // Store these 16 bytes in place of the ones before.
+/// assert_eq!(Mark::from_bytes(stored), Some(mark));
 /// fence.handle_persisted(mark);
 /// assert_eq!(fence.admit(present), Ok(()));
 ///
@@ -137,6 +165,7 @@ pub struct Fence {
 
 /// Do nothing for this request now.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "nothing may be done under this token"]
 pub enum Refused {

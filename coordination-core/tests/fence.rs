@@ -86,3 +86,49 @@ proptest! {
         }
     }
 }
+
+fn mark_bytes(latest: u64, exclusive: u64) -> [u8; 16] {
+    let bytes = [latest.to_le_bytes(), exclusive.to_le_bytes()].concat();
+    bytes.try_into().unwrap()
+}
+
+#[test]
+fn fence_restored_from_bytes_refuses_what_it_refused_before() {
+    let mut fence = Fence::restore(Mark::BLANK);
+    assert!(enter(&mut fence, exclusive(3)));
+    let Err(Refused::Unstored(mark)) = fence.admit(shared(5)) else {
+        panic!("the token is new");
+    };
+    let bytes = [11, 0, 0, 0, 0, 0, 0, 0, 6, 0, 0, 0, 0, 0, 0, 0];
+    assert_eq!(mark.to_bytes(), bytes);
+
+    let mut restarted = Fence::restore(Mark::from_bytes(bytes).unwrap());
+    let stale = Err(Refused::Stale { latest: shared(5) });
+    assert_eq!(restarted.admit(exclusive(4)), stale);
+    assert_eq!(restarted.admit(shared(2)), stale);
+    assert_eq!(restarted.admit(shared(4)), Ok(()));
+}
+
+#[test]
+fn bytes_are_a_mark_exactly_if_a_fence_makes_it() {
+    let mut made = vec![Mark::BLANK];
+    for first in 1..8 {
+        for second in 1..8 {
+            let mut fence = Fence::restore(Mark::BLANK);
+            for token in [first, second].map(|value| Token::new(value).unwrap()) {
+                if let Err(Refused::Unstored(mark)) = fence.admit(token) {
+                    made.push(mark);
+                }
+            }
+        }
+    }
+    for latest in 0..8 {
+        for exclusive in 0..8 {
+            let bytes = mark_bytes(latest, exclusive);
+            let expected = made.iter().copied().find(|mark| mark.to_bytes() == bytes);
+            assert_eq!(Mark::from_bytes(bytes), expected, "{latest}, {exclusive}");
+        }
+    }
+    assert_eq!(Mark::from_bytes([0; 16]), Some(Mark::BLANK));
+    assert_eq!(Mark::from_bytes([0xff; 16]), None);
+}
