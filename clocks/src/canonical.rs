@@ -74,6 +74,7 @@ pub trait Canonical: Sized {
 
 /// The caller's buffer has no room for the value. Offer one of [`Canonical::LEN_MAX`] bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct BufferTooSmall;
 
@@ -87,6 +88,7 @@ impl core::error::Error for BufferTooSmall {}
 
 /// Why bytes are no value. Whoever wrote them is at fault, or what carried them.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum DecodeError {
     /// The bytes end before the value does.

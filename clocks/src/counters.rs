@@ -29,6 +29,7 @@ pub(crate) struct Counters<I, const N: usize> {
 
 /// There is no room for one more process. Nothing changed. Use a type with a larger capacity.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Full;
 

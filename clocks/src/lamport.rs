@@ -166,6 +166,7 @@ impl<I: Canonical> Canonical for Stamp<I> {
 
 /// All numbers are used up. The group needs new clocks, and a way to tell old stamps from new ones. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Exhausted;
 
@@ -179,6 +180,7 @@ impl core::error::Error for Exhausted {}
 
 /// Why a number of somebody else was not followed. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ObserveError {
     /// It is ahead of this clock by more than the clock accepts: the sender is broken or hostile, or this process heard of

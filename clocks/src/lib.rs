@@ -56,7 +56,7 @@
 //! [`bounded::Clock`] and the NTP client do not recover by themselves; the README says what to do
 //! for each.
 
-#[cfg(all(feature = "serde", feature = "vector"))]
+#[cfg(all(feature = "serde", any(feature = "vector", feature = "sync")))]
 mod array;
 mod canonical;
 mod causality;

@@ -81,6 +81,7 @@ use core::fmt;
 
 /// Why an event could not be counted. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum TickError {
     /// The vector has no slot for this process: the caller's mistake, or a group larger than
@@ -104,6 +105,7 @@ impl core::error::Error for TickError {}
 
 /// Why a message could not be received. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ObserveError {
     /// As [`TickError::NoPlace`]: there is no slot for this process, or for one that the message

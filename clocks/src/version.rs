@@ -64,6 +64,7 @@ use core::fmt;
 
 /// Why a replica cannot be forgotten yet. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RetireError {
     /// That change, or one before it, is not known here. Synchronise first. Also if the replica has been retired already.

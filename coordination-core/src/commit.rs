@@ -144,6 +144,7 @@ impl Message {
 
 /// A message, and its receiver.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Transmit<M = Message> {
     /// The receiver.
@@ -168,6 +169,7 @@ pub struct Parties {
 /// Two different outcomes of one transaction, or a commit that not all have agreed to: a process lies, or has forgotten what it stored.
 /// Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Contradiction;
 
@@ -181,6 +183,7 @@ impl core::error::Error for Contradiction {}
 
 /// The table has no room for another transaction. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Full;
 

@@ -27,6 +27,7 @@ pub use detector::{Detector, Probe, Round, Wait};
 
 /// What a process does that wants what another one has.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum WaitDie {
     /// It waits.
@@ -37,6 +38,7 @@ pub enum WaitDie {
 
 /// What a process does that wants what another one has.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum WoundWait {
     /// It waits.

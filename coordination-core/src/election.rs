@@ -28,6 +28,7 @@ pub use ring::{Ring, RingMessage};
 
 /// A leader, as far as a member has heard.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Leader {
     /// The member that leads.

@@ -10,6 +10,8 @@ const AREAS: u32 = 3;
 
 /// Why a journal cannot be opened, or a record not be stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Error<E> {
     /// The chip failed. What it holds of the record is unknown: store it again, which copies what counts to another area.
     Flash(E),
@@ -43,6 +45,8 @@ impl<E: fmt::Debug> core::error::Error for Error<E> {}
 /// Why a flash is unsupported, when [`Journal::open`] returns [`Error::Unfit`].
 #[doc(alias = "UnsupportedFlash")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum Misfit {
     /// It has fewer than three pages.
@@ -272,4 +276,17 @@ impl<F: NorFlash> Journal<F> {
 fn stored_len(parts: &[&[u8]]) -> usize {
     let len: usize = parts.iter().map(|part| part.len()).sum();
     RECORD_BYTES + len.next_multiple_of(FIELD)
+}
+
+/// Leaves the flash out, since few drivers implement `Format`.
+#[cfg(feature = "defmt")]
+impl<F> defmt::Format for Journal<F> {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(
+            f,
+            "Journal {{ end: {}, is_spoilt: {}, .. }}",
+            self.end,
+            self.is_spoilt
+        );
+    }
 }

@@ -61,7 +61,6 @@
 mod area;
 mod journal;
 
-pub use embedded_storage;
 pub use journal::{Error, Journal, Misfit};
 
 pub use embedded_storage;

@@ -84,6 +84,7 @@ pub enum Change<I> {
 
 /// What became of a change that was not refused.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Applied {
     /// It was made.

@@ -4,6 +4,7 @@ use core::fmt;
 
 /// Why a placement was not built or not changed. The caller asked for it; whatever stood there before is as it was.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refused<I> {
     /// There would be no node left. Somebody has to serve the keys: add the successor before you remove the last node.

@@ -75,6 +75,7 @@ pub struct HotKeys<const N: usize> {
 }
 
 #[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Slot {
     key: Key,
     /// How many requests of the count were perhaps not for this key.

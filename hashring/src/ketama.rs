@@ -53,6 +53,7 @@ pub trait Program {
 
 /// A server as the other program knows it, and as you do.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Server<'a, I> {
     /// What you call it. This comes back as the owner of a key.

@@ -64,6 +64,8 @@ mod identifier;
 mod key;
 mod list;
 mod placement;
+#[cfg(feature = "serde")]
+mod serde;
 
 // Who has a key.
 pub mod anchor;

@@ -99,7 +99,7 @@ pub const fn scratch(nodes: usize, entries: usize) -> usize {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Maglev<I, M> {
-    table: M,
+    pub(crate) table: M,
     /// Never the answer, as the table has an entry for every position; but the compiler does not know that.
     first: I,
 }

@@ -164,6 +164,7 @@ pub struct Migration<Old: Ranged, New, const W: usize, const K: usize = 1> {
 
 /// A piece whose keys have two owners.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Piece<I> {
     moving: Move<I>,
     begun: Duration,
@@ -171,6 +172,7 @@ struct Piece<I> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum State {
     Copying,
     Failed {

@@ -80,7 +80,7 @@ use bound::Room;
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Partitions<I, M, B = basis::Members> {
-    owners: M,
+    pub(crate) owners: M,
     /// Never the answer, as every position has a partition; but the compiler does not know that.
     first: I,
     basis: PhantomData<fn() -> B>,
@@ -139,7 +139,7 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>, B: Basis> Partitions<I, M, B> {
 }
 
 impl<I: Identifier, M: AsRef<[I]>, B> Partitions<I, M, B> {
-    fn wrap(owners: M) -> Result<Self, Refused<I>> {
+    pub(crate) fn wrap(owners: M) -> Result<Self, Refused<I>> {
         match owners.as_ref().first().copied() {
             Some(first) => Ok(Self {
                 owners,

@@ -60,7 +60,7 @@ use crate::{Identifier, Key, Placement, Refused, basis, hash};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Rendezvous<I, M> {
     first: I,
-    nodes: M,
+    pub(crate) nodes: M,
 }
 
 impl<I: Identifier, M: AsRef<[I]>> Rendezvous<I, M> {

@@ -64,7 +64,6 @@ const AHEAD: usize = 16;
 /// ```
 #[doc(alias = "preference list")]
 #[derive(Clone, Copy, Debug)]
-#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Candidates<'a, P, F> {
     placement: &'a P,
     key: Key,
@@ -74,6 +73,7 @@ pub struct Candidates<'a, P, F> {
 /// There are not as many zones as replicas. The caller asked for too many, or the cluster is too small for what it must
 /// survive: ask for `zones`, or take [`Candidates::preferred`], which uses zones again.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct TooFewZones {
     /// How many replicas were asked for.
@@ -239,3 +239,19 @@ impl fmt::Display for TooFewZones {
 }
 
 impl core::error::Error for TooFewZones {}
+
+/// Leaves the closure out, which has no `Format`.
+#[cfg(feature = "defmt")]
+impl<'a, P, F> defmt::Format for Candidates<'a, P, F>
+where
+    &'a P: defmt::Format,
+{
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(
+            f,
+            "Candidates {{ placement: {}, key: {}, .. }}",
+            self.placement,
+            self.key
+        );
+    }
+}

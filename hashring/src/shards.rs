@@ -68,6 +68,7 @@ pub struct Shards<K, I, const N: usize> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Owned<I> {
     by: I,
     generation: u64,

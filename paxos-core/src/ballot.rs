@@ -30,6 +30,8 @@ const ROUND_MAX: u64 = (1 << ROUND_BITS) - 1;
 
 /// How often the members of a group have changed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", serde(transparent))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Epoch(u32);
 
@@ -78,6 +80,8 @@ impl Epoch {
 /// ```
 #[doc(alias = "proposal_number")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", serde(transparent))]
 pub struct Ballot(NonZeroU64);
 
 impl Ballot {

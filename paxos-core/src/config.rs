@@ -18,6 +18,7 @@ const DOUBLINGS_MAX: u8 = 6;
 
 /// What every machine of this crate has to know.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Config<P, A> {
     /// This member. If neither the rule nor the learners name it, all others drop what it says: [`new`](Self::new) refuses that.
@@ -37,6 +38,7 @@ pub struct Config<P, A> {
 
 /// Why there is no such member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum ConfigError {

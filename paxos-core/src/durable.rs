@@ -39,6 +39,7 @@ pub struct Ticket {
 
 /// The ticket belongs to another machine, or to an earlier life of this one: a mistake of the driver. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct ForeignTicket;
 

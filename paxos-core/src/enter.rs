@@ -10,6 +10,7 @@ use crate::{Ballot, Epoch};
 
 /// Why a member does not begin an epoch with what was handed over. What it has stays as it is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum EnterError {

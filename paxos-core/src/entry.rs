@@ -4,6 +4,8 @@ use clocks::{BufferTooSmall, Canonical, DecodeError};
 
 /// A place in the log, counted from 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(transparent))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Slot(u64);
 
@@ -42,6 +44,7 @@ impl Slot {
 
 /// What a slot decides.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Entry<V> {
     /// Nothing: nobody had proposed anything that can have been chosen.

@@ -92,6 +92,8 @@ mod entry;
 mod errors;
 pub mod multi;
 pub mod register;
+#[cfg(feature = "serde")]
+mod serde;
 pub mod synod;
 
 // A driver names times, members and rules all the time. It finds them here, and needs no dependency of its own for them.

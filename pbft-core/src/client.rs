@@ -35,6 +35,8 @@ pub struct Client<K, const B: usize> {
 
 /// How a request has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Outcome<'a> {
     /// The request with this number was executed once, with this result.
     Done(&'a [u8]),
@@ -44,6 +46,8 @@ pub enum Outcome<'a> {
 
 /// Why a request was not made. Nothing has changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RequestError {
     /// The command has more than `B` bytes.
     TooLong,
@@ -181,5 +185,13 @@ impl<K: Keys, const B: usize> Client<K, B> {
         self.now = self.now.max(now);
         self.again = Some(self.now.saturating_add(self.interval));
         self.owed = self.group.all();
+    }
+}
+
+/// The keys are secret and are left out.
+#[cfg(feature = "defmt")]
+impl<K, const B: usize> defmt::Format for Client<K, B> {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Client {{ me: {}, again: {}, .. }}", self.me, self.again);
     }
 }

@@ -8,6 +8,7 @@ use crate::{Duration, View};
 
 /// A group. Every signature and every tag covers it, so nothing that is said in one group counts in another.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Group {
     /// The protocol, its version, the size of the group and its identifier.
     name: [u8; 14],
@@ -77,6 +78,8 @@ impl Group {
 
 /// The settings of one member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Config {
     /// Its group.
     pub group: Group,
@@ -119,6 +122,8 @@ impl Config {
 
 /// Settings that cannot work. The caller has to change them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ConfigError {
     /// A group has 1 to 13 members.
     Members,

@@ -9,6 +9,8 @@ use crate::{Checkpoint, Group, Sequence, View};
 
 /// A member of the group, or one of its clients. Both are numbered from 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Party {
     /// A replica.
     Member(u8),
@@ -18,6 +20,8 @@ pub enum Party {
 
 /// A hash for which nobody can find two inputs, such as SHA-256.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Digest(pub [u8; 32]);
 
 impl Digest {
@@ -27,6 +31,7 @@ impl Digest {
 
 /// A signature that anybody can check, such as Ed25519 or ECDSA with P-256.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Signature(pub [u8; 64]);
 
 /// A message authentication code (MAC) under the key that two parties share, such as the first half
@@ -39,6 +44,8 @@ pub struct Signature(pub [u8; 64]);
 /// ```
 #[doc(alias = "MAC")]
 #[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Tag(pub [u8; 16]);
 
 impl Tag {
@@ -88,6 +95,8 @@ impl<T: Keys + ?Sized> Keys for &T {
 
 /// Everything that is ever signed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Statement {
     /// A client wants the request with this digest.
     Request(Digest),

@@ -94,10 +94,13 @@ mod message;
 mod proof;
 mod replica;
 mod request;
+#[cfg(feature = "serde")]
+mod serde;
 mod service;
 mod wire;
 
 pub use client::{Client, Outcome, RequestError};
+pub use clocks;
 pub use clocks::{Duration, Instant};
 pub use config::{Config, ConfigError, Group};
 pub use keys::{Digest, Keys, Party, Signature, Statement, Tag, Verifier};

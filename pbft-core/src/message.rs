@@ -10,8 +10,11 @@ use crate::{
 
 /// The content of a [`Frame`](crate::Frame).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Message<'a> {
     /// From a client, or passed on by a member.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     Request(Request<'a>),
     /// To a client: its latest request was executed.
     Reply {
@@ -56,8 +59,12 @@ pub enum Message<'a> {
     /// The sender has reached this state.
     Checkpoint(Checkpoint, Signature),
     /// A quorum has reached this state, and the sender has its snapshot.
-    Stable(Checkpoint, Quorum<'a>),
+    Stable(
+        Checkpoint,
+        #[cfg_attr(feature = "serde", serde(borrow))] Quorum<'a>,
+    ),
     /// To the next primary.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     ViewChange(ViewChange<'a>),
     /// To the next primary: the proof of one claim of a view change.
     Certificate {
@@ -69,6 +76,7 @@ pub enum Message<'a> {
         prepared: Prepared<'a>,
     },
     /// From the primary: one of the view changes on which its view rests.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     NewView(ViewChange<'a>),
     /// What the sender has, so that the receiver can send what it lacks.
     Status(Status),
@@ -101,6 +109,8 @@ pub enum Message<'a> {
 
 /// How far a member is. Sets of slots have bit `sequence % W` for each, and speak of the member's view.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Status {
     /// Its view.
     pub view: View,

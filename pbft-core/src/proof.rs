@@ -10,6 +10,8 @@ pub(crate) type RawVote = [u8; 65];
 
 /// The signature of a member under a [`Statement`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Vote {
     /// The member.
     pub signer: u8,
@@ -42,6 +44,7 @@ impl Vote {
 
 /// The votes of a certificate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Quorum<'a> {
     others: &'a [RawVote],
     last: &'a RawVote,
@@ -83,10 +86,13 @@ impl<'a> Quorum<'a> {
 
 /// A prepared certificate: a quorum has accepted one request for a slot in this view.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Prepared<'a> {
     /// The view.
     pub view: View,
     /// Signatures under [`Statement::Prepare`].
+    #[cfg_attr(feature = "serde", serde(borrow))]
     pub quorum: Quorum<'a>,
 }
 
@@ -104,6 +110,8 @@ impl<'a> Prepared<'a> {
 
 /// Names the state after a sequence number: that of the service, and the sessions of the clients.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Checkpoint {
     /// The last slot that was executed.
     pub sequence: Sequence,
@@ -131,12 +139,15 @@ impl Checkpoint {
 
 /// A member has left all views before this one, and says what it has prepared in them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct ViewChange<'a> {
     /// The view that it wants.
     pub view: View,
     /// Its stable checkpoint.
     pub stable: Sequence,
     /// For each slot after `stable`: one more than the view of its certificate, or 0 if it has none; little endian.
+    #[cfg_attr(feature = "serde", serde(borrow, with = "crate::serde::rows"))]
     pub claims: &'a [[u8; 4]],
     /// The member and its signature.
     pub vote: Vote,
@@ -170,6 +181,8 @@ impl<'a> ViewChange<'a> {
 /// member that keeps its disk never does.
 #[doc(alias = "equivocation")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Evidence {
     /// The Byzantine member.
     #[doc(alias = "byzantine")]

@@ -274,3 +274,20 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 }
+
+/// The keys are secret and are left out.
+#[cfg(feature = "defmt")]
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize> defmt::Format
+    for Replica<K, F, W, C, B>
+{
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(
+            f,
+            "Replica {{ me: {}, view: {}, is_established: {}, executed: {}, .. }}",
+            self.config.me,
+            self.view(),
+            self.is_established(),
+            self.executed()
+        );
+    }
+}

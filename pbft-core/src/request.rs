@@ -9,6 +9,8 @@ use crate::{Digest, Group, Keys, Party, Signature, Statement, Verifier};
 
 /// A command of a client. Where a request is optional, `None` is the null request, which fills a gap and does nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Request<'a> {
     /// The client.
     pub client: u16,

@@ -27,12 +27,14 @@ pub trait Service: Default {
 
 /// A service with a session for each of `C` clients. A session has the latest number and its result of at most `B` bytes.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Replicated<S, const C: usize, const B: usize> {
     sessions: [Session<B>; C],
     service: S,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Session<const B: usize> {
     number: u64,
     len: u16,

@@ -25,6 +25,7 @@ pub(crate) const PART_BYTES: usize = ENVELOPE_BYTES + 8 + 8 + 2;
 
 /// A frame that was read. Nothing in it has been checked yet.
 #[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Frame<'a> {
     from: Party,
     to: Party,
@@ -111,6 +112,8 @@ impl<'a> Frame<'a> {
 
 /// Why a frame was refused. Nothing has changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refusal {
     /// The bytes are no frame of this protocol.
     Malformed,

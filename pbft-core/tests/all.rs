@@ -9,6 +9,8 @@ mod medium;
 mod member;
 mod rules;
 mod search;
+#[cfg(feature = "serde")]
+mod serde_checks;
 mod stage;
 mod stories;
 mod storm;

@@ -38,6 +38,8 @@ enum Job {
 
 /// What a node hands out.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Output<'a> {
     /// Send this frame. It may be lost, doubled or late. It has at most [`Replica::FRAME_BYTES`].
     Send(Party, &'a [u8]),
@@ -49,6 +51,8 @@ pub enum Output<'a> {
 
 /// Why a node has not started, or has stopped. Nothing that a peer sends causes this.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Failure<E> {
     /// The settings are wrong.
     Config(ConfigError),
@@ -378,5 +382,20 @@ const fn forget(stored: Stored<Snapshot>) -> Stored {
         Stored::Done(_) => Stored::Done(()),
         Stored::Later => Stored::Later,
         Stored::Full => Stored::Full,
+    }
+}
+
+/// Leaves the keys, the state and the disk out.
+#[cfg(feature = "defmt")]
+impl<S, D, K: Keys, M, const F: usize, const W: usize, const C: usize, const B: usize> defmt::Format
+    for Node<S, D, K, M, F, W, C, B>
+{
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(
+            f,
+            "Node {{ replica: {}, has_stopped: {}, .. }}",
+            self.replica,
+            self.has_stopped
+        );
     }
 }

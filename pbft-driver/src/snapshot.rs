@@ -8,6 +8,7 @@ use crate::Failure;
 
 /// The state of a node, as the disks of `raft-driver` want it. They only save it: requests are executed by the node.
 #[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Saved<S, const C: usize, const B: usize>(pub Replicated<S, C, B>);
 
 impl<S: Service, const C: usize, const B: usize> State for Saved<S, C, B> {

@@ -78,6 +78,7 @@ const BILLION: u32 = 1_000_000_000;
 ///
 /// The caller's mistake: analyse a smaller system that is built by the same rule.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct TooManyMembers {
     /// How many there are; at most [`MEMBERS_MAX`] are possible.

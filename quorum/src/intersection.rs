@@ -45,6 +45,7 @@ const VARYING: usize = 6;
 
 /// Why two systems cannot be relied on to meet.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum IntersectionError {
     /// These two quorums share too few members. The systems are wrong for each other: demand more members of one.

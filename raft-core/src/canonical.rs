@@ -126,6 +126,7 @@ pub trait Names {
 
 /// What a form can leave out, see [`Names::keeps`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Detail {
     /// Whom a node voted for: only a request for a vote in its term tells it.
@@ -137,6 +138,7 @@ pub enum Detail {
 
 /// Every name stays.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct AsTheyAre;
 
 impl Names for AsTheyAre {}

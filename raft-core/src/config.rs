@@ -103,8 +103,8 @@ impl Config {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use]
 pub struct ConfigBuilder {
-    config: Config,
-    quiet_after: Option<Duration>,
+    pub(crate) config: Config,
+    pub(crate) quiet_after: Option<Duration>,
 }
 
 impl ConfigBuilder {
@@ -339,6 +339,7 @@ fn heartbeats(time: Duration, interval: Duration) -> Option<NonZeroU8> {
 
 /// Why settings were refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ConfigError {
     /// The heartbeat interval is zero: a leader would do nothing else.

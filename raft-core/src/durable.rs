@@ -69,6 +69,7 @@ pub struct Ticket {
 /// The ticket belongs to another node, another group or an earlier life of this one: a mistake of
 /// the driver. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct ForeignTicket;
 

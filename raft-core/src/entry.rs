@@ -20,6 +20,7 @@ const LENGTH_MASK: u32 = (1 << 28) - 1;
 
 /// What an entry is for.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum EntryKind {
     /// A command of the application.
@@ -56,6 +57,7 @@ impl EntryKind {
 
 /// An entry, lent from where it is stored.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Entry<'a> {
     /// Where it stands and who made it.

@@ -42,6 +42,7 @@ impl core::error::Error for Fault {}
 
 /// Why an input was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum HandleError {
     /// The node has stopped for good.
@@ -75,6 +76,7 @@ impl core::error::Error for HandleError {}
 
 /// Why a node does not stand for election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum CampaignError {
     /// A witness has no payloads to lead with: ask another member.
@@ -102,6 +104,7 @@ impl core::error::Error for CampaignError {}
 
 /// Why a frame was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum FrameError {
     /// The bytes are no message: count the frame and drop it; nothing changed.
@@ -135,6 +138,7 @@ impl core::error::Error for FrameError {}
 
 /// Why a command was not taken into the log. The payload stays with the caller.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ProposeError {
     /// Only the leader takes commands: ask the one named here, or wait for an election.
@@ -195,6 +199,7 @@ impl core::error::Error for ProposeError {}
 
 /// Why a read was not begun.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReadError {
     /// There is nobody to ask: wait for an election, then try again.
@@ -227,6 +232,7 @@ impl core::error::Error for ReadError {}
 
 /// Why the leadership is not handed over.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum TransferError {
     /// Only the leader hands over: ask the one named here.
@@ -275,6 +281,7 @@ impl core::error::Error for TransferError {}
 
 /// Why a change of the membership was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReconfigureError {
     /// Only the leader changes the membership.
@@ -387,6 +394,7 @@ impl core::error::Error for ReconfigureError {}
 
 /// Why the log was not compacted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum CompactError {
     /// The snapshot would cover entries that were not handed over yet.

@@ -29,6 +29,7 @@ const _: () = assert!(PAYLOAD_BYTES_MAX == (1 << 28) - 1);
 /// Consecutive entries without their payloads, as a witness receives them.
 #[doc(alias = "without_payload")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum HollowRun<'a> {
     /// So many entries of one term, whatever they hold.
@@ -88,9 +89,11 @@ impl HollowRun<'_> {
 }
 
 #[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Source<'a> {
     /// Whole entries of a sender's window, to be read as runs.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     Lent(Entries<'a>),
     /// Encoded runs of a frame.
     Runs(&'a [u8]),
@@ -100,8 +103,9 @@ enum Source<'a> {
 /// borrowed from the log or received.
 #[doc(alias = "without_payload")]
 #[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub struct HollowEntries<'a>(Source<'a>);
+pub struct HollowEntries<'a>(#[cfg_attr(feature = "serde", serde(borrow))] Source<'a>);
 
 impl<'a> HollowEntries<'a> {
     /// No entries.

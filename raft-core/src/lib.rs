@@ -105,6 +105,8 @@ mod parts;
 mod progress;
 mod raft;
 mod read;
+#[cfg(feature = "serde")]
+mod serde;
 pub mod session;
 mod slices;
 mod slot;

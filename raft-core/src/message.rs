@@ -16,6 +16,7 @@ use crate::types::{
 
 /// A message, lent from the sender's window or from a received frame.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Message<'a> {
     /// The group it belongs to.
@@ -25,6 +26,7 @@ pub struct Message<'a> {
     /// The sender's term.
     pub term: Term,
     /// What it says.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     pub body: Body<'a>,
 }
 
@@ -64,6 +66,7 @@ impl Sender {
 
 /// The kinds of message.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[repr(u8)]
 pub enum Body<'a> {
@@ -76,16 +79,19 @@ pub enum Body<'a> {
     /// The answer to a vote request.
     VoteReply(VoteReply),
     /// Entries of the leader, or its heartbeat, `[Ongaro14 §3.5]`.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     Append(Append<'a>),
     /// What a follower has and what it lacks.
     Ack(Ack),
     /// A piece of the leader's snapshot, `[Ongaro14 §5.3]`.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     Chunk(Chunk<'a>),
     /// At which index may I read? `[Ongaro14 §6.4]`
     ReadRequest(ReadRequest),
     /// The leader's answer to that.
     ReadReply(ReadReply),
     /// What a witness gets instead of an append.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     Hollow(Hollow<'a>),
     /// Stand for election at once: the leader hands over its office, `[Ongaro14 §3.10]`.
     TimeoutNow,
@@ -146,6 +152,7 @@ pub struct VoteReply {
 /// The AppendEntries message: carries the entries that follow `prev`.
 #[doc(alias = "AppendEntries")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Append<'a> {
     /// The entry that the first of these follows.
@@ -155,6 +162,7 @@ pub struct Append<'a> {
     /// The leader's latest round.
     pub round: Round,
     /// The entries; none in a heartbeat.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     pub entries: Entries<'a>,
 }
 
@@ -162,6 +170,7 @@ pub struct Append<'a> {
 /// heartbeat.
 #[doc(alias = "without_payload")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Hollow<'a> {
     /// The entry that the first of these follows.
@@ -171,6 +180,7 @@ pub struct Hollow<'a> {
     /// The leader's latest round.
     pub round: Round,
     /// The entries without their payloads; none in a heartbeat.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     pub entries: HollowEntries<'a>,
 }
 
@@ -220,6 +230,7 @@ pub struct ChunkAck {
 /// them.
 #[doc(alias = "InstallSnapshot")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Chunk<'a> {
     /// Which snapshot.
@@ -231,11 +242,13 @@ pub struct Chunk<'a> {
     /// Where in the snapshot this piece starts.
     pub offset: u64,
     /// The bytes of this piece.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     pub data: ChunkData<'a>,
 }
 
 /// The bytes of a piece, or how many the driver is to supply.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ChunkData<'a> {
     /// A received piece.
@@ -300,17 +313,20 @@ pub struct QuietReply {
 
 /// A message and where it goes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "a message that is not sent is lost, as in the network"]
 pub struct Transmit<'a> {
     /// The receiver.
     pub to: quorum::NodeId,
     /// What to send.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     pub message: Message<'a>,
 }
 
 /// An append for several members at once, for a medium on which one frame reaches everybody.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "a message that is not sent is lost, as in the network"]
 pub struct Broadcast<'a> {
@@ -318,6 +334,7 @@ pub struct Broadcast<'a> {
     /// ascend by node.
     pub members: quorum::MemberSet,
     /// What it says; its body is an append.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     pub message: Message<'a>,
 }
 

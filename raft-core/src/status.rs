@@ -121,6 +121,7 @@ impl Default for StatusCell {
 
 /// The one who publishes. Not `Clone`: two would overwrite each other.
 #[derive(Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct StatusWriter<'c> {
     cell: &'c StatusCell,
     published: u32,
@@ -144,6 +145,7 @@ impl StatusWriter<'_> {
 
 /// One of those who read: copy it to wherever the status is wanted.
 #[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct StatusReader<'c> {
     cell: &'c StatusCell,
 }
@@ -235,6 +237,13 @@ fn halves(value: u64) -> [u32; 2] {
 
 fn joined(low: u32, high: u32) -> u64 {
     u64::from(low) | (u64::from(high) << 32)
+}
+
+#[cfg(feature = "defmt")]
+impl defmt::Format for StatusCell {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "StatusCell({})", StatusReader { cell: self }.read());
+    }
 }
 
 #[cfg(all(test, not(loom)))]

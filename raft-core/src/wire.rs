@@ -87,6 +87,7 @@ pub fn version(frame: &[u8]) -> Option<u8> {
 
 /// Why a message could not be encoded; nothing was lost, the message can be encoded again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum EncodeError {
     /// The buffer is too small. A buffer of the configured `frame_bytes_max` never is.
@@ -125,6 +126,7 @@ impl core::error::Error for EncodeError {}
 
 /// Why bytes are not a message: drop the frame and count it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum DecodeError {
     /// Fewer bytes than the message must have.

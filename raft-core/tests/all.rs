@@ -64,6 +64,8 @@ mod rules_log;
 mod rules_owed;
 mod rules_persist;
 mod serde;
+#[cfg(feature = "serde")]
+mod serde_checks;
 mod session;
 mod session_capacities;
 mod session_model;

@@ -143,7 +143,6 @@ fn events_return() {
     assert_returns(Event::Faulted(Fault::WindowDamaged));
 }
 
-/// A configuration is shown, not read: only its builder makes one, because only that checks it.
 #[test]
 fn a_configuration_can_be_shown() {
     let config = Config::builder(NodeId::new(1))

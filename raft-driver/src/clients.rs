@@ -249,3 +249,10 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         (self.count > 0).then_some(self.oldest)
     }
 }
+
+#[cfg(feature = "defmt")]
+impl<C> defmt::Format for Place<C> {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Place {{ is_taken: {} }}", self.0.is_some());
+    }
+}

@@ -8,6 +8,8 @@ use crate::{Sink, Source, State};
 
 /// What became of something that was to be stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use]
 pub enum Stored<T = ()> {
     /// A crash cannot undo it any more.
@@ -22,6 +24,8 @@ pub enum Stored<T = ()> {
 /// snapshot, and the last one completes it.
 #[doc(alias = "chunk")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Part<'a> {
     /// The name of the whole.
     pub of: Snapshot,

@@ -210,6 +210,7 @@ impl Directory for Folder {
 
 /// A disk of files. Clones are the same disk: one may append, another save and keep, a third read.
 #[derive(Clone, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Files<D = Folder> {
     directory: D,
     /// Where the journal ends.
@@ -383,5 +384,12 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
             self.directory.read(&name, offset, into)?;
         }
         Ok(is_there)
+    }
+}
+
+#[cfg(feature = "defmt")]
+impl defmt::Format for Folder {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Folder({=str})", &self.path.to_string_lossy());
     }
 }

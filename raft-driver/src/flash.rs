@@ -156,3 +156,11 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
         Ok(piece.map(|piece| into.copy_from_slice(piece)).is_some())
     }
 }
+
+/// Leaves the flash out, since few drivers implement `Format`.
+#[cfg(feature = "defmt")]
+impl<F, B, const BYTES: usize> defmt::Format for Flash<F, B, BYTES> {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Flash {{ snapshot_bytes: {}, .. }}", self.stored.len());
+    }
+}

@@ -334,3 +334,14 @@ where
         }
     }
 }
+
+#[cfg(feature = "defmt")]
+impl<S: State> defmt::Format for Member<S> {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(
+            f,
+            "Member {{ has_failed: {}, .. }}",
+            self.failure.get().is_some()
+        );
+    }
+}

@@ -199,3 +199,10 @@ where
         }
     }
 }
+
+#[cfg(feature = "defmt")]
+impl<S, D: Disk<S> + defmt::Format> defmt::Format for Threaded<S, D> {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Threaded {{ disk: {}, .. }}", self.disk);
+    }
+}

@@ -102,6 +102,7 @@ pub enum Message<T, const MEMBERS: usize> {
 
 /// A message and its receiver.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Transmit<T, const MEMBERS: usize> {
     /// The receiver.
@@ -112,6 +113,7 @@ pub struct Transmit<T, const MEMBERS: usize> {
 
 /// Too many messages of this member are not stored everywhere. Nothing changed, and the payload is given back.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Full<T>(pub T);
 
@@ -125,6 +127,7 @@ impl<T: fmt::Debug> core::error::Error for Full<T> {}
 
 /// Why a message, a record or a member was refused. Nothing changed. None of these happens in a sound group.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refused {
     /// A non-member: the index is not below `MEMBERS`, was excluded, or is this member's own. Check

@@ -52,6 +52,7 @@ pub use view::{Change, Step, View, ViewError};
 
 /// The settings of one member. `lease` and `drift` are the same for all members.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Config {
     /// This member.
@@ -99,6 +100,7 @@ pub struct Message<C> {
 
 /// A message and its receiver.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Transmit<C> {
     /// The receiver.
@@ -154,6 +156,7 @@ pub struct Snapshot {
 
 /// Why a command was refused. Nothing changed, and the command is given back.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ProposeError<C> {
     /// This member is not the head. Ask the head of the [view](Node::view).
@@ -175,6 +178,7 @@ impl<C: fmt::Debug> core::error::Error for ProposeError<C> {}
 
 /// Why this member cannot answer a read now.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReadError {
     /// It is not in the chain, or still joins. Ask another member.
@@ -196,6 +200,7 @@ impl core::error::Error for ReadError {}
 
 /// Why a stored record does not fit. Nothing changed, and the member must not go on.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RecoverError {
     /// Commands before it are missing: a record or the application's state was lost. Join as a new member.

@@ -112,6 +112,7 @@ pub trait Crdt {
 /// A delta builds on changes that this replica does not have: an earlier delta is lost or late. Ask for the whole state.
 /// Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Gap;
 
@@ -125,6 +126,7 @@ impl core::error::Error for Gap {}
 
 /// Why a replica refused a change of its own. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ChangeError {
     /// There is no slot for this member, because its index is not below `N`. Use a type with a

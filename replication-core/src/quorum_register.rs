@@ -134,6 +134,7 @@ pub enum Message<V> {
 
 /// A message and its receiver.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Transmit<V> {
     /// The receiver, which may be the sender itself.
@@ -144,6 +145,7 @@ pub struct Transmit<V> {
 
 /// How an operation has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Outcome<V> {
     /// The value of the register; `None` if it was never written.
@@ -158,6 +160,7 @@ pub enum Outcome<V> {
 
 /// The client has not handed out the outcome of its last operation. Nothing changed, and the value is given back.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Busy<V = ()>(pub V);
 

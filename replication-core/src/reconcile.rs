@@ -92,6 +92,7 @@ pub enum Side {
 /// The bytes are not a frame of the expected kind, or they hold a key longer than `KEY`. The peer or the transport is at fault. Drop
 /// the frame; nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Malformed;
 
@@ -105,6 +106,7 @@ impl core::error::Error for Malformed {}
 
 /// Why there is no next step, or no answer. Nothing is lost: a session goes on once the cause is gone.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 // With a whole word as its tag, results are copied without a call of `memcpy`.
 #[repr(u32)]

@@ -12,3 +12,4 @@ mod proof;
 mod quorum_register;
 mod quorum_register_storm;
 mod reconcile;
+mod serde_checks;

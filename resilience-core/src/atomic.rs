@@ -31,6 +31,7 @@ use crate::rate::{self, Rate};
 /// assert_ne!(other.join().unwrap(), here);
 /// ```
 #[derive(Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct AtomicBucket<S = Native>(S);
 
 /// A [`Breaker`](crate::Breaker) for many.
@@ -50,6 +51,7 @@ pub struct AtomicBucket<S = Native>(S);
 /// # Ok::<(), Open>(())
 /// ```
 #[derive(Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct AtomicBreaker<S = Native>(S);
 
 /// Replaces the number, unless that changes nothing. Gives the new one.

@@ -100,6 +100,7 @@ pub struct Permit(u64);
 
 /// The breaker is open: do not call.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Open {
     /// Try again then. It may close earlier, if a probe is under way.

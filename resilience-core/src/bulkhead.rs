@@ -59,6 +59,7 @@ pub struct Place {
 
 /// So many calls are under way already.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Full {
     /// There will be a place then, or earlier.

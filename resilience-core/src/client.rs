@@ -136,6 +136,7 @@ enum Stage {
 
 /// Send the request now.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Attempt {
     /// The answer has to be here by then. [`Deadline::left_for`] is what the service may know of it.
@@ -146,6 +147,7 @@ pub struct Attempt {
 
 /// Why a call has no answer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum NoAnswer {
     /// Its deadline has come, or would come before the next attempt.

@@ -125,6 +125,7 @@ impl Check {
 /// ```
 #[doc(alias = "watchdog")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Liveness<K: TimerKey, const COUNT: usize> {
     signs: TimerTable<K, COUNT>,
 }

@@ -116,6 +116,7 @@ pub struct Bucket(u64);
 
 /// Why nothing was taken.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refused {
     /// There are too few tokens. There will be enough then, if nobody else takes them.

@@ -86,6 +86,7 @@ pub struct Retries {
 
 /// The budget for retries is used up: too many of the last calls have failed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Spent;
 

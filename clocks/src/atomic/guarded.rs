@@ -35,6 +35,13 @@ impl Number for Guarded {
     }
 }
 
+#[cfg(feature = "defmt")]
+impl defmt::Format for Guarded {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Guarded({})", self.load());
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

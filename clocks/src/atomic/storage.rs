@@ -46,6 +46,7 @@ pub trait Number: Sized {
 /// Nothing changed. Let one of them go on before you try again: an interrupt handler has to return for that. It happens
 /// only with [`Words32`](super::Words32).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Crowded;
 
@@ -59,6 +60,7 @@ impl core::error::Error for Crowded {}
 
 /// Why a shared clock gave no number. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refused<E> {
     /// For the reason that the plain clock has as well.

@@ -39,3 +39,10 @@ impl Number for Word64 {
         }
     }
 }
+
+#[cfg(feature = "defmt")]
+impl defmt::Format for Word64 {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Word64({})", self.load());
+    }
+}

@@ -236,6 +236,13 @@ impl Number for Words32 {
     }
 }
 
+#[cfg(feature = "defmt")]
+impl defmt::Format for Words32 {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Words32({})", self.load());
+    }
+}
+
 #[cfg(all(test, not(loom)))]
 mod tests {
     use core::cell::Cell;

@@ -212,6 +212,7 @@ impl Clock {
 
 /// How a new estimate fitted to what a [`Clock`] knew.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Synchronised {
     /// Nothing was known that it could contradict. It counts.

@@ -118,6 +118,7 @@ impl<const LOGICAL: u32> Stamp<LOGICAL> {
 
 /// Whether a value belongs to what a reader sees.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Read<const LOGICAL: u32 = 12> {
     /// It is part of the past that the reader sees.

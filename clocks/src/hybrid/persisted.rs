@@ -331,6 +331,7 @@ pub struct Ticket {
 
 /// The ticket belongs to another clock or an earlier life of this one: a mistake of the driver. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct ForeignTicket;
 
@@ -344,6 +345,7 @@ impl core::error::Error for ForeignTicket {}
 
 /// Why a [`Persisted`] clock gave no time. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refused<E> {
     /// The clock itself refuses.

@@ -36,6 +36,7 @@ pub struct Limits {
 
 /// Why no stamp was minted. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum TickError {
     /// The stamp would be ahead of the physical clock by more than [`Limits::mint_ahead`]: a burst, a restart after a crash,
@@ -68,6 +69,7 @@ impl core::error::Error for TickError {}
 
 /// Why a stamp of somebody else was not followed. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ObserveError {
     /// The stamp is ahead of the physical clock by more than [`Limits::accept_ahead`]: the clock of its sender is fast,

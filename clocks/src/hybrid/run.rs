@@ -54,6 +54,7 @@ impl<const LOGICAL: u32> FusedIterator for Run<LOGICAL> {}
 
 /// Why no run was reserved. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RunError {
     /// A run of this length reaches further ahead than [`Limits::mint_ahead`](super::Limits::mint_ahead) at any time. Ask

@@ -9,11 +9,13 @@ use super::Stamp;
 /// Nobody's fault, and nothing changed. Trees get smaller when neighbours join; [the module](super) says who that is and
 /// how many leaves a group needs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Full;
 
 /// Why an event was not counted. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum EventError {
     /// As [`Full`].
@@ -25,6 +27,7 @@ pub enum EventError {
 
 /// Why two stamps were not joined. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum JoinError {
     /// As [`Full`].
@@ -38,6 +41,7 @@ pub enum JoinError {
 
 /// A stamp that was not taken over, and why not. Nothing changed.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub struct NotTaken<const LEAVES: usize> {
@@ -49,6 +53,7 @@ pub struct NotTaken<const LEAVES: usize> {
 
 /// Why a message was not received. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReceiveError {
     /// As [`Full`].

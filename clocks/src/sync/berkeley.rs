@@ -164,6 +164,7 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
 
 /// More members answered than the [`Round`] has room for. Make `N` the size of the group.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Full;
 
@@ -179,6 +180,7 @@ impl core::error::Error for Full {}
 
 /// Why there is no average to follow.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Disagreement {
     /// The coordinator is alone. Wait for answers, or look after the network.

@@ -133,6 +133,7 @@ struct Running {
 
 /// What an estimate did to the displayed time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Steered {
     /// It was the first: from now on there is a time to show.

@@ -33,6 +33,7 @@ impl Path {
 /// The answer belongs to another question, the local clock ran back between them, or the path is declared longer than
 /// it is. Nothing follows from such an exchange; ask again.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct TooFast;
 

@@ -93,11 +93,13 @@ impl<const SERVERS: usize> TimerKey for Question<SERVERS> {
 
 /// A question for the driver to send.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Transmit {
     /// To which server.
     pub server: usize,
     /// The datagram.
+    #[cfg_attr(feature = "serde", serde(with = "crate::array"))]
     pub packet: [u8; Packet::LEN],
 }
 
@@ -117,6 +119,7 @@ pub struct Status {
 
 /// No server has this number: they are counted from 0 and the type says how many there are.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct NoSuchServer;
 

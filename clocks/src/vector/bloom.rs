@@ -59,6 +59,7 @@ pub struct Guess {
 /// A counter of a [`Bloom`] clock is at its end, after some `2^32 * M / K` events of all processes, or somebody claimed
 /// so. Nothing changed. All have to start with new clocks.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Exhausted;
 

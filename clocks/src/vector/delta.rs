@@ -168,6 +168,7 @@ impl<const N: usize> Clock<N> {
 
 /// Why a message could not be received. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReceiveError {
     /// The sender has no slot in the vector.

@@ -342,6 +342,7 @@ impl<I: Canonical + Copy + Ord, const N: usize> Canonical for Knowledge<I, N> {
 
 /// Why a change could not be noted. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum InsertError {
     /// The change is more than 64 beyond the last one before the first gap. Ask for what is missing, and take this one when

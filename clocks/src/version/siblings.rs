@@ -337,6 +337,7 @@ where
 
 /// Why a write was refused. It gives the value back, and nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum EventError<V> {
     /// This replica has written `S / N` of the current values, and the client had read none of them. Somebody must read

@@ -170,6 +170,7 @@ impl<I: Canonical + Copy + Ord, const N: usize> Canonical for VersionVector<I, N
 
 /// Why a replica could not count a change. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum IncrementError {
     /// No slot is free, because changes of `N` other replicas are known. Retire replicas that are

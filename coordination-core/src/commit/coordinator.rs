@@ -27,6 +27,7 @@ pub enum Record {
 
 /// Why there is no such transaction. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum BeginError {
     /// So many are under way already. Try again later.
@@ -51,6 +52,7 @@ impl core::error::Error for BeginError {}
 
 /// The transaction is decided, or not known. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct TooLate;
 

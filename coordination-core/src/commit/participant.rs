@@ -22,6 +22,7 @@ pub enum Promise {
 /// The status of a transaction at this participant.
 #[doc(alias = "status")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Standing {
     /// It has not voted yes, or nobody has heard it: it can still say no.
@@ -39,6 +40,7 @@ pub enum Standing {
 
 /// Why there is no part in this transaction. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum JoinError {
     /// So many transactions are under way already. Refuse the work.
@@ -60,6 +62,7 @@ impl core::error::Error for JoinError {}
 
 /// Why a vote does not count. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum VoteError {
     /// There is no such transaction here: it was never joined, or it is over for long. If there is anything left of the work, undo it.

@@ -35,6 +35,7 @@ pub const LINE_BYTES: usize = line_bytes_max(AIR_BYTES + 24);
 
 /// What happens to a device.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Order<'a> {
     /// It is so late, in microseconds, and stays so until the next order of this kind.
     Time(u64),
@@ -69,6 +70,7 @@ pub enum Order<'a> {
 
 /// What a device does.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Report<'a> {
     /// It has power, and does not know who it is.
     Up,
@@ -256,4 +258,15 @@ fn serve<B: AsRef<[u8]> + AsMut<[u8]>, F: NorFlash>(
         }),
         Output::Event(_) => {}
     })
+}
+
+#[cfg(feature = "defmt")]
+impl<B: AsRef<[u8]> + AsMut<[u8]>, F> defmt::Format for Agent<B, F> {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        match &self.state {
+            State::Up(..) => defmt::write!(f, "Agent(Up)"),
+            State::Runs(node) => defmt::write!(f, "Agent(Runs({}))", node),
+            State::Stopped => defmt::write!(f, "Agent(Stopped)"),
+        }
+    }
 }

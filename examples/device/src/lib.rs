@@ -52,8 +52,6 @@ pub use {clocks, embedded_storage, flashlog, quorum, raft_core};
 pub use node::{FRAME_BYTES_MAX, Failure, Node, Origin, Output};
 pub use state::State;
 
-pub use {embedded_storage, raft_core};
-
 /// The README's examples are tests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

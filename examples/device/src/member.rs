@@ -182,3 +182,15 @@ fn log(_: Event) {}
 fn address(node: NodeId) -> u8 {
     node.value() as u8
 }
+
+#[cfg(feature = "defmt")]
+impl<B: AsRef<[u8]> + AsMut<[u8]>, F> defmt::Format for Member<B, F> {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(
+            f,
+            "Member {{ address: {}, node: {}, .. }}",
+            self.address,
+            self.node
+        );
+    }
+}

@@ -30,6 +30,8 @@ const SNAPSHOT: &[u8] = b"s";
 /// What a node does if its flash is empty: bootstrap a cluster, join one, or refuse to start.
 #[doc(alias = "Bootstrap")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Origin {
     /// It bootstraps a new cluster.
     #[doc(alias = "Bootstrap")]
@@ -42,6 +44,8 @@ pub enum Origin {
 
 /// What a node gives out.
 #[derive(Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Output<'a, S> {
     /// To be sent; it may be lost.
     Frame {
@@ -63,6 +67,8 @@ pub enum Output<'a, S> {
 
 /// Why a node does not start, or has stopped. Start it again from its flash; if that fails too, its storage or its settings are at fault.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Failure<E> {
     /// The settings contradict each other.
     Config(ConfigError),
@@ -298,5 +304,19 @@ where
         while let Some(event) = self.raft.poll_event() {
             out(Output::Event(event));
         }
+    }
+}
+
+#[cfg(feature = "defmt")]
+impl<B: AsRef<[u8]> + AsMut<[u8]>, F, S, const N: usize, const BYTES: usize> defmt::Format
+    for Node<B, F, S, N, BYTES>
+{
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(
+            f,
+            "Node {{ raft: {}, journal: {}, .. }}",
+            self.raft,
+            self.journal
+        );
     }
 }

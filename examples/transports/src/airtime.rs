@@ -10,6 +10,8 @@ use clocks::Duration;
 
 /// How many bits a symbol carries: it lasts two to this power chips.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[expect(missing_docs, reason = "each is its own number")]
 #[repr(u8)]
 pub enum SpreadingFactor {
@@ -23,6 +25,8 @@ pub enum SpreadingFactor {
 
 /// The width of the channel: twice as wide is twice as fast.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[expect(missing_docs, reason = "each is its own number")]
 pub enum Bandwidth {
     Khz125,
@@ -32,6 +36,8 @@ pub enum Bandwidth {
 
 /// How many bits carry four bits of the frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[expect(missing_docs, reason = "each is its own number")]
 #[repr(u8)]
 pub enum CodingRate {
@@ -43,6 +49,8 @@ pub enum CodingRate {
 
 /// What all members of a group have set alike, or they do not hear each other.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Modulation {
     /// Range for time.
     pub spreading_factor: SpreadingFactor,

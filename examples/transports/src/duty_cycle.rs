@@ -16,6 +16,7 @@ const MINUTES: usize = 61;
 
 /// An account of what one station sends in one band.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct DutyCycle {
     hourly: Duration,
     /// Microseconds on the air in each of the latest minutes, the latest first.

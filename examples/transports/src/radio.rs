@@ -28,6 +28,8 @@ pub const FRAME_BYTES_MAX: usize = 255;
 
 /// How a radio is set up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Settings {
     /// The middle of the channel, in hertz.
     pub frequency: u32,
@@ -42,6 +44,8 @@ pub struct Settings {
 /// A radio event since the last poll.
 #[doc(alias = "Event")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Happened {
     /// The frame is on the air no more, and the radio listens again.
     Sent,
@@ -51,6 +55,8 @@ pub enum Happened {
 
 /// A frame that was heard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Reception {
     /// How many bytes of the buffer it takes.
     pub len: usize,
@@ -289,5 +295,13 @@ impl<S: SpiDevice> Radio<S> {
         let address = [register];
         let mut operations = [Operation::Write(&address), Operation::Read(values)];
         self.spi.transaction(&mut operations).map_err(Error::Spi)
+    }
+}
+
+/// Leaves the bus out, since few drivers implement `Format`.
+#[cfg(feature = "defmt")]
+impl<S> defmt::Format for Radio<S> {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Radio {{ settings: {}, .. }}", self.settings);
     }
 }

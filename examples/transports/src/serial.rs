@@ -31,6 +31,8 @@ pub const fn line_bytes_max(frame_bytes: usize) -> usize {
 
 /// Why a frame was not sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Error<E> {
     /// It has no room on the line: make `LINE` at least [`line_bytes_max`] of the longest frame. Nothing was sent.
     TooLong,
@@ -101,6 +103,7 @@ pub fn encode<const LINE: usize>(parts: &[&[u8]]) -> Option<Vec<u8, LINE>> {
 /// ```
 #[doc(alias("COBS", "Decoder"))]
 #[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Receiver<const LINE: usize> {
     line: Vec<u8, LINE>,
     /// The frame was handed out: the next byte begins another.

@@ -46,3 +46,10 @@ impl Signal {
         was_set
     }
 }
+
+#[cfg(feature = "defmt")]
+impl defmt::Format for Signal {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Signal({})", self.is_set());
+    }
+}

@@ -48,6 +48,7 @@ const ACK_BYTES: usize = 36;
 /// - *The station needs, until met*: [`poll_frame`](Station::poll_frame), [`poll_timeout`](Station::poll_timeout).
 #[doc(alias = "MAC")]
 #[derive(Clone, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Station<const F: usize> {
     name: u8,
     modulation: Modulation,

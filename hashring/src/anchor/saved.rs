@@ -18,6 +18,7 @@ pub enum Saved<I> {
 
 /// Why a saved [`Anchor`] was not restored.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum NotRestored {
     /// The memory that was lent is too small: this many places are needed.

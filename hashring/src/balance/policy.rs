@@ -18,6 +18,7 @@ pub enum Outcome {
 
 /// What a policy learns from a request that was answered or has failed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Lesson {
     /// Whether it failed.

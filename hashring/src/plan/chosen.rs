@@ -35,7 +35,6 @@ use crate::{Key, Placement, Ranged};
 /// assert_eq!(plan.moves().count(), 0);
 /// ```
 #[derive(Clone, Copy)]
-#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Chosen<P, F, const K: usize> {
     placement: P,
     choose: F,
@@ -109,5 +108,16 @@ impl<P: fmt::Debug, F, const K: usize> fmt::Debug for Chosen<P, F, K> {
         f.debug_struct("Chosen")
             .field("placement", &self.placement)
             .finish_non_exhaustive()
+    }
+}
+
+/// Leaves the closure out, which has no `Format`.
+#[cfg(feature = "defmt")]
+impl<P, F, const K: usize> defmt::Format for Chosen<P, F, K>
+where
+    P: defmt::Format,
+{
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Chosen {{ placement: {}, .. }}", self.placement);
     }
 }

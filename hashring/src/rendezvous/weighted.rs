@@ -32,7 +32,7 @@ use crate::{Identifier, Key, Placement, Refused, Weighted, basis};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct WeightedRendezvous<I, M> {
     first: I,
-    nodes: M,
+    pub(crate) nodes: M,
 }
 
 impl<I: Identifier, M: AsRef<[Weighted<I>]>> WeightedRendezvous<I, M> {

@@ -29,6 +29,7 @@ const NEAR: usize = 32;
 
 /// Points in the slots of `M`. There is always one.
 #[derive(Clone)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Table<I, M> {
     slots: M,
     /// How many slots are the home of a position. Less than there are slots.

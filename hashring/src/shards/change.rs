@@ -8,6 +8,7 @@ use crate::list;
 
 /// Why shards were not changed. They are as they were.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RefusedChange<I> {
     /// The shard has another generation than the change was meant for: it was changed meanwhile, perhaps by this very change.

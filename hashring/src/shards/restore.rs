@@ -8,6 +8,7 @@ use super::{Owned, Shard, Shards};
 
 /// Why a list of shards is no map of all keys.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum NotWhole {
     /// The shard with this number, counted from 0, does not begin where the one before it ends, or ends before it begins;

@@ -15,6 +15,8 @@ mod plan;
 mod rendezvous;
 mod replicas;
 mod ring;
+#[cfg(feature = "serde")]
+mod serde_checks;
 mod shards;
 #[cfg(feature = "serde")]
 mod stored;

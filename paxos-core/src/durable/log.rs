@@ -26,6 +26,7 @@ enum Medium {
 
 /// What was accepted in a slot.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Record<V> {
     /// [Packed](Ballot::pack); nothing was, if there is none.
     ballot: [u8; 8],
@@ -48,6 +49,7 @@ impl<V> Record<V> {
 
 /// Slots from the first on, up to and without the second.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Span(u64, u64);
 
 impl Span {
@@ -74,6 +76,7 @@ impl Span {
 
 /// An acceptor's promise and votes.
 #[derive(Clone, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Log<V, const W: usize> {
     promised: Option<Ballot>,
     promise: Medium,

@@ -14,6 +14,7 @@ const GRACE_AFTER_OFFICE: u8 = 4;
 
 /// The state of an election. Each method is the one of [`Election`](super::Election) with the same name.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Elector<const N: usize> {
     leader: Option<Ballot>,
     /// The latest ballot that anybody told of.

@@ -6,6 +6,7 @@ use crate::Ballot;
 
 /// Answers to one question.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Round {
     pub(super) number: u32,
     /// The latest ballot that was known when it began: whose leader is there has had the time to answer.

@@ -31,6 +31,7 @@ use crate::Ballot;
 /// A command that counts only together with those that its leader proposed before. Only a [`Chain`] makes one, and only a [`Chain`]
 /// tells what is in it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Link<V> {
     /// That of its leader, when it was new.
@@ -41,6 +42,7 @@ pub struct Link<V> {
 
 /// Why a command was not proposed. Nothing changed, and the command is back.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ChainError<V> {
     /// This leader has just begun, or something came between. Propose again when all that was there is chosen and applied.
@@ -84,12 +86,14 @@ pub enum ChainError<V> {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Chain {
     /// Whose commands count now.
     current: Option<Ballot>,
     /// In which ballot this member has proposed commands, and the slot after the latest one. Not a part of the state that members
     /// share.
+    #[cfg_attr(feature = "serde", serde(skip))]
     begun: Option<(Ballot, Slot)>,
 }
 

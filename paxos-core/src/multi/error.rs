@@ -6,6 +6,7 @@ use super::Slot;
 
 /// Why a member was not built.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RestoreError {
     /// The rule names a member whose index is not below `N`. Nothing was lost.
@@ -20,6 +21,7 @@ pub enum RestoreError {
 
 /// Why a command was not proposed. Nothing changed, and the command is back.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ProposeError<V> {
     /// Another member leads, perhaps this one.

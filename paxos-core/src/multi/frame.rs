@@ -10,6 +10,7 @@ use crate::Ballot;
 
 /// Why a frame was dropped. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum FrameError {
     /// The bytes are no frame of this group: damaged on the way, or of another program.
@@ -26,6 +27,7 @@ impl From<DecodeError> for FrameError {
 
 /// What is wrong with a frame that can be read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refused {
     /// The sender is a non-member.

@@ -18,6 +18,7 @@ use crate::elect::{self, Elector};
 
 /// What a member is doing.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Role {
     /// Accepts what a leader proposes.
@@ -30,6 +31,7 @@ pub enum Role {
 
 /// The next decision, lent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Chosen<'a, V> {
     /// Its place.

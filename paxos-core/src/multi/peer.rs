@@ -4,6 +4,7 @@ use super::Slot;
 
 /// How far a member is.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Peer {
     /// Leading: it holds everything before this slot. Preparing: it has accepted nothing from here on.
     pub(super) held: Slot,

@@ -78,6 +78,7 @@ pub(super) struct Lease {
 
 /// Whose questions a member has not answered yet.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Asked<const N: usize> {
     by: MemberSet,
     rounds: [u32; N],

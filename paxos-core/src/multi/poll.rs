@@ -11,6 +11,7 @@ use crate::{Ballot, elect};
 
 /// A frame, and to whom.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Frame<'a> {
     /// Whom to send it to.

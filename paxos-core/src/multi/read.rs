@@ -27,6 +27,7 @@ pub struct ReadTicket {
 
 /// Whether a read may be answered.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReadState {
     /// Not yet.

@@ -55,6 +55,8 @@ use crate::{Ballot, Epoch};
 /// Registers that go from epoch to epoch one by one need a floor for each epoch: a promise in a later one keeps a member out of
 /// every earlier one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(transparent))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Floor(Option<Ballot>);
 

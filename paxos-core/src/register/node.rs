@@ -14,6 +14,7 @@ use crate::synod::{
 
 /// What has become of a turn.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Outcome<'a, V> {
     /// The value is what was written, or deleted: now, and for everybody who asks later.
@@ -30,6 +31,7 @@ pub enum Outcome<'a, V> {
 
 /// A change is under way, or its outcome has not been fetched. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Busy;
 

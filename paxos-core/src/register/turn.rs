@@ -8,6 +8,7 @@ use crate::Ballot;
 
 /// What a register holds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct State<V> {
     /// The attempt that it was first proposed in: no two states have the same.
@@ -19,6 +20,7 @@ pub struct State<V> {
 
 /// What can become of a state.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Kind {
     /// There is no value any more, but somebody may still hold an earlier one.

@@ -10,6 +10,7 @@ use crate::durable::{Durable, ForeignTicket, Ticket, Vault, Write};
 /// An acceptor's stable storage: what it must not forget in a crash.
 #[doc(alias = "stable_storage")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Memory<V> {
     promised: Option<Ballot>,

@@ -4,6 +4,7 @@ use super::message::Contradiction;
 
 /// Why a message was dropped. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Dropped {
     /// The sender is a non-member: the transport let it in, or the processes disagree about the
@@ -27,6 +28,7 @@ impl From<Contradiction> for Dropped {
 
 /// Why a value was not proposed. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ProposeError {
     /// The choice is made: see [`Synod::chosen`](super::Synod::chosen).
@@ -37,6 +39,7 @@ pub enum ProposeError {
 
 /// Why these members cannot be the witnesses. The caller's configuration is wrong.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum WitnessError {
     /// This process is among them. It proposes, and so it keeps values.

@@ -7,6 +7,7 @@ use crate::Ballot;
 
 /// A value that was accepted, and in which ballot.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Vote<V> {
     /// The attempt.
@@ -18,6 +19,7 @@ pub struct Vote<V> {
 /// Two different values in the same ballot. Nobody who keeps to the protocol makes such a thing: a process lies, forgot what
 /// it had stored, or was started twice. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Contradiction {
     /// The ballot that has two values.
@@ -38,6 +40,7 @@ impl core::error::Error for Contradiction {}
 
 /// A message. Phases 1a, 1b, 2a and 2b of the papers are the first four.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Message<V> {
     /// 1a. Take part in no earlier attempt any more, and say what you have accepted.
@@ -87,6 +90,7 @@ pub enum Message<V> {
 
 /// A message, and to whom.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Transmit<V> {
     /// Whom to send it to; never the process itself.

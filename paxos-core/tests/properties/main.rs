@@ -20,6 +20,8 @@ mod papers;
 mod reads;
 mod register;
 mod resting;
+#[cfg(feature = "serde")]
+mod serde_checks;
 mod stored;
 mod synod;
 mod table;

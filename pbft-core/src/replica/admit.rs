@@ -11,6 +11,8 @@ use crate::{
 
 /// What to do with a frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Admit {
     /// It would change nothing: it is old, known, against the rules, or not needed any more.
     Drop,
@@ -28,6 +30,7 @@ pub enum Admit {
 /// }
 /// ```
 #[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Verified<'a> {
     pub(super) frame: &'a Frame<'a>,
     /// Of the request in it.

@@ -20,10 +20,15 @@ use crate::{
 
 /// What is to be done with the state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Committed<'a> {
     /// Give the request to [`Replicated::execute`], and send the frame of [`Replica::reply`]. `None` is the null request.
     /// After a restart, the slots after the stable checkpoint come again.
-    Execute(Sequence, Option<Request<'a>>),
+    Execute(
+        Sequence,
+        #[cfg_attr(feature = "serde", serde(borrow))] Option<Request<'a>>,
+    ),
     /// Call [`Replica::checkpoint`]. This comes again until that is done.
     Checkpoint,
     /// Store the snapshot of the state, keep the stable one too, and call [`Replica::handle_saved`].

@@ -25,6 +25,7 @@ pub(super) struct Storage {
 
 /// Names a write. A ticket of an earlier write, or of another start, changes nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "the replica says nothing more until it gets the ticket back"]
 pub struct Ticket {
     start: u64,
@@ -232,5 +233,19 @@ impl<const W: usize> Durable<'_, Change<W>> {
         out: &mut Writer<'_>,
     ) -> Option<()> {
         out.change(kind, &self.0.get(view, signer))
+    }
+}
+
+#[cfg(feature = "defmt")]
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize> defmt::Format
+    for Write<'_, K, F, W, C, B>
+{
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(
+            f,
+            "Write {{ is_anew: {}, replica: {} }}",
+            self.is_anew(),
+            self.0
+        );
     }
 }

@@ -6,6 +6,8 @@ use crate::{Checkpoint, Digest, Frame, Instant, Keys, Message, Party, Refusal, R
 /// An action that the driver must take for a frame, because it holds the state and the snapshot.
 #[doc(alias = "action")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Errand<'a> {
     /// A client has missed its reply: send the frame of [`Replica::reply`].
     Reply(u16),

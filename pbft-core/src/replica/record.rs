@@ -29,6 +29,8 @@ pub struct Recovery<K, const F: usize, const W: usize, const C: usize, const B: 
 
 /// Why a replica cannot go on from what is stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RestoreError {
     /// The journal is that of another member or group, or was written with another `W`, `C` or `B`. Use the right disk and settings.
     Foreign,
@@ -250,5 +252,19 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             self.begin_change();
         }
         self.maybe_propose();
+    }
+}
+
+#[cfg(feature = "defmt")]
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize> defmt::Format
+    for Recovery<K, F, W, C, B>
+{
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(
+            f,
+            "Recovery {{ replica: {}, error: {}, .. }}",
+            self.replica,
+            self.error
+        );
     }
 }

@@ -40,6 +40,7 @@ const SETS_OF: [u64; 7] = [
 /// # Ok::<(), quorum::analysis::TooManyMembers>(())
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Availability {
     members: u32,

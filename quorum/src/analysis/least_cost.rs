@@ -36,6 +36,7 @@ use crate::{Member, MemberSet};
 /// # Ok::<(), quorum::analysis::QuorumsError>(())
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct LeastCost {
     strategy: Strategy,

@@ -237,6 +237,7 @@ fn spread(index: usize, place: Member, members: MemberSet) -> MemberSet {
 
 /// Why there is no list of minimal quorums. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum QuorumsError {
     /// The system has more than [`MEMBERS_MAX`] members. Analyse a smaller one that is built by the same rule.

@@ -11,6 +11,9 @@
 //! 256 bytes for each [`Distribution`]: a strategy that is the best in some way never needs more quorums than there are
 //! members, and one more if its load is limited.
 
+#[cfg(feature = "serde")]
+mod serde;
+
 use core::error::Error;
 use core::fmt;
 use core::num::NonZeroU8;
@@ -147,6 +150,7 @@ impl Distribution {
 /// assert_eq!(Capacity::from(two), Capacity { reads: two, writes: two });
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Capacity {
     /// How many reads it can do in the time that they share.
@@ -166,6 +170,7 @@ impl From<NonZeroU8> for Capacity {
 
 /// A share of reads that occurs now and then.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Workload {
     /// How many of a hundred operations are reads. More than 100 counts as 100.
@@ -207,6 +212,7 @@ impl Workload {
 /// # Ok::<(), quorum::analysis::DistributionError>(())
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Strategy {
     /// Whom reads ask.
@@ -308,6 +314,7 @@ impl Strategy {
 
 /// Why there is no [`Distribution`]. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum DistributionError {
     /// There are more than [`Distribution::QUORUMS_MAX`] quorums. Leave some out: the best strategy does not need more.

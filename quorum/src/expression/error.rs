@@ -6,6 +6,7 @@ use crate::Member;
 
 /// Why a [`Builder`](super::Builder) refused. Whoever wrote the expression has to change it; the first mistake is named.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ExpressionError {
     /// There is no gate, a gate that counts nobody, or somebody whom no gate counts.

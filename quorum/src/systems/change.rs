@@ -51,6 +51,7 @@ impl<A: System, B: System> System for Both<A, B> {
 
 /// How to replace one rule by another, from [`change`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Change<A, B> {
     /// Replace it in one step.

@@ -24,6 +24,7 @@ use crate::intersection::IntersectionError;
 /// assert_eq!(STORE.write().size(), 4);
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Sizes {
     /// Any so many members are a quorum for reading.
@@ -147,6 +148,7 @@ pub const fn fast(members: MemberSet, classic_size: usize) -> Result<Fast, Inter
 
 /// There are too few members to tolerate that many Byzantine nodes. Add members or tolerate fewer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct TooFewMembers {
     /// How many members it takes.

@@ -42,6 +42,7 @@ pub struct Threshold {
 
 /// Why there is no such [`Threshold`]. Nothing was made; the caller's numbers are wrong.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ThresholdError {
     /// A quorum of no members would agree to everything. Demand at least one.

@@ -9,6 +9,8 @@ mod majority;
 mod model;
 #[cfg(feature = "serde")]
 mod serde;
+#[cfg(feature = "serde")]
+mod serde_checks;
 mod set;
 mod system;
 mod systems;

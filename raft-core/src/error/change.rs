@@ -9,6 +9,7 @@ use super::ReconfigureError;
 
 /// Why [`change`](crate::Raft::change) and its relatives refused. Nothing changed. Later versions may have more reasons.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum ChangeError {

@@ -9,6 +9,7 @@ use crate::types::LogIndex;
 /// unless the variant says otherwise.
 #[doc(alias = "ServeEntriesError")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum LendError {
     /// The member does not need this any more, or this node does not lead any more: drop the loan.

@@ -6,6 +6,7 @@ use crate::types::LogIndex;
 
 /// Why a node could not be built from what it was given or from what was stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RestoreError {
     /// The lent memory is too small for the members, or for the log that was stored.
@@ -84,6 +85,7 @@ impl core::error::Error for RestoreError {}
 /// Why a node cannot go on without its group, see [`Raft::recover`](crate::Raft::recover). Nothing
 /// was changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RecoverError {
     /// What was stored cannot be restored at all. For a window that is too small: give a larger one.

@@ -22,6 +22,7 @@ use crate::wire::{
 /// `Ready` in etcd.
 #[doc(alias = "backpressure")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Ready<'a> {
     /// Everyone.
@@ -64,6 +65,7 @@ pub struct Outgoing<'f> {
 
 /// The piece of the node's latest [`snapshot`](crate::Raft::snapshot) that a frame is to carry.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Wanted {
     /// Where in the snapshot it starts, in bytes.

@@ -31,9 +31,11 @@ use crate::wire::{APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES};
 
 /// What is handed to the application, in order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Committed<'a> {
     /// The next command: apply it.
+    #[cfg_attr(feature = "serde", serde(borrow))]
     Command(Entry<'a>),
     /// The application's state is replaced by this snapshot, which the driver has stored. It stands for all commands
     /// before it that were not handed over.

@@ -8,6 +8,7 @@ use crate::types::LogIndex;
 /// Names one read: made by the machine, never used twice, not even by two lives of a node (which
 /// draw their seeds anew).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "poll_read tells by it which read is ready"]
 pub struct ReadTicket {
@@ -17,6 +18,7 @@ pub struct ReadTicket {
 
 /// How a read ended: each ticket ends once, in one of the two.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[repr(u8)]
 pub enum ReadOutcome {

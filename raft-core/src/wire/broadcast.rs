@@ -14,11 +14,14 @@ use quorum::MemberSet;
 
 /// What arrived on a medium that also carries broadcasts.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Frame<'a> {
     /// A message to this node, for [`Raft::handle_message`](crate::Raft::handle_message).
+    #[cfg_attr(feature = "serde", serde(borrow))]
     One(Message<'a>),
     /// An append to several, for [`Raft::handle_broadcast`](crate::Raft::handle_broadcast).
+    #[cfg_attr(feature = "serde", serde(borrow))]
     Many(Broadcast<'a>),
 }
 

@@ -31,6 +31,7 @@ pub struct Change {
 
 /// Why there is no such view. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ViewError {
     /// The change was made for another view. Look at the present one.

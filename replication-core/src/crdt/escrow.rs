@@ -201,6 +201,7 @@ impl<const N: usize> Crdt for Escrow<N> {
 
 /// Why a replica refused to spend or to transfer. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum SpendError {
     /// This replica has fewer rights than the amount. Ask another replica for a transfer, or spend less.

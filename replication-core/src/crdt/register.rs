@@ -98,6 +98,7 @@ impl<T: Clone + Ord, I: Clone + Ord> Crdt for LastWriter<T, I> {
 /// The write is not later than the current value, so it would be lost at once. Let the clock observe the stamp of the register,
 /// then write again. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Stale;
 

@@ -56,3 +56,44 @@ impl Quorums {
         })
     }
 }
+
+/// [`Quorums`] have the form of the arguments of [`Quorums::new`], which checks them. An owner
+/// among the stand-ins counts once, so it is written only as an owner.
+#[cfg(feature = "serde")]
+mod stored {
+    use quorum::MemberSet;
+    use quorum::systems::Sizes;
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::Quorums;
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename = "Quorums")]
+    struct Arguments {
+        owners: MemberSet,
+        stand_ins: MemberSet,
+        sizes: Sizes,
+    }
+
+    impl Serialize for Quorums {
+        fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            let arguments = Arguments {
+                owners: self.owners,
+                stand_ins: self.stand_ins,
+                sizes: Sizes {
+                    read: self.read.strict().size(),
+                    write: self.write.strict().size(),
+                },
+            };
+            arguments.serialize(serializer)
+        }
+    }
+
+    impl<'de> Deserialize<'de> for Quorums {
+        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+            let read = Arguments::deserialize(deserializer)?;
+            Self::new(read.owners, read.stand_ins, read.sizes).map_err(D::Error::custom)
+        }
+    }
+}

@@ -63,6 +63,7 @@ impl<const KEY: usize> fmt::Debug for Key<KEY> {
 
 /// The keys from one key up to another.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Range<const KEY: usize> {
     /// The first key of the range.
@@ -105,4 +106,26 @@ pub(super) fn is_before(key: &[u8], end: Option<&[u8]>) -> bool {
 #[cfg_attr(not(target_pointer_width = "32"), inline)]
 pub(super) fn shared_len(one: &[u8], other: &[u8]) -> usize {
     one.iter().zip(other).take_while(|(a, b)| a == b).count()
+}
+
+/// A key has the form of a list of bytes. One that is longer than `KEY` is refused.
+#[cfg(feature = "serde")]
+mod stored {
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::Key;
+
+    impl<const KEY: usize> Serialize for Key<KEY> {
+        fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            serializer.collect_seq(self.iter())
+        }
+    }
+
+    impl<'de, const KEY: usize> Deserialize<'de> for Key<KEY> {
+        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+            let bytes = heapless::Vec::<u8, KEY>::deserialize(deserializer)?;
+            Self::new(&bytes).ok_or_else(|| D::Error::custom("the key is too long"))
+        }
+    }
 }

@@ -67,6 +67,7 @@ enum State {
 
 /// What a [`Session`] wants of its caller.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Step<'a, const KEY: usize> {
     /// Send this frame to the peer, which gives it to [`answer`](super::answer()).

@@ -117,3 +117,10 @@ impl<K: AsRef<[u8]>, E, F: FnMut(usize) -> Result<(K, u64), E>> Store for Indexe
         failure.into_iter().chain(items)
     }
 }
+
+#[cfg(feature = "defmt")]
+impl<F> defmt::Format for Indexed<F> {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Indexed {{ len: {}, .. }}", self.len);
+    }
+}

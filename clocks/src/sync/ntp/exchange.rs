@@ -192,6 +192,7 @@ pub struct Sample {
 
 /// Why an answer is not a [`Sample`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refusal {
     /// Shorter than a packet: damaged, or from somebody who speaks something else. Drop it.

@@ -22,11 +22,12 @@ pub struct Source {
 
 /// The status of a source after selection.
 #[doc(alias = "status")]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Standing {
     /// It said nothing.
+    #[default]
     Silent,
     /// A falseticker: its interval does not contain the true time, unless more sources are faulty
     /// than was assumed.
@@ -40,16 +41,19 @@ pub enum Standing {
 
 /// One estimate from several sources.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Selection<const N: usize> {
     /// The mean of the survivors. Its error reaches as far as the truth can be if no more lie than were assumed.
     pub estimate: Estimate,
     /// What became of each source, in their order.
+    #[cfg_attr(feature = "serde", serde(with = "crate::array"))]
     pub standings: [Standing; N],
 }
 
 /// Too few sources speak, or no majority of them agrees. Ask more of them, or wait for the others.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct NoAgreement;
 

@@ -7,6 +7,8 @@ use crate::State;
 
 /// A digest of all commands, in their order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Tally(u64);
 
 impl Tally {

@@ -11,6 +11,8 @@ const VALUE_BYTES: usize = size_of::<u32>();
 
 /// What every member's meter read last.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Readings([u32; MEMBERS_MAX]);
 
 impl Readings {

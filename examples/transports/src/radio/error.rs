@@ -4,6 +4,8 @@ use core::fmt;
 
 /// What went wrong; except after [`Spi`](Error::Spi) and [`WrongChip`](Error::WrongChip) the radio works on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Error<E> {
     /// The bus failed, and what the chip does is unknown: reset it.
     Spi(E),

@@ -1,0 +1,41 @@
+//! Values survive `serde`, and what a constructor refuses cannot be read.
+
+use hashring::{Maglev, Partitions, Rendezvous, Weighted, WeightedRendezvous};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// Writes a value with postcard and reads the bytes as a `T`.
+fn reread<T: DeserializeOwned>(value: &impl Serialize) -> Option<T> {
+    let mut buffer = [0; 512];
+    postcard::from_bytes(postcard::to_slice(value, &mut buffer).unwrap()).ok()
+}
+
+#[test]
+fn rendezvous_returns_unless_it_is_empty_or_has_a_node_twice() {
+    let nodes = Rendezvous::new([3_u8, 1, 2]).unwrap();
+    assert_eq!(reread(&nodes), Some(nodes));
+    assert_eq!(reread::<Rendezvous<u8, [u8; 3]>>(&[3_u8, 1, 3]), None);
+    assert_eq!(reread::<Rendezvous<u8, [u8; 0]>>(&()), None);
+}
+
+#[test]
+fn weighted_rendezvous_returns_unless_a_weight_is_zero() {
+    type Pair = WeightedRendezvous<u8, [Weighted<u8>; 2]>;
+    let nodes = |weight| [(1, 5), (2, weight)].map(|(node, weight)| Weighted { node, weight });
+    let pair = Pair::new(nodes(1)).unwrap();
+    assert_eq!(reread(&pair), Some(pair));
+    assert_eq!(reread::<Pair>(&nodes(0)), None);
+}
+
+#[test]
+fn tables_return_unless_they_are_empty() {
+    let maglev = Maglev::stored([2_u8, 1, 1, 2]).unwrap();
+    assert_eq!(reread(&maglev), Some(maglev));
+    assert_eq!(reread::<Maglev<u8, [u8; 0]>>(&()), None);
+
+    let source = Rendezvous::new([1_u8, 2, 3]).unwrap();
+    let partitions = Partitions::placed([0; 8], &source).unwrap();
+    let read: Partitions<u8, [u8; 8]> = reread(&partitions).unwrap();
+    assert_eq!(read.owners(), partitions.owners());
+    assert!(reread::<Partitions<u8, [u8; 0]>>(&()).is_none());
+}

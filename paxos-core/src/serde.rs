@@ -1,0 +1,69 @@
+//! `Deserialize` for the types that have invariants. Each refuses what its constructor or its
+//! [`Canonical`] form refuses.
+
+use clocks::{Canonical, Duration};
+use quorum::systems::ReadWrite;
+use quorum::{Member, MemberSet, System};
+use serde::de::{Error, Unexpected};
+use serde::{Deserialize, Deserializer};
+
+use crate::synod::{Memory, Vote};
+use crate::{Ballot, Config, Epoch};
+
+impl<'de> Deserialize<'de> for Epoch {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let number = u32::deserialize(deserializer)?;
+        Self::new(number).ok_or_else(|| {
+            D::Error::invalid_value(Unexpected::Unsigned(number.into()), &"an epoch below 65536")
+        })
+    }
+}
+
+impl<'de> Deserialize<'de> for Ballot {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let word = u64::deserialize(deserializer)?;
+        let mut bytes = [0; Self::LEN_MAX];
+        word.put(&mut bytes).map_err(D::Error::custom)?;
+        let ballot = Self::take(&bytes).ok().map(|(ballot, _)| ballot);
+        ballot.ok_or_else(|| D::Error::invalid_value(Unexpected::Unsigned(word), &"a ballot"))
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(rename = "Config")]
+#[serde(bound = "ReadWrite<P, A>: Deserialize<'de>")]
+struct UncheckedConfig<P, A> {
+    me: Member,
+    epoch: Epoch,
+    rule: ReadWrite<P, A>,
+    learners: MemberSet,
+    patience: Duration,
+}
+
+impl<'de, P: System, A: System> Deserialize<'de> for Config<P, A>
+where
+    ReadWrite<P, A>: Deserialize<'de>,
+{
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let read = UncheckedConfig::deserialize(deserializer)?;
+        Self::new(read.me, read.epoch, read.rule, read.learners, read.patience)
+            .map_err(D::Error::custom)
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(rename = "Memory")]
+struct UncheckedMemory<V> {
+    promised: Option<Ballot>,
+    vote: Option<Vote<V>>,
+}
+
+impl<'de, V: Deserialize<'de>> Deserialize<'de> for Memory<V> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let UncheckedMemory { promised, vote } = UncheckedMemory::deserialize(deserializer)?;
+        if vote.as_ref().map(|vote| vote.ballot) > promised {
+            return Err(D::Error::custom("the vote is above the promised ballot"));
+        }
+        Ok(Self::new(promised, vote))
+    }
+}
