@@ -27,6 +27,7 @@ mod tools;
 mod unit;
 mod upgrade;
 mod workspace;
+mod usable;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
