@@ -45,9 +45,10 @@
 //!
 //! # Features
 //!
-//! Both are off by default. For a ready-made disk, also depend on `raft-driver` with its feature
-//! `std` (`Files`) or `flash` (`Flash`).
+//! All are off by default.
 //!
+//! - `std`: the disks `raft_driver::Files` and `raft_driver::Threaded`.
+//! - `flash`: the disk `raft_driver::Flash`.
 //! - `serde`: `Serialize` and `Deserialize` for plain data types.
 //! - `defmt`: `defmt::Format`, for logging on embedded targets.
 //!
@@ -73,6 +74,6 @@ pub use pbft_core::clocks;
 pub use {pbft_core, raft_core, raft_driver};
 
 /// The examples of the README run as doctests.
-#[cfg(doctest)]
+#[cfg(all(doctest, feature = "std"))]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -226,6 +226,9 @@ fn bare_metal(context: &Context) -> Result<()> {
     for words in [&poorest[..], &all] {
         context.run(check(words).args(packages()).args(EMBEDDED))?;
     }
+    // All features of the drivers but `std`.
+    let drivers = "-p raft-driver -p pbft-driver --features flash,serde,defmt --target";
+    context.run(check(&drivers.split(' ').collect::<Vec<_>>()).arg(sysroot::CORTEX_M0))?;
     println!(
         "   {} and what boards need besides compile without alloc for {}",
         CORE_CRATES.join(", "),

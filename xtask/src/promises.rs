@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail, ensure};
 
 use crate::tools::{Context, skip};
+use crate::usable;
 use crate::workspace::{self, Package};
 
 /// The simulator re-exports modules of proof-kit, and its list has their items under its own paths.
@@ -60,8 +61,24 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
         "   {count} public items of {} libraries are as promised",
         released.len()
     );
+    usable_alone(context, &libraries)?;
     commands::check(context)?;
     examples::run(context, &libraries)
+}
+
+/// Applies the rules of [`usable`] to the descriptions that this step has made anyway.
+fn usable_alone(context: &Context, libraries: &[Package]) -> Result<()> {
+    let conformance = fs::read_to_string(context.root.join(usable::CONFORMANCE))?;
+    let mut findings = Vec::new();
+    for Package { name, folder, .. } in libraries {
+        let root = fs::read_to_string(context.root.join(folder).join("src/lib.rs"))?;
+        let is_no_std = root.lines().any(|line| line == "#![no_std]");
+        let description = serde_json::from_slice(&fs::read(description(context, name))?)?;
+        findings.extend(usable::findings(name, &description, is_no_std, &conformance));
+    }
+    ensure!(findings.is_empty(), "{}", findings.join("\n   "));
+    println!("   every library re-exports what its API mentions, and no_std ones have defmt");
+    Ok(())
 }
 
 /// The command; without arguments it is the CI step.

@@ -15,6 +15,9 @@ use serde_json::Value;
 
 use crate::source;
 
+/// The source of the crate that names each generic type.
+pub(crate) const CONFORMANCE: &str = "test-support/conformance/src/lib.rs";
+
 /// Every program can name the items of these crates.
 const STANDARD: [&str; 3] = ["core", "alloc", "std"];
 
@@ -24,8 +27,7 @@ const FACADES: [(&str, &str); 2] = [("serde_core", "serde"), ("clap_builder", "c
 /// Implementing a trait of these crates asks nothing of a program that does not use them itself.
 const OPTIONAL: [&str; 2] = ["serde", "defmt"];
 
-/// What the library `name` does against the rules. `conformance` is the text of
-/// `xtask/conformance/src/lib.rs`.
+/// What the library `name` does against the rules. `conformance` is the text of [`CONFORMANCE`].
 pub(crate) fn findings(
     name: &str,
     description: &Value,
