@@ -5,7 +5,7 @@
 //! 1. The library's root re-exports every crate whose items are in its public signatures.
 //! 2. Every type of its own that is in a public signature has a public path.
 //! 3. In a `no_std` library, every public type implements `defmt::Format`.
-//! 4. `xtask/conformance` names each of those types that is generic. The derive of `Format` makes
+//! 4. `test-support/conformance` names each of those types that is generic. The derive of `Format` makes
 //!    the type of every field a bound, so a private field without `Format` yields an impl that
 //!    compiles and applies to no type. Only a use with real arguments shows that.
 
@@ -194,7 +194,7 @@ impl<'a> Library<'a> {
             if !ids(&inner["impls"]).any(|id| self.is_format(id)) {
                 Some(format!("`{path}` has no `defmt::Format`"))
             } else if is_generic && !paths.iter().any(|path| is_listed(code, path)) {
-                Some(format!("xtask/conformance does not list `{path}<..>`"))
+                Some(format!("test-support/conformance does not list `{path}<..>`"))
             } else {
                 None
             }
@@ -371,7 +371,7 @@ mod tests {
             "my_lib::Rings<u8>,",
             "other::Plan<my_lib::Ring<u8>>,",
         ] {
-            let expected = "my-lib: xtask/conformance does not list `my_lib::Ring<..>`";
+            let expected = "my-lib: test-support/conformance does not list `my_lib::Ring<..>`";
             assert_eq!(findings("my-lib", &generic, true, unlisted), [expected]);
         }
         assert_eq!(findings("my-lib", &generic, false, ""), [""; 0]);
