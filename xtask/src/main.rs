@@ -26,8 +26,8 @@ mod sysroot;
 mod tools;
 mod unit;
 mod upgrade;
-mod workspace;
 mod usable;
+mod workspace;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};

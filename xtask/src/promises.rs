@@ -74,7 +74,12 @@ fn usable_alone(context: &Context, libraries: &[Package]) -> Result<()> {
         let root = fs::read_to_string(context.root.join(folder).join("src/lib.rs"))?;
         let is_no_std = root.lines().any(|line| line == "#![no_std]");
         let description = serde_json::from_slice(&fs::read(description(context, name))?)?;
-        findings.extend(usable::findings(name, &description, is_no_std, &conformance));
+        findings.extend(usable::findings(
+            name,
+            &description,
+            is_no_std,
+            &conformance,
+        ));
     }
     ensure!(findings.is_empty(), "{}", findings.join("\n   "));
     println!("   every library re-exports what its API mentions, and no_std ones have defmt");

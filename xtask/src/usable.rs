@@ -194,7 +194,9 @@ impl<'a> Library<'a> {
             if !ids(&inner["impls"]).any(|id| self.is_format(id)) {
                 Some(format!("`{path}` has no `defmt::Format`"))
             } else if is_generic && !paths.iter().any(|path| is_listed(code, path)) {
-                Some(format!("test-support/conformance does not list `{path}<..>`"))
+                Some(format!(
+                    "test-support/conformance does not list `{path}<..>`"
+                ))
             } else {
                 None
             }
