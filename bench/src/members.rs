@@ -4,9 +4,6 @@ pub(crate) mod alarms;
 mod cycle;
 mod foca;
 mod phi;
-#[allow(dead_code, reason = "tests of membership-core do more with it")]
-#[path = "../../membership-core/tests/properties/world.rs"]
-mod world;
 
 use crate::looped::load;
 use crate::suite::{Cell, Group, Shape};

@@ -9,7 +9,7 @@ use clocks::version::{Dot, Dotted, Knowledge, Siblings, VersionVector};
 use clocks::{Canonical, Causality, Duration, WallTime, bounded, hybrid, itc, lamport};
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 
 /// Reads `data` as stamps of one kind, and works with what can be read.
 ///

@@ -4,7 +4,7 @@ use core::num::NonZeroU32;
 
 use clocks::{Duration, Instant, Jitter, Tick32, TimerKey, TimerTable};
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 
 const TIMERS: usize = 5;
 const STEPS_MAX: usize = 200;

@@ -12,7 +12,7 @@ use coordination_core::fence::{Fence, Mark, Refused, Token};
 use coordination_core::lock::{self, Lease, Mode, Owner, Stamp, Table};
 use coordination_core::{Member, MemberSet};
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 
 const OPERATIONS_MAX: usize = 400;
 /// No machine of a few members has more to say after one call.

@@ -6,7 +6,7 @@ use raft_core::{
     Snapshot, Term, Vote, VoteReply,
 };
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 use crate::host::Host;
 
 /// The bytes that an invented message borrows.

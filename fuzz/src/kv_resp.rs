@@ -5,7 +5,7 @@
 use resp::decode::{Decoder, INLINE_LEN_MAX, Limits, ProtocolError};
 use resp::reply;
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 
 const LIMITS: Limits = Limits {
     args_max: 24,

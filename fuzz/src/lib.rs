@@ -50,11 +50,9 @@
 #[cfg(fuzzing)]
 use libfuzzer_sys as _;
 
-mod bytes;
 mod clock_stamps;
 mod clock_values;
 mod coordination_calls;
-mod driver_letters;
 mod host;
 mod invent;
 mod kv_resp;
@@ -73,11 +71,11 @@ mod time_servers;
 mod wire_decode;
 mod world;
 
-pub use bytes::Bytes;
 pub use clock_stamps::clock_stamps;
 pub use clock_values::clock_values;
 pub use coordination_calls::coordination_calls;
-pub use driver_letters::driver_letters;
+pub use harness::bytes::Bytes;
+pub use harness::driver_letters::driver_letters;
 pub use kv_resp::kv_resp;
 pub use paxos::{paxos_frames, paxos_journal, paxos_messages};
 pub use pbft_frames::pbft_frames;

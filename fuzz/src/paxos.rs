@@ -8,7 +8,7 @@ use paxos_core::{Config, Epoch, elect};
 use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 
 const MEMBERS: usize = 3;
 const WINDOW: usize = 4;

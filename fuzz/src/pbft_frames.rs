@@ -4,13 +4,10 @@
 
 use std::collections::BTreeMap;
 
+use harness::pbft_keys::{Toy, hash};
 use pbft_core::*;
 
-use self::keys::{Toy, hash};
 use crate::Bytes;
-
-#[path = "../../pbft-core/tests/keys.rs"]
-mod keys;
 
 const LIAR: u8 = 0;
 const OPERATIONS_MAX: usize = 400;

@@ -2,7 +2,7 @@
 
 use quorum::{Joint, Majority, Member, MemberSet, Outcome};
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 
 /// Compares a configuration, a vote and a commit that `data` describes with the naive ones.
 ///

@@ -8,7 +8,7 @@ use raft_core::{
     Snapshot, Standing, Term, wire,
 };
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 use crate::host::{FRAME, MEMBERS, Machine};
 
 const RECORDS_MAX: usize = 8;

@@ -10,7 +10,7 @@ use raft_core::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 
 /// Reads `data` as values of every kind, and calculates with them.
 ///

@@ -10,7 +10,7 @@ use raft_core::{
     Message, RECORD_HEADER_BYTES_MAX, Recovered, Round, Snapshot, Term,
 };
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 use crate::host::{MEMBERS, Machine, config};
 
 const OPERATIONS_MAX: usize = 300;

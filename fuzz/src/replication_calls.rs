@@ -1,15 +1,12 @@
 //! Registers, chains and causal broadcast among members that say anything, while clocks show anything.
 
-#[path = "../../replication-core/tests/laws/machines.rs"]
-mod machines;
-
 use clocks::Instant;
+use harness::replication_machines::Machine;
 use quorum::systems::Threshold;
 use replication_core::quorum_register::{Client, Replica, sloppy};
 use replication_core::{causal, chain};
 
-use self::machines::Machine;
-use crate::bytes::Bytes;
+use crate::Bytes;
 
 const OPERATIONS_MAX: usize = 400;
 /// Later than this, waiting times end with time itself.

@@ -6,7 +6,7 @@ use resilience_core::breaker::{Breaker, Permit};
 use resilience_core::client::{Attempt, Call, Client, Rules};
 use resilience_core::{Bucket, Deadline, Duration, Instant, Rate, breaker, retry};
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 
 const CALLS: usize = 3;
 const OPERATIONS_MAX: usize = 400;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use raft_core::LogIndex;
 use raft_core::session::{Outcome, Request, SessionId, Sessions};
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 
 type Table = Sessions<3, 4, 8>;
 type Larger = Sessions<4, 7, 9>;

@@ -3,7 +3,7 @@
 use clocks::{Duration, Instant};
 use membership_core::swim::{Config, Event, Swim};
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 
 const MEMBERS: usize = 3;
 const STEPS_MAX: usize = 400;

@@ -4,7 +4,7 @@ use clocks::sync::ntp::{Header, Leap, Packet, Short, Timestamp};
 use clocks::sync::synchroniser::{Config, Synchroniser};
 use clocks::{Canonical, Duration, Instant, WallTime};
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 
 const SERVERS: usize = 3;
 const STEPS_MAX: usize = 300;

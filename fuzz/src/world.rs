@@ -10,7 +10,7 @@ use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::{Body, Change, Chunk, ChunkData, Committed, LogIndex, Ready, Term, wire};
 
-use crate::bytes::Bytes;
+use crate::Bytes;
 use crate::host::{FRAME, Host, Storing, Torn};
 use crate::invent::{Parts, invent};
 

@@ -2,7 +2,6 @@
 
 mod golden;
 mod judge;
-mod keys;
 mod laws;
 mod liar;
 mod medium;
@@ -16,9 +15,8 @@ mod stories;
 mod storm;
 mod traps;
 
+use harness::pbft_keys::{Toy, hash};
 use pbft_core::{Duration, Instant, Service};
-
-use crate::keys::{Toy, hash};
 
 /// All tests share one instance of the code: up to 13 members, 4 slots, 3 clients, commands of 16 bytes.
 pub(crate) const W: usize = 4;

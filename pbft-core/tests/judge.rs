@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use harness::pbft_keys::{CHECKS_NOTHING, WEAK_HASH, digest};
 use pbft_core::{Digest, Frame, Message, Sequence, Service, View};
 use proof_kit::{Court, Event, Fault, Group, Judge, Law, Print, Random, law, own_law};
 
-use crate::keys::{CHECKS_NOTHING, WEAK_HASH, digest};
 use crate::liar::LYING_CLIENT;
 use crate::member::{Fact, HONEST_CLIENTS, Member, TOO_MANY, Wish, command};
 use crate::{Log, W};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use harness::pbft_keys::{CHECKED, Toy};
 use pbft_core::*;
 use proof_kit::Random;
 use proof_kit::random::Stream;
 
-use crate::keys::{CHECKED, Toy};
 use crate::stage::*;
 use crate::{Client, Replica, W, at, ms};
 

@@ -1,12 +1,12 @@
 //! A member that lies. It runs two copies of the honest code with one key, each for a part of the group, `[Bano21]`; it bends what
 //! they send and signs that again, `[Winter23]`; and it makes things up. It also owns a client, and it forgets everything in a crash.
 
+use harness::pbft_keys::{Toy, digest, hash};
 use pbft_core::*;
 use pbft_driver::Output;
 use proof_kit::Random;
 use proof_kit::random::Stream;
 
-use crate::keys::{Toy, digest, hash};
 use crate::medium::Medium;
 use crate::member::start;
 use crate::{Node, W};

@@ -1,11 +1,11 @@
 //! Members, liars and clients as processes of the kit. The two honest clients come after the members.
 
+use harness::pbft_keys::{self, Toy};
 use pbft_core::*;
 use pbft_driver::Output;
 use proof_kit::{Disk, Input, Out, Print, Process, Random, Seat};
 use serde::{Deserialize, Serialize};
 
-use crate::keys::Toy;
 use crate::liar::Liar;
 use crate::medium::{Journal, Medium};
 use crate::search::Script;
@@ -117,11 +117,7 @@ impl Member {
             }
             Output::Executed(sequence, request) => {
                 let parts = request.map(|it| (it.client, it.number, it.command.to_vec()));
-                out.tell(Fact::Executed(
-                    sequence,
-                    crate::keys::digest(request),
-                    parts,
-                ));
+                out.tell(Fact::Executed(sequence, pbft_keys::digest(request), parts));
             }
             Output::Refused(_) => {}
         };
@@ -327,7 +323,7 @@ impl Process for Member {
             .split(|it: char| !it.is_alphabetic())
             .next()
             .unwrap_or("");
-        let print = crate::keys::hash(0, &[packet]) as u16;
+        let print = pbft_keys::hash(0, &[packet]) as u16;
         match frame.message() {
             Message::PrePrepare { view, sequence, .. }
             | Message::Prepare { view, sequence, .. }

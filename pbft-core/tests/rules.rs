@@ -1,9 +1,9 @@
 //! Rules that only a liar puts to the test. Each test fails when its rule is taken out.
 
+use harness::pbft_keys::{Toy, digest};
 use pbft_core::*;
 
 use crate::W;
-use crate::keys::{Toy, digest};
 use crate::stage::*;
 
 const NO_CLAIMS: [[u8; 4]; W] = [[0; 4]; W];

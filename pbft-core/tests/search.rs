@@ -3,12 +3,12 @@
 //! Each frame that was ever sent may arrive at any time, so the frames that only repair losses are left out. Worlds with a view
 //! change also leave out votes that come before their proposal, and the last votes: the judge counts those when they are sent.
 
+use harness::pbft_keys::{Toy, digest};
 use pbft_core::*;
 use proof_kit::search::small::{Bounds, Timers};
 use proof_kit::{Driver, Fault, Word, run};
 
 use crate::judge::Laws;
-use crate::keys::{Toy, digest};
 use crate::liar::LYING_CLIENT;
 use crate::member::{Member, Plan, Wish};
 use crate::{Replica, W};

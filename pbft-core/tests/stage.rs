@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
+use harness::pbft_keys::{Toy, digest};
 use pbft_core::*;
 use pbft_driver::Output;
 
-use crate::keys::{Toy, digest};
 use crate::medium::Medium;
 use crate::member::start;
 use crate::{Node, Replica, at, ms};

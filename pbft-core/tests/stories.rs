@@ -1,9 +1,9 @@
 //! What users see: costs, limits, errors, and histories that storms meet too seldom.
 
+use harness::pbft_keys::{CHECKED, Toy, digest};
 use pbft_core::*;
 use pbft_driver::Failure;
 
-use crate::keys::{CHECKED, Toy, digest};
 use crate::medium::Medium;
 use crate::stage::*;
 use crate::{Client, Node, Replica, State, at, ms};

@@ -1,8 +1,8 @@
 //! Twelve mistakes that implementations of PBFT have made, or that its relatives have in their papers.
 
+use harness::pbft_keys::{CHECKED, Toy, digest};
 use pbft_core::*;
 
-use crate::keys::{CHECKED, Toy, digest};
 use crate::stage::*;
 use crate::{Replica, State, W, at};
 

@@ -4,15 +4,11 @@ use std::cell::RefCell;
 use std::ops::RangeInclusive;
 
 use embedded_storage::nor_flash::{ErrorType, NorFlash, NorFlashErrorKind, ReadNorFlash};
+use harness::pbft_keys::Toy;
 use pbft_core::{Config, Group, Instant, Message, Party, Request, Service};
 use pbft_driver::{Node, Output, Saved};
 use raft_driver::{Disk, Files, Flash};
 
-use self::keys::Toy;
-
-#[expect(dead_code, reason = "the tests of pbft-core use the rest")]
-#[path = "../../pbft-core/tests/keys.rs"]
-mod keys;
 mod stored;
 
 /// All commands, one behind the other. A snapshot of ten needs several frames.

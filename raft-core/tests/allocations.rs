@@ -1,13 +1,13 @@
 //! Nothing allocates: not a proposal, not a message, not a write, over ten thousand committed entries in a group of
 //! three whose windows and frames are arrays.
 
-#[path = "support/counting.rs"]
-mod counting;
-
 use clocks::{Duration, Instant};
-use counting::counted;
+use harness::allocator::{Counting, counted};
 use quorum::NodeId;
 use raft_core::{Change, Committed, Config, LogIndex, RECORD_HEADER_BYTES_MAX, Raft, Ready, wire};
+
+#[global_allocator]
+static ALLOCATOR: Counting = Counting;
 
 const NODES: usize = 3;
 const WINDOW: usize = 8 * 1024;

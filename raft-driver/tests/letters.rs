@@ -1,18 +1,7 @@
 //! Letters that are damaged, invented, late or doubled, between clients, crashes and time: a short form of the fuzz target
 //! `driver_letters`, with chance as its input.
 
-#[path = "../../fuzz/src/bytes.rs"]
-#[allow(
-    dead_code,
-    unreachable_pub,
-    reason = "a crate has it, for all its targets"
-)]
-mod bytes;
-#[path = "../../fuzz/src/driver_letters.rs"]
-#[allow(unreachable_pub, reason = "a crate has it")]
-mod driver_letters;
-
-use driver_letters::driver_letters;
+use harness::driver_letters::driver_letters;
 
 use crate::world::World;
 

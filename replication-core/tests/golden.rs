@@ -1,10 +1,9 @@
 //! The vectors that boards check too.
 
-#[path = "golden/vectors.rs"]
-mod vectors;
+use golden::replication::check;
 
 #[test]
 fn joins_and_frames_are_the_same_everywhere() {
-    assert_eq!(vectors::check(false), Ok(()));
-    assert!(vectors::check(true).is_err());
+    assert_eq!(check(false), Ok(()));
+    assert!(check(true).is_err());
 }

@@ -1,10 +1,9 @@
 //! The runs of a register, a chain and a broadcast that boards check too.
 
-#[path = "golden/copies.rs"]
-mod vectors;
+use golden::copies::check;
 
 #[test]
 fn registers_chains_and_broadcasts_go_in_the_same_way_everywhere() {
-    assert_eq!(vectors::check(false), Ok(()));
-    assert_eq!(vectors::check(true), Err(3));
+    assert_eq!(check(false), Ok(()));
+    assert_eq!(check(true), Err(3));
 }

@@ -1,15 +1,12 @@
 //! The laws of ARCHITECTURE.md, for the registers, the chain and causal broadcast.
 
-#[path = "laws/machines.rs"]
-mod machines;
-
+use harness::replication_machines::Machine;
 use proof_kit::random::Stream;
 use proof_kit::{Random, Word};
 use quorum::systems::Threshold;
 use replication_core::quorum_register::{Client, Replica, sloppy};
 use replication_core::{Duration, Instant, causal, chain};
 
-use self::machines::Machine;
 use crate::proof::holds;
 use crate::{causal_storm, chain_storm, quorum_register_storm};
 

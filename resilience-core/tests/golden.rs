@@ -1,10 +1,9 @@
 //! The vectors that boards check too.
 
-#[path = "golden/vectors.rs"]
-mod vectors;
+use golden::resilience::check;
 
 #[test]
 fn a_call_survives_in_the_same_way_everywhere() {
-    assert_eq!(vectors::check(false), Ok(()));
-    assert!(vectors::check(true).is_err());
+    assert_eq!(check(false), Ok(()));
+    assert!(check(true).is_err());
 }

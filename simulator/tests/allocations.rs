@@ -1,13 +1,13 @@
 //! A world that has warmed up asks for no memory: not to run, not to begin another seed, not to
 //! become a copy of another world.
 
-#[path = "../../raft-core/tests/support/counting.rs"]
-mod counting;
-
-use counting::counted;
+use harness::allocator::{Counting, counted};
 use simulator::world::stats::Count;
 use simulator::world::{Progress, Share};
 use simulator::{Options, World};
+
+#[global_allocator]
+static ALLOCATOR: Counting = Counting;
 
 /// Runs seeds one after the other until there were so many events; every now and then `fork`
 /// becomes a copy of the world and runs on beside it.

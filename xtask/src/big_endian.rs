@@ -18,16 +18,17 @@ const RUSTC: &str = "/usr/bin/rustc";
 const SOURCE: &str = "/usr/lib/rustlib/src/rust/library/core";
 const PACKAGES: [&str; 4] = ["rustc-web", "rust-web-src", "rust-web-llvm", "lld-22"];
 
-/// What has to be the same everywhere, as functions without a standard library: the bytes of values, the owners of keys, the
-/// times of calls, who gets a lock, what replicas end with.
+/// The crate with the golden vectors.
+const GOLDEN: &str = "test-support/golden";
+/// Its modules.
 const VECTORS: [&str; 7] = [
-    "clocks/tests/golden/vectors.rs",
-    "hashring/tests/golden/vectors.rs",
-    "resilience-core/tests/golden/vectors.rs",
-    "coordination-core/tests/golden/vectors.rs",
-    "pbft-core/tests/golden/vectors.rs",
-    "replication-core/tests/golden/vectors.rs",
-    "replication-core/tests/golden/copies.rs",
+    "clocks",
+    "hashring",
+    "resilience",
+    "coordination",
+    "pbft",
+    "replication",
+    "copies",
 ];
 
 const MANIFEST: &str = r#"[package]
@@ -41,8 +42,7 @@ opt-level = 0
 
 const PROGRAM: &str = r#"#![no_std]
 #![no_main]
-#[path = VECTORS]
-mod vectors;
+use golden::VECTORS as vectors;
 
 const GOOD: i32 = 42;
 const VACUOUS: i32 = 43;
@@ -71,38 +71,25 @@ fn panic(_: &core::panic::PanicInfo<'_>) -> ! {
 
 /// Builds and runs the vectors, and then once more with one of them spoiled, which has to be noticed.
 pub(crate) fn gate(context: &Context) -> Result<()> {
-    for vectors in VECTORS {
-        context.needs_file(vectors)?;
-    }
     if !Path::new(RUSTC).exists() || !Path::new(SOURCE).exists() || !tools::found("lld-22") {
         tools::debian(&PACKAGES)?;
     }
     tools::program("qemu-ppc-static", "qemu-user-static")?;
     let scratch = Scratch::new("big-endian")?;
     scratch.lock(context)?;
-    let crates = ["clocks", "hashring", "resilience-core", "coordination-core"];
-    let [clocks, hashring, resilience, coordination] = crates.map(|name| context.root.join(name));
-    let [quorum, replication] = ["quorum", "replication-core"].map(|name| context.root.join(name));
-    let pbft = context.root.join("pbft-core");
-    scratch.write(
-        "Cargo.toml",
-        &format!(
-            "{MANIFEST}[dependencies]\nhashring.path = {hashring:?}\nresilience-core.path = {resilience:?}\n\
-             coordination-core = {{ path = {coordination:?}, features = [\"lock\", \"paxos\"] }}\n\
-             quorum.path = {quorum:?}\npbft-core.path = {pbft:?}\n\
-             replication-core = {{ path = {replication:?}, features = [\"crdt\", \"reconcile\", \"quorum_register\", \"chain\", \"causal\"] }}\n\
-             clocks = {{ path = {clocks:?}, features = [{}] }}\n",
-            r#""lamport", "vector", "version", "itc", "sync""#
-        ),
-    )?;
+    let golden = context.root.join(GOLDEN);
+    let manifest = format!("{MANIFEST}[dependencies]\ngolden.path = {golden:?}\n");
+    scratch.write("Cargo.toml", &manifest)?;
     for vectors in VECTORS {
         match run(context, &scratch, vectors)? {
             Some(42) => {}
             Some(43) => {
-                bail!("a spoiled vector of {vectors} was not noticed, so the gate is vacuous")
+                bail!(
+                    "a spoiled vector of golden::{vectors} was not noticed, so the gate is vacuous"
+                )
             }
             code => bail!(
-                "{vectors} ended with {code:?} on a big-endian processor of 32 bits; 100 + n is the n-th vector"
+                "golden::{vectors} ended with {code:?} on a big-endian processor of 32 bits; 100 + n is the n-th vector"
             ),
         }
     }
@@ -111,8 +98,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
 }
 
 fn run(context: &Context, scratch: &Scratch, vectors: &str) -> Result<Option<i32>> {
-    let vectors = format!("{:?}", context.root.join(vectors));
-    scratch.write("src/main.rs", &PROGRAM.replace("VECTORS", &vectors))?;
+    scratch.write("src/main.rs", &PROGRAM.replace("VECTORS", vectors))?;
     let target = context.target.join("big-endian");
     let mut cargo = context.cargo(&[
         "build",

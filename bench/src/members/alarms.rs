@@ -6,10 +6,10 @@ use std::num::NonZeroU32;
 
 use clocks::{Duration, Instant};
 use foca::Timer;
+use harness::network::{Node, Sent, Weather, World};
 use membership_core::swim::{Config, Event, Swim};
 
 use super::foca::{Member, Name, Wants, member};
-use super::world::{Node, Sent, Weather, World};
 
 const MEMBERS: u32 = 1_000;
 const CRASHED: u32 = 500;

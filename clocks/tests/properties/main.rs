@@ -5,14 +5,6 @@ mod atomic;
 #[cfg(feature = "bounded")]
 mod bounded;
 mod canonical;
-#[cfg(all(
-    feature = "lamport",
-    feature = "vector",
-    feature = "version",
-    feature = "itc",
-    feature = "sync"
-))]
-mod golden;
 /// What happened before what, by definition: the judge of every clock.
 #[allow(dead_code, reason = "with few features few judge by it")]
 mod history;

@@ -2,7 +2,6 @@
 
 pub(crate) mod inverted;
 pub(crate) mod mild;
-mod prompt;
 pub(crate) mod queue;
 pub(crate) mod store;
 

@@ -2,6 +2,7 @@
 //! which one it is, and how many of the latest stand for all before them.
 
 use embedded_storage::nor_flash::NorFlash;
+use harness::async_flash::{Prompt, now};
 use sequential_storage::Error;
 use sequential_storage::cache::page_pointers::HeapPagePointers;
 use sequential_storage::cache::page_states::HeapPageStates;
@@ -10,7 +11,6 @@ use sequential_storage::queue::{QueueConfig, QueueStorage};
 use simulator::contract::{Failed, Refusal};
 
 use super::Backend;
-use super::prompt::{Prompt, now};
 
 /// With all that the crate caches for queues: so it reads least.
 type Everything = Cache<HeapPageStates, HeapPagePointers, Uncached>;

@@ -5,7 +5,7 @@ use raft_core::error::CampaignError;
 use raft_core::{Change, Identity, Incarnation, LogIndex};
 
 use super::{HOSTS, World};
-use crate::bytes::Bytes;
+use crate::Bytes;
 
 impl World {
     /// A command, which only a leader takes.

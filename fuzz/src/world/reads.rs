@@ -6,7 +6,7 @@ use raft_core::{LogIndex, ReadOutcome};
 use quorum::NodeId;
 
 use super::{HOSTS, World};
-use crate::bytes::Bytes;
+use crate::Bytes;
 use crate::host::Reading;
 
 /// Reads under way at a node, at most.

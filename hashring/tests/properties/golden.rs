@@ -1,14 +1,13 @@
 //! The vectors hold here; `cargo xtask big-endian` runs them where bytes stand the other way round.
 
-#[path = "../golden/vectors.rs"]
-mod vectors;
+use golden::hashring::check;
 
 #[test]
 fn vectors_hold() {
-    assert_eq!(vectors::check(false), Ok(()));
+    assert_eq!(check(false), Ok(()));
 }
 
 #[test]
 fn a_spoiled_vector_is_noticed() {
-    assert!(vectors::check(true).is_err());
+    assert!(check(true).is_err());
 }

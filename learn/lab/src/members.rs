@@ -4,9 +4,6 @@
 
 mod group;
 mod watch;
-#[allow(dead_code, reason = "tests of membership-core do more with it")]
-#[path = "../../../membership-core/tests/properties/world.rs"]
-mod world;
 
 use std::path::PathBuf;
 

@@ -5,4 +5,3 @@ mod heartbeat;
 mod phi;
 mod storm;
 mod swim;
-mod world;

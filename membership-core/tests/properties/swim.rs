@@ -7,9 +7,8 @@ mod traps;
 mod wire;
 
 use clocks::{Duration, Instant};
+use harness::network::{Node, Sent, Weather, World};
 use membership_core::swim::{Config, Event, Swim};
-
-use crate::world::{Node, Sent, Weather, World};
 
 /// What a packet holds here, as on most networks.
 pub(super) const PACKET: usize = 1_400;

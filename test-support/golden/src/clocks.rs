@@ -1,12 +1,9 @@
 //! Values of every kind and the bytes that they have, on every processor.
-//!
-//! No standard library, so that the same file runs as a test here, on a microcontroller, and on a processor that stores its
-//! highest byte first with 32 bits (`cargo xtask big-endian`).
 
 use clocks::{Canonical, WallTime, bounded, hybrid, itc, lamport, sync, vector, version};
 
 /// The number of the first value whose bytes are others, from 1 on. With `spoiled` the last one cannot hold.
-pub(crate) fn check(spoiled: bool) -> Result<(), i32> {
+pub fn check(spoiled: bool) -> Result<(), i32> {
     let vectors: [fn() -> bool; 16] = [
         wall_time,
         lamport_stamp,

@@ -1,6 +1,4 @@
 //! Who gets which lock, and how payments end, on every processor.
-//!
-//! No standard library, so that the same file runs as a test here and on a microcontroller.
 
 use coordination_core::commit::{
     Coordinator, Decision, Participant, Parties, Presumption, Transaction, Vote, paxos,
@@ -13,7 +11,7 @@ use coordination_core::{Duration, Instant, Member, MemberSet};
 const EXPECTED: [u64; 5] = [207, 11_697_956_269_031_822_694, 11, 5, 55];
 
 /// Whether all is as it always is, or which figure is another one. With `spoiled` the last one cannot hold.
-pub(crate) fn check(spoiled: bool) -> Result<(), i32> {
+pub fn check(spoiled: bool) -> Result<(), i32> {
     let ((grants, times), (commits, messages)) = (locks(), payments());
     let found = [
         grants,

@@ -1,6 +1,4 @@
 //! How a register, a chain and a causal broadcast go over a lossy network, on every processor.
-//!
-//! No standard library, so that the same file runs as a test here and on a microcontroller.
 
 use quorum::systems::Sizes;
 use replication_core::causal::Broadcast;
@@ -18,7 +16,7 @@ const PATIENCE: Duration = Duration::from_millis(4);
 const ROUNDS: u32 = 200;
 
 /// Whether all is as it always is, or which of the three differs. With `spoiled` the last one cannot hold.
-pub(crate) fn check(spoiled: bool) -> Result<(), i32> {
+pub fn check(spoiled: bool) -> Result<(), i32> {
     let runs = [register, chain, causal];
     for (number, (run, expected)) in (1..).zip(runs.iter().zip(EXPECTED)) {
         let mut world = World::default();

@@ -1,7 +1,4 @@
 //! What every processor has to answer.
-//!
-//! No standard library, so that the same files run as a test here, on a microcontroller, and on a processor that stores its
-//! highest byte first with 32 bits (`cargo xtask big-endian`).
 
 mod anchor;
 mod balance;
@@ -17,7 +14,7 @@ mod replicas;
 mod ring;
 
 /// The number of the first module whose answers are others, from 1 on. With `spoiled` the last one cannot hold.
-pub(crate) fn check(spoiled: bool) -> Result<(), i32> {
+pub fn check(spoiled: bool) -> Result<(), i32> {
     let vectors: [fn() -> bool; 12] = [
         hash::hold,
         ring::hold,

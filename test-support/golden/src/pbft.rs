@@ -1,6 +1,4 @@
 //! What one member of four sends and stores while its primary lies, on every processor.
-//!
-//! No standard library, so that the same file runs as a test here and on a microcontroller.
 
 use pbft_core::*;
 
@@ -12,7 +10,7 @@ const NOW: Instant = Instant::ZERO;
 type Member = Replica<StandIn, 1, 2, 1, 4>;
 
 /// Whether all is as it always is, or which figure is another one. With `spoiled` the last one cannot hold.
-pub(crate) fn check(spoiled: bool) -> Result<(), i32> {
+pub fn check(spoiled: bool) -> Result<(), i32> {
     let mut found = story().ok_or(9)?;
     found[3] ^= u64::from(spoiled);
     let wrong = (1..)

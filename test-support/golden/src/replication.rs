@@ -1,6 +1,4 @@
 //! What replicas end with, and which bytes reconciliation sends, on every processor.
-//!
-//! No standard library, so that the same file runs as a test here and on a microcontroller.
 
 use core::convert::Infallible;
 
@@ -18,7 +16,7 @@ const EXPECTED: [u64; 5] = [
 ];
 
 /// Whether all is as it always is, or which figure is another one. With `spoiled` the last one cannot hold.
-pub(crate) fn check(spoiled: bool) -> Result<(), i32> {
+pub fn check(spoiled: bool) -> Result<(), i32> {
     let (keys, frames) = reconcile(flash(7), flash(11));
     let (leaves, tree_frames) = reconcile(&tree(7), &tree(11));
     let found = [

@@ -1,6 +1,4 @@
 //! When a client calls a service that is down for a while, to the microsecond, on every processor.
-//!
-//! No standard library, so that the same file runs as a test here and on a microcontroller.
 
 use resilience_core::client::{Client, NoAnswer, Rules};
 use resilience_core::{Deadline, Duration, Instant, Rate};
@@ -17,7 +15,7 @@ const SEED: u64 = 4_711;
 const EXPECTED: (u32, u32, u64) = (19, 28, 4_828_592_098_400_579_482);
 
 /// Whether 40 calls go as they always do, or which figure is another one. With `spoiled` the last one cannot hold.
-pub(crate) fn check(spoiled: bool) -> Result<(), i32> {
+pub fn check(spoiled: bool) -> Result<(), i32> {
     let (open, attempts, times) = run();
     let (known_open, known_attempts, known_times) = EXPECTED;
     if open != known_open {

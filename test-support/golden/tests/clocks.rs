@@ -1,10 +1,12 @@
-//! The bytes that the documentation and other processors are held against.
+//! The golden vectors of `clocks` hold on the host.
+//!
+//! This test is not in `clocks`, because a dev-dependency on the vectors would switch on features
+//! of that crate, which is also tested without them.
 
-#[path = "../golden/vectors.rs"]
-mod vectors;
+use golden::clocks::check;
 
 #[test]
 fn bytes_are_those_of_every_processor() {
-    assert_eq!(vectors::check(false), Ok(()));
-    assert_eq!(vectors::check(true), Err(0));
+    assert_eq!(check(false), Ok(()));
+    assert_eq!(check(true), Err(0));
 }

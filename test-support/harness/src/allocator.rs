@@ -1,4 +1,4 @@
-//! A global allocator that counts what each thread asks for; the allocation tests of several crates use this file.
+//! A global allocator that counts the calls of each thread.
 // The one place where the tests need it.
 #![allow(unsafe_code)]
 
@@ -9,14 +9,12 @@ thread_local! {
     static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Counts, and leaves the work to the system.
-struct Counting;
-
-#[global_allocator]
-static ALLOCATOR: Counting = Counting;
+/// Counts, and leaves the work to the system. A test program installs it with
+/// `#[global_allocator]`; this crate must not, because other programs link it too.
+pub struct Counting;
 
 /// How often this thread has asked for memory or given it back.
-pub(crate) fn counted() -> u64 {
+pub fn counted() -> u64 {
     ALLOCATIONS.with(Cell::get)
 }
 

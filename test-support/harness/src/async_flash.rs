@@ -1,4 +1,4 @@
-//! `sequential-storage` could wait for its flash, and here it need not. The firmware `journals` uses this too.
+//! A blocking NOR flash behind the async interface that `sequential-storage` needs.
 
 use core::pin::pin;
 use core::task::{Context, Poll, Waker};
@@ -7,7 +7,7 @@ use embedded_storage::nor_flash::{ErrorType, NorFlash};
 use embedded_storage_async::nor_flash as eventual;
 
 /// A flash that answers at once.
-pub(crate) struct Prompt<F>(pub(crate) F);
+pub struct Prompt<F>(pub F);
 
 impl<F: ErrorType> ErrorType for Prompt<F> {
     type Error = F::Error;
@@ -39,7 +39,7 @@ impl<F: NorFlash> eventual::NorFlash for Prompt<F> {
 }
 
 /// What a prompt flash makes of a future.
-pub(crate) fn now<T>(future: impl Future<Output = T>) -> T {
+pub fn now<T>(future: impl Future<Output = T>) -> T {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(value) => value,
         Poll::Pending => panic!("nothing here waits"),

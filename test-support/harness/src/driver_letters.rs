@@ -1,6 +1,7 @@
 //! Nodes of `raft-driver` under letters of all kinds, clients, slow disks, crashes and time.
 //!
-//! A test of that crate plays the same with chance as its input.
+//! The fuzz target `driver_letters` runs this, and so does a test of `raft-driver`, with seeded
+//! random input.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -11,7 +12,7 @@ use raft_driver::{
     Place, Ready, Sink, Snapshot, Source, State, Stored,
 };
 
-use super::bytes::Bytes;
+use crate::bytes::Bytes;
 
 const NODES: usize = 4;
 /// The last node is no seed, and is let in.

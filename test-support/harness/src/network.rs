@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BinaryHeap};
 use clocks::{Duration, Instant, Jitter};
 
 /// Frames to send, each with the number of its receiver.
-pub(crate) type Sent = Vec<(usize, Vec<u8>)>;
+pub type Sent = Vec<(usize, Vec<u8>)>;
 
 /// What lives in such a world, with its driver.
-pub(crate) trait Node {
+pub trait Node {
     /// A frame arrived.
     fn hear(&mut self, now: Instant, from: usize, frame: &[u8], sent: &mut Sent);
     /// The time that it waited for has come.
@@ -20,11 +20,11 @@ pub(crate) trait Node {
 
 /// What the network does to frames.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Weather {
+pub struct Weather {
     /// Of a thousand frames so many are lost.
-    pub(crate) lost: u64,
+    pub lost: u64,
     /// Frames take between so much and so much.
-    pub(crate) delay: [Duration; 2],
+    pub delay: [Duration; 2],
 }
 
 /// At the same time whoever wakes looks at its timers before it reads what came meanwhile: that is the harder order.
@@ -38,13 +38,16 @@ enum Due {
     },
 }
 
-pub(crate) struct World<N> {
-    pub(crate) now: Instant,
+/// A simulated cluster: its nodes, the frames in flight and the clock.
+pub struct World<N> {
+    /// The simulated time.
+    pub now: Instant,
     /// `None`: it has crashed.
-    pub(crate) nodes: Vec<Option<N>>,
-    pub(crate) weather: Weather,
+    pub nodes: Vec<Option<N>>,
+    /// The loss and delay of frames that are sent from now on.
+    pub weather: Weather,
     /// Frames pass only between nodes of one side.
-    pub(crate) sides: Vec<u8>,
+    pub sides: Vec<u8>,
     /// Until when each is suspended.
     suspended: Vec<Instant>,
     alarms: Vec<Option<Instant>>,
@@ -52,11 +55,12 @@ pub(crate) struct World<N> {
     count: u64,
     chance: Jitter,
     /// Frames that were sent, and their bytes.
-    pub(crate) frames: (u64, u64),
+    pub frames: (u64, u64),
 }
 
 impl<N: Node> World<N> {
-    pub(crate) fn new(nodes: Vec<N>, weather: Weather, seed: u64) -> Self {
+    /// A connected cluster at time zero. The seed decides every loss and delay.
+    pub fn new(nodes: Vec<N>, weather: Weather, seed: u64) -> Self {
         let len = nodes.len();
         World {
             now: Instant::ZERO,
@@ -73,7 +77,7 @@ impl<N: Node> World<N> {
     }
 
     /// Something is done with a node, and its frames go out.
-    pub(crate) fn tend(&mut self, who: usize, act: impl FnOnce(&mut N, Instant, &mut Sent)) {
+    pub fn tend(&mut self, who: usize, act: impl FnOnce(&mut N, Instant, &mut Sent)) {
         let Some(node) = &mut self.nodes[who] else {
             return;
         };
@@ -111,7 +115,7 @@ impl<N: Node> World<N> {
     }
 
     /// Lets time pass.
-    pub(crate) fn run(&mut self, time: Duration) {
+    pub fn run(&mut self, time: Duration) {
         let end = self.now.saturating_add(time);
         while let Some(Reverse((at, due, _))) = self.due.pop() {
             if at > end {
@@ -142,21 +146,24 @@ impl<N: Node> World<N> {
         self.now = end;
     }
 
-    pub(crate) fn suspend(&mut self, who: usize, time: Duration) {
+    /// Pauses a node. Its frames and timers wait until the time has passed.
+    pub fn suspend(&mut self, who: usize, time: Duration) {
         self.suspended[who] = self.now.saturating_add(time);
     }
 
-    pub(crate) fn crash(&mut self, who: usize) {
+    /// Drops a node and its timer.
+    pub fn crash(&mut self, who: usize) {
         self.nodes[who] = None;
         self.alarms[who] = None;
     }
 
-    pub(crate) fn start(&mut self, who: usize, node: N) {
+    /// Puts a node in the slot `who`, as after a restart.
+    pub fn start(&mut self, who: usize, node: N) {
         self.nodes[who] = Some(node);
     }
 
     /// Those that are up.
-    pub(crate) fn up(&self) -> BTreeMap<usize, &N> {
+    pub fn up(&self) -> BTreeMap<usize, &N> {
         let nodes = self.nodes.iter().enumerate();
         nodes
             .filter_map(|(who, node)| Some((who, node.as_ref()?)))

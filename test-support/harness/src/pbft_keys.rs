@@ -3,7 +3,7 @@
 use pbft_core::*;
 
 /// A hash of 64 bits that is good enough where nobody looks for collisions.
-pub(crate) fn hash(seed: u64, parts: &[&[u8]]) -> u64 {
+pub fn hash(seed: u64, parts: &[&[u8]]) -> u64 {
     let mix = |sum: u64, word: u64| {
         let wide = u128::from(sum ^ word ^ 0x243f_6a88_85a3_08d3) * 0x9e37_79b9_7f4a_7c15;
         (wide >> 64) as u64 ^ wide as u64
@@ -35,25 +35,27 @@ fn number(party: Party) -> u64 {
 }
 
 /// Seeded fault: every signature is taken for right.
-pub(crate) const CHECKS_NOTHING: &str = "checks-no-signature";
+pub const CHECKS_NOTHING: &str = "checks-no-signature";
 /// Seeded fault: all snapshots have one digest.
-pub(crate) const WEAK_HASH: &str = "snapshots-collide";
+pub const WEAK_HASH: &str = "snapshots-collide";
 
 thread_local! {
     /// Signatures that this thread has checked.
-    pub(crate) static CHECKED: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+    pub static CHECKED: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
 }
 
 /// The keys of one party.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Toy {
-    pub(crate) me: Party,
+pub struct Toy {
+    /// The party that signs with these keys.
+    pub me: Party,
     checks_nothing: bool,
     has_weak_hash: bool,
 }
 
 impl Toy {
-    pub(crate) fn new(me: Party, fault: &str) -> Toy {
+    /// Keys with the seeded fault [`CHECKS_NOTHING`] or [`WEAK_HASH`]. Any other name means none.
+    pub fn new(me: Party, fault: &str) -> Toy {
         Toy {
             me,
             checks_nothing: fault == CHECKS_NOTHING,
@@ -61,29 +63,34 @@ impl Toy {
         }
     }
 
-    pub(crate) fn member(me: u8) -> Toy {
+    /// The keys of a member, without a fault.
+    pub fn member(me: u8) -> Toy {
         Toy::new(Party::Member(me), "")
     }
 
-    pub(crate) fn client(me: u16) -> Toy {
+    /// The keys of a client, without a fault.
+    pub fn client(me: u16) -> Toy {
         Toy::new(Party::Client(me), "")
     }
 
-    pub(crate) fn frame(&self, group: Group, to: Party, message: &Message<'_>) -> Vec<u8> {
+    /// Encodes and authenticates a message of this party.
+    pub fn frame(&self, group: Group, to: Party, message: &Message<'_>) -> Vec<u8> {
         let mut buffer = [0; 2_048];
         Frame::encode(group, self, (self.me, to), message, &mut buffer)
             .unwrap()
             .to_vec()
     }
 
-    pub(crate) fn vote(&self, group: Group, statement: Statement) -> Vote {
+    /// This party's signature of a statement.
+    pub fn vote(&self, group: Group, statement: Statement) -> Vote {
         Vote {
             signer: number(self.me) as u8,
             signature: statement.sign(group, self),
         }
     }
 
-    pub(crate) fn prepare(
+    /// A signed prepare message.
+    pub fn prepare(
         &self,
         group: Group,
         view: View,
@@ -99,7 +106,8 @@ impl Toy {
         }
     }
 
-    pub(crate) fn pre_prepare<'a>(
+    /// A signed pre-prepare message.
+    pub fn pre_prepare<'a>(
         &self,
         group: Group,
         (view, sequence): (View, Sequence),
@@ -116,7 +124,8 @@ impl Toy {
         }
     }
 
-    pub(crate) fn change<'a>(
+    /// A signed view change.
+    pub fn change<'a>(
         &self,
         group: Group,
         view: View,
@@ -140,7 +149,8 @@ impl Toy {
     }
 }
 
-pub(crate) fn digest(request: Option<Request<'_>>) -> Digest {
+/// The digest of a request, or of the null request.
+pub fn digest(request: Option<Request<'_>>) -> Digest {
     Request::digest(request.as_ref(), &Toy::member(0))
 }
 

@@ -6,17 +6,18 @@ use quorum::NodeId;
 use raft_core::{Config, GroupId, Raft};
 
 /// Members of the group.
-pub(crate) const NODES: usize = 3;
+pub const NODES: usize = 3;
 /// Bytes of the log window of each node.
-pub(crate) const WINDOW_BYTES: usize = 1024;
+pub const WINDOW_BYTES: usize = 1024;
 /// As long as a frame of a small radio.
-pub(crate) const FRAME_BYTES: usize = 127;
+pub const FRAME_BYTES: usize = 127;
 
 const TOO_SMALL: &str = "a window is too small";
 
 /// The members, empty until they are made where they stay: moved around, they would need the stack several times.
-pub(crate) type Nodes<'a> = Vec<Node<'a>, NODES>;
-pub(crate) type Node<'a> = Raft<&'a mut [u8], NODES>;
+pub type Nodes<'a> = Vec<Node<'a>, NODES>;
+/// One member, with a borrowed log window.
+pub type Node<'a> = Raft<&'a mut [u8], NODES>;
 
 /// Makes one founder and two that wait to be let in. Each is made in a call of its own: a node on its way to its place
 /// stands on the stack several times, and two kinds of it in one call twice as often.
@@ -24,7 +25,7 @@ pub(crate) type Node<'a> = Raft<&'a mut [u8], NODES>;
 /// # Errors
 ///
 /// Settings that contradict each other, or a window that is too small.
-pub(crate) fn make<'a>(
+pub fn make<'a>(
     nodes: &mut Nodes<'a>,
     windows: &'a mut [[u8; WINDOW_BYTES]; NODES],
 ) -> Result<(), &'static str> {

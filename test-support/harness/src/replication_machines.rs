@@ -1,6 +1,6 @@
-//! The machines of this crate behind one interface, and anything that can happen to them, read from bytes.
+//! The machines of `replication-core` behind one interface, and anything that can happen to them, read from bytes.
 //!
-//! The laws and the fuzz target `replication_calls` share this file.
+//! The invariant tests of that crate and the fuzz target `replication_calls` use them.
 
 use std::fmt::Debug;
 use std::iter::from_fn;
@@ -15,14 +15,17 @@ const SIZES: Sizes = Sizes { read: 2, write: 2 };
 const ME: Member = Member::new(1).unwrap();
 
 /// A machine of a group of four.
-pub(crate) trait Machine: Clone + PartialEq + Debug {
+pub trait Machine: Clone + PartialEq + Debug {
     /// The most messages that its documentation lets it owe.
     const MESSAGES_MAX: usize;
 
+    /// The machine in its initial state.
     fn new() -> Self;
     /// Reads arguments from the bytes and makes the call that `choice` names. `None`: they were no arguments. False: it refused.
     fn call(&mut self, now: Instant, choice: u8, bytes: &[u8]) -> Option<bool>;
+    /// Fires its timer.
     fn ring(&mut self, now: Instant);
+    /// When its timer is due.
     fn timeout(&self) -> Option<Instant>;
     /// Does all that it wants, and returns its messages in words.
     fn drain(&mut self, now: Instant) -> Vec<String>;

@@ -19,12 +19,13 @@ use crate::tools::{Context, Scratch};
 const FIRMWARE_CRATES: [&str; 2] = ["board", "instructions"];
 
 /// The drivers, a journal, and what their tests need: cargo looks for that too.
-const DRIVER: [&str; 5] = [
+const DRIVER: [&str; 6] = [
     "raft-driver",
     "pbft-driver",
     "flashlog",
     "simulator",
     "proof-kit",
+    "test-support",
 ];
 
 /// A workspace with links to the crates, and what else is written into it.

@@ -49,6 +49,10 @@ const LEFT_OUT: [&str; 3] = ["fuzz/", "examples/firmware/", ".ci/"];
 /// Test programs that look at types and threads, not at the protocol.
 const TESTS_LEFT_OUT: [&str; 2] = ["ui-", "loom_"];
 
+/// Core crates that have no mutants, and whose tests all need features. Their dev-dependencies
+/// switch those features on, so their tests would run for every mutant.
+const CRATES_LEFT_OUT: [&str; 2] = ["coordination-core", "replication-core"];
+
 /// The copy.
 pub(crate) struct Copy {
     home: PathBuf,
@@ -98,7 +102,7 @@ impl Copy {
             if is_in("src") {
                 protocol.push(bytes.clone());
             }
-            if is_in("tests") {
+            if is_in("tests") || path.starts_with("test-support/") {
                 tests.push(bytes.clone());
             }
             let owner = crates
@@ -232,7 +236,10 @@ impl Copy {
     /// Builds the tests of the core crates, and names their programs.
     pub(crate) fn tests(&self) -> Result<Vec<PathBuf>> {
         let mut cargo = self.cargo(&["test", "--release", "--no-run", "--lib", "--tests"]);
-        cargo.args(CORE_CRATES.into_iter().flat_map(|name| ["-p", name]));
+        let crates = CORE_CRATES
+            .into_iter()
+            .filter(|name| !CRATES_LEFT_OUT.contains(name));
+        cargo.args(crates.flat_map(|name| ["-p", name]));
         let (success, output) = tools::capture(&mut cargo)?;
         ensure!(success, "the tests of the copy do not build:\n{output}");
         let programs = output

@@ -7,9 +7,8 @@
 
 use board::Counter;
 use clocks::Instant;
+use harness::raft_group::{self, FRAME_BYTES, NODES, Node, Nodes, WINDOW_BYTES};
 use raft_core::{Change, Committed, Ready};
-
-use crate::members::{self, FRAME_BYTES, NODES, Node, Nodes, WINDOW_BYTES};
 
 const ENTRY: [u8; 16] = *b"valve 3 set 0.75";
 /// Entries before the one that counts, so that it finds things as they always are.
@@ -54,7 +53,7 @@ struct Group<'a, 'b> {
 pub(crate) fn report(counter: &Counter) -> Result<(), &'static str> {
     let mut windows = [[0; WINDOW_BYTES]; NODES];
     let mut nodes = Nodes::new();
-    members::make(&mut nodes, &mut windows)?;
+    raft_group::make(&mut nodes, &mut windows)?;
     let mut group = Group {
         counter,
         nodes: &mut nodes,

@@ -10,8 +10,6 @@
 
 mod calls;
 mod group;
-#[path = "../../suite/src/members.rs"]
-mod members;
 mod register;
 
 use board::Counter;

@@ -5,10 +5,9 @@
 //! fit and work on the processor, not that they survive a power cut.
 
 use clocks::Instant;
+use harness::raft_group::{self, FRAME_BYTES, NODES, Node, Nodes, WINDOW_BYTES};
 use quorum::NodeId;
 use raft_core::{Change, Committed, EntryId, Raft, Ready, Standing};
-
-use crate::members::{self, FRAME_BYTES, NODES, Node, Nodes, WINDOW_BYTES};
 
 /// Many times what the run takes: reached only if the group makes no progress.
 const STEPS_MAX: usize = 10_000;
@@ -31,7 +30,7 @@ struct Group<'a, 'b> {
 pub(crate) fn run() -> Result<(), &'static str> {
     let mut windows = [[0; WINDOW_BYTES]; NODES];
     let mut nodes = Nodes::new();
-    members::make(&mut nodes, &mut windows)?;
+    raft_group::make(&mut nodes, &mut windows)?;
     let mut group = Group {
         nodes: &mut nodes,
         now: Instant::ZERO,

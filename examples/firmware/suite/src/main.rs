@@ -5,24 +5,9 @@
 #![no_std]
 #![no_main]
 
-#[path = "../../../../resilience-core/tests/golden/vectors.rs"]
-mod call_vectors;
-#[path = "../../../../clocks/tests/golden/vectors.rs"]
-mod clock_vectors;
-#[path = "../../../../coordination-core/tests/golden/vectors.rs"]
-mod coordination_vectors;
-#[path = "../../../../replication-core/tests/golden/copies.rs"]
-mod copy_vectors;
 mod group;
-#[path = "../../../../hashring/tests/golden/vectors.rs"]
-mod key_vectors;
-#[path = "../../../../pbft-core/tests/golden/vectors.rs"]
-mod liar_vectors;
-mod members;
 mod presence;
 mod register;
-#[path = "../../../../replication-core/tests/golden/vectors.rs"]
-mod replica_vectors;
 mod rules;
 
 /// What a chapter shows, and how it goes.
@@ -32,7 +17,7 @@ const CHAPTERS: [Chapter; 11] = [
     ("raft-core: three nodes lose a leader and agree", group::run),
     ("paxos-core: three members count together", register::run),
     ("pbft-core: a member exposes and replaces a liar", || {
-        hold(liar_vectors::check)
+        hold(golden::pbft::check)
     }),
     (
         "membership-core: three devices notice that one is silent",
@@ -40,26 +25,26 @@ const CHAPTERS: [Chapter; 11] = [
     ),
     ("quorum: rules decide as in the books", rules::run),
     ("clocks: bytes as on every processor", || {
-        hold(clock_vectors::check)
+        hold(golden::clocks::check)
     }),
     ("hashring: owners as on every processor", || {
-        hold(key_vectors::check)
+        hold(golden::hashring::check)
     }),
     (
         "resilience-core: calls survive as on every processor",
-        || hold(call_vectors::check),
+        || hold(golden::resilience::check),
     ),
     (
         "coordination-core: locks and payments as on every processor",
-        || hold(coordination_vectors::check),
+        || hold(golden::coordination::check),
     ),
     (
         "replication-core: joins and frames as on every processor",
-        || hold(replica_vectors::check),
+        || hold(golden::replication::check),
     ),
     (
         "replication-core: registers, chains, broadcasts as everywhere",
-        || hold(copy_vectors::check),
+        || hold(golden::copies::check),
     ),
 ];
 

@@ -1,12 +1,11 @@
 //! A group that watches itself by gossip.
 
 use anyhow::{Result, ensure};
+use harness::network::{Node, Sent, Weather, World};
 use membership_core::swim::{Config, Event, Swim};
 use membership_core::{Duration, Instant};
 
 use crate::report::say;
-
-use super::world::{Node, Sent, Weather, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PACKET: usize = 1_400;

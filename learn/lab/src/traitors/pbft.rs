@@ -2,18 +2,13 @@
 
 use std::collections::VecDeque;
 
+use harness::pbft_keys::{Toy, digest};
 use pbft_core::{
     Admit, Committed, Config, Duration, Frame, Group, Instant, Message, Party, Replica, Request,
 };
 
-use self::keys::{Toy, digest};
 use super::camp::{ATTACK, Camp, Outcome, RETREAT};
 use super::picture::Picture;
-
-/// Checksums in the place of signatures. The traitors use only their own.
-#[expect(dead_code, reason = "the tests of pbft-core use the rest")]
-#[path = "../../../../pbft-core/tests/keys.rs"]
-mod keys;
 
 type General = Replica<Toy, 4, 4, 1, 8>;
 

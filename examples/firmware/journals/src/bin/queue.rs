@@ -2,12 +2,9 @@
 #![no_std]
 #![no_main]
 
-#[path = "../../../../../flashlog/tests/backend/prompt.rs"]
-mod prompt;
-
 use board::flash::Flash;
 use embedded_storage::nor_flash::{NorFlash, ReadNorFlash};
-use prompt::{Prompt, now};
+use harness::async_flash::{Prompt, now};
 use sequential_storage::cache::{Cache, CacheImpl};
 use sequential_storage::queue::{QueueConfig, QueueStorage};
 

@@ -1,0 +1,21 @@
+//! Test code that several crates share: tests, fuzz targets, benchmarks, the lab and the firmware.
+//!
+//! Each module but [`bytes`] has a feature of its name. `async-flash` and `raft-group` are
+//! `no_std`; the other features need the standard library.
+#![cfg_attr(not(feature = "std"), no_std)]
+
+#[cfg(feature = "allocator")]
+pub mod allocator;
+#[cfg(feature = "async-flash")]
+pub mod async_flash;
+pub mod bytes;
+#[cfg(feature = "driver-letters")]
+pub mod driver_letters;
+#[cfg(feature = "network")]
+pub mod network;
+#[cfg(feature = "pbft-keys")]
+pub mod pbft_keys;
+#[cfg(feature = "raft-group")]
+pub mod raft_group;
+#[cfg(feature = "replication-machines")]
+pub mod replication_machines;
