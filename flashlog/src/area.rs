@@ -35,6 +35,10 @@ pub(crate) struct Area {
     pub(crate) len: usize,
 }
 
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "offsets and lengths lie within the flash, whose addresses have 32 bits"
+)]
 impl Area {
     /// Its number, if either copy can be read.
     pub(crate) fn number<F: NorFlash>(self, flash: &mut F) -> Result<Option<u32>, F::Error> {

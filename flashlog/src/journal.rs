@@ -216,6 +216,10 @@ impl<F: NorFlash> Journal<F> {
         &mut self.flash
     }
 
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "the addresses of a flash have 32 bits"
+    )]
     fn area(&self, place: u32) -> Area {
         let len = self.flash.capacity() / AREAS as usize / F::ERASE_SIZE * F::ERASE_SIZE;
         Area {

@@ -4,36 +4,16 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::gates::{self, CORE_CRATES};
-use crate::museum::hash;
-use crate::tools::{self, Context, Scratch};
+use crate::gates;
+use crate::tools::{Context, Scratch};
 use crate::unit;
 
-/// What the core crates must not do outside their tests: panic, or convert a number to a type that may not hold it.
-/// An exception is `#[expect(clippy::name, reason = "...")]` where it stands.
-const CORE_LINTS: [&str; 11] = [
-    "clippy::allow_attributes_without_reason",
-    "clippy::cast_possible_truncation",
-    "clippy::cast_possible_wrap",
-    "clippy::cast_sign_loss",
-    "clippy::expect_used",
-    "clippy::float_arithmetic",
-    "clippy::indexing_slicing",
-    "clippy::panic",
-    "clippy::string_slice",
-    "clippy::unreachable",
-    "clippy::unwrap_used",
+/// The environment that `cargo clippy -- -Dwarnings` gives to `cargo check`. With it `cargo doc`
+/// finds the crates already checked.
+const CLIPPY: [(&str, &str); 2] = [
+    ("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"),
+    ("CLIPPY_ARGS", "-Dwarnings"),
 ];
-
-/// Stands before the compiler, as `cargo clippy` has it. That can only give the same lints to all crates.
-const CLIPPY: &str = r#"#!/usr/bin/env bash
-more=
-case "$CARGO_PKG_NAME $*" in
-  *" --test "*) ;;
-  LIBRARIES) more="LINTS" ;;
-esac
-exec clippy-driver "$@" -Dwarnings $more
-"#;
 
 /// Gives all warnings, and writes no pages. The variable is for rustdoc alone: cargo would build much anew because of it.
 const RUSTDOC: &str =
@@ -41,11 +21,11 @@ const RUSTDOC: &str =
 
 pub(crate) fn clippy(context: &Context) -> Result<()> {
     let check = |words: &[&str]| cargo(context, &[&["check"], words].concat());
-    context.run(&mut check(&["--all-targets", "--all-features"])?)?;
-    context.run(&mut check(&["-p", "conformance"])?)?;
+    context.run(&mut check(&["--all-targets", "--all-features"]))?;
+    context.run(&mut check(&["-p", "conformance"]))?;
     // With their default features; all others but the core crates would be the same once more.
-    context.run(&mut check(&["--lib", "-p", "raft-driver", "-p", "device"])?)?;
-    context.run(check(&["--lib", "--no-default-features"])?.args(gates::packages()))
+    context.run(&mut check(&["--lib", "-p", "raft-driver", "-p", "device"]))?;
+    context.run(check(&["--lib", "--no-default-features"]).args(gates::packages()))
 }
 
 /// With private items: what is wrong without them is a warning with them too.
@@ -54,7 +34,7 @@ pub(crate) fn doc(context: &Context) -> Result<()> {
     let rustdoc = scratch.script("rustdoc", RUSTDOC)?;
     // Apart, because a program may have the name of its library. With an example, cargo takes the features of `--all-targets`.
     for targets in ["--bins", "--lib"] {
-        let mut cargo = cargo(context, &["doc", "--no-deps", "--all-features", targets])?;
+        let mut cargo = cargo(context, &["doc", "--no-deps", "--all-features", targets]);
         cargo.args(["--document-private-items", "--example", unit::SMALL_EXAMPLE]);
         cargo.env("RUSTDOC", &rustdoc);
         context.run(cargo.env("RUSTDOCFLAGS", "-D warnings"))?;
@@ -63,58 +43,33 @@ pub(crate) fn doc(context: &Context) -> Result<()> {
 }
 
 /// `cargo` that has clippy check the crates of the workspace.
-fn cargo(context: &Context, words: &[&str]) -> Result<Command> {
-    // Cargo keeps what it has checked under the path of the script, so other lints need another name.
-    let script = script();
-    let path = context.target.join(format!("clippy-{:x}", hash([&script])));
-    if !path.exists() {
-        tools::script(&path, &script)?;
-    }
+fn cargo(context: &Context, words: &[&str]) -> Command {
     let mut cargo = context.cargo(words);
-    cargo.env("RUSTC_WORKSPACE_WRAPPER", path);
-    Ok(cargo)
-}
-
-fn script() -> String {
-    let libraries = CORE_CRATES.map(|name| format!(r#""{name} "*/src/lib.rs*"#));
-    let lints = CORE_LINTS.map(|lint| format!("-D{lint}"));
-    CLIPPY
-        .replace("LIBRARIES", &libraries.join(" | "))
-        .replace("LINTS", &lints.join(" "))
+    cargo.envs(CLIPPY);
+    cargo
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tools;
 
+    /// `CLIPPY_ARGS` is no stable interface. If clippy ignored it, every warning would pass.
     #[test]
-    fn only_core_crates_outside_their_tests_must_not_panic() {
+    fn a_warning_of_clippy_fails_the_check() {
         let scratch = Scratch::new("lints").unwrap();
-        scratch.write("clippy", &script()).unwrap();
-        let said = |package: &str, more: &[&str], text: &str| {
-            scratch.write("some/src/lib.rs", text).unwrap();
-            let mut clippy = Command::new("bash");
-            clippy.args([
-                "clippy",
-                "some/src/lib.rs",
-                "--crate-type=lib",
-                "--emit=metadata",
-            ]);
-            clippy.args(more).env("CARGO_PKG_NAME", package);
-            let (success, output) = tools::capture(clippy.current_dir(scratch.path())).unwrap();
-            (!success).then_some(output)
+        let manifest = "[package]\nname = \"linted\"\nedition = \"2024\"\n[workspace]\n";
+        scratch.write("Cargo.toml", manifest).unwrap();
+        let code = "pub fn one() -> u8 { return 1; }";
+        scratch.write("src/lib.rs", code).unwrap();
+        let context = Context {
+            root: scratch.path().to_owned(),
+            target: scratch.path().join("target"),
+            verbose: false,
+            ci: false,
         };
-        let panics = "pub fn first(bytes: &[u8]) -> u8 { bytes[0] }";
-        for name in CORE_CRATES {
-            assert!(
-                said(name, &[], panics)
-                    .unwrap()
-                    .contains("indexing_slicing")
-            );
-        }
-        assert_eq!(said("quorum", &["--test", "-O"], panics), None);
-        assert_eq!(said("kv", &[], panics), None);
-        let warns = "pub fn one() -> u8 { return 1; }";
-        assert!(said("kv", &[], warns).unwrap().contains("needless_return"));
+        let mut check = cargo(&context, &["check", "--target-dir", "target"]);
+        let (success, output) = tools::capture(&mut check).unwrap();
+        assert!(!success && output.contains("needless_return"), "{output}");
     }
 }

@@ -84,6 +84,10 @@ impl Heard {
         }
     }
 
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "`SPAN` is a small constant"
+    )]
     fn arrive(&mut self, now: Instant, number: Number) -> Arrival {
         if number.start != self.latest.start {
             if number.start == self.before {
@@ -208,6 +212,10 @@ where
         Why::TooLarge { command_bytes_max }
     }
 
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "`SPAN` is a small constant"
+    )]
     fn send_on(&mut self, now: Instant, to: NodeId, client: C, out: &mut Out<'_, S, C>) {
         self.enter_term(out);
         if client.as_ref().len() > F.saturating_sub(COMMAND_HEADER_BYTES) {
