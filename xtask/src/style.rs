@@ -3,6 +3,9 @@
 //! A finding in code can be answered where it stands: a comment `// style: why` on the same line or the line above
 //! accepts it, and the reader learns the reason.
 
+mod foreign_source;
+mod no_panic;
+
 use std::fs;
 
 use anyhow::{Result, bail};
@@ -20,7 +23,10 @@ const BIBLIOGRAPHY: &str = "docs/papers.md";
 const CORE_ATTRIBUTES: [&str; 2] = ["#![forbid(unsafe_code)]", "#![no_std]"];
 
 /// What code of a core crate must not say outside its tests, and why. Conversions are clippy's affair, which knows types.
-const BANNED: [(&str, &str); 15] = [
+///
+/// Clippy denies the calls that panic too, but does not see them in the body of a macro or in code
+/// for another CPU. Without `extern crate`, `#![no_std]` rules out all of `std` and `alloc`.
+const BANNED: [(&str, &str); 11] = [
     (".unwrap(", "can panic"),
     ("::unwrap", "can panic"),
     (".expect(", "can panic"),
@@ -29,14 +35,10 @@ const BANNED: [(&str, &str); 15] = [
     ("todo!", "panics"),
     ("unimplemented!", "panics"),
     ("unreachable!", "can panic"),
-    ("std::", "the core crates are no_std"),
-    ("alloc::", "the core crates do not allocate"),
     (
         "extern crate",
         "the core crates are no_std and do not allocate",
     ),
-    ("HashMap", "its order differs between runs"),
-    ("HashSet", "its order differs between runs"),
     ("f32", "floats differ between processors"),
     ("f64", "floats differ between processors"),
 ];
@@ -65,6 +67,11 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
         }
     }
     let mut findings = check(&files);
+    findings.extend(no_panic::check(&files));
+    findings.extend(foreign_source::check(
+        &files,
+        &foreign_source::links(context)?,
+    ));
     findings.extend(museum::misfits(context)?);
     for finding in &findings {
         println!("   {finding}");
@@ -277,7 +284,7 @@ mod tests {
         files
     }
 
-    fn file(path: &str, text: &str) -> File {
+    pub(super) fn file(path: &str, text: &str) -> File {
         File {
             path: path.to_owned(),
             text: text.to_owned(),
@@ -347,7 +354,7 @@ mod tests {
         assert_eq!(
             with(
                 "quorum/src/a.rs",
-                "// panic!\nconst A: &str = \"std::\";\n/* todo! */\n"
+                "// panic!\nconst A: &str = \"f32\";\n/* todo! */\n"
             ),
             [""; 0]
         );
@@ -409,7 +416,7 @@ mod tests {
         assert_eq!(
             with(
                 "quorum/src/a.rs",
-                "fn f() { x.unwrap_or(0); my_std::f(); dont_panic!(); }\n"
+                "fn f() { x.unwrap_or(0); x::expected(); dont_panic!(); }\n"
             ),
             [""; 0]
         );
