@@ -4,12 +4,12 @@
 //! the build output. Their versions are fixed, so that a new one breaks nothing here before somebody has looked at it.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 
 use anyhow::Result;
 
-use crate::tools::{self, Context, skip};
+use crate::install;
+use crate::tools::Context;
 
 const SCRIPTS: &str = "servers/kv/tests/clients";
 const PYTHON: [&str; 3] = ["redis==8.2.1", "limits==5.8.0", "throttled-py==3.5.0"];
@@ -30,8 +30,10 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     fs::create_dir_all(&home)?;
     let scripts = context.root.join(SCRIPTS);
     let script = |name: &str| scripts.join(name).display().to_string();
-    let python = python(&home)?;
-    let modules = node(&home)?;
+    let python = install::python(&home, &PYTHON, "import redis, limits, throttled")?;
+    let python = python.display();
+    let probe = "require('ioredis'), require('redis'), require('redlock')";
+    let modules = install::node(&home, &NODE, probe)?;
     let rust = rust(context, &home, &script("everyday.rs"))?;
     let commands = [
         format!("{python} {}", script("everyday.py")),
@@ -49,60 +51,6 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     cargo.env("KV_LOCKS", locks);
     cargo.env("KV_CLIENTS", commands.join("\n"));
     context.stream(cargo.env("NODE_PATH", modules))
-}
-
-/// Python with its library, in an environment of its own.
-fn python(home: &Path) -> Result<String> {
-    tools::program("python3", "python3-venv")?;
-    let environment = home.join(PYTHON.join("+"));
-    let python = environment.join("bin/python");
-    let install = || {
-        let mut venv = Command::new("python3");
-        let mut pip = Command::new(&python);
-        tools::succeeds(venv.args(["-m", "venv"]).arg(&environment))
-            && tools::succeeds(pip.args(["-m", "pip", "install"]).args(PYTHON))
-    };
-    let has_library =
-        || tools::succeeds(Command::new(&python).args(["-c", "import redis, limits, throttled"]));
-    if !(has_library() || install()) {
-        return skip(format!(
-            "redis-py is not there; apt-get install python3-venv, and pip install {} has to work",
-            PYTHON.join(" ")
-        ));
-    }
-    Ok(python.display().to_string())
-}
-
-/// Where the libraries for Node are.
-fn node(home: &Path) -> Result<PathBuf> {
-    tools::program("node", "nodejs")?;
-    tools::program("npm", "npm")?;
-    let folder = home.join(NODE.join("+"));
-    let modules = folder.join("node_modules");
-    let install = || {
-        let mut npm = Command::new("npm");
-        // One of the locks asks for an older ioredis, and works with this one.
-        npm.args([
-            "install",
-            "--no-audit",
-            "--no-fund",
-            "--legacy-peer-deps",
-            "--prefix",
-        ]);
-        tools::succeeds(npm.arg(&folder).args(NODE))
-    };
-    let mut node = Command::new("node");
-    node.args([
-        "-e",
-        "require('ioredis'), require('redis'), require('redlock')",
-    ]);
-    if !(tools::succeeds(node.env("NODE_PATH", &modules)) || install()) {
-        return skip(format!(
-            "ioredis and node-redis are not there; npm install {} has to work",
-            NODE.join(" ")
-        ));
-    }
-    Ok(modules)
 }
 
 /// A program of its own: nobody else builds what the library needs.

@@ -16,6 +16,7 @@ use crate::museum;
 use crate::outside;
 use crate::playground;
 use crate::promises;
+use crate::scripts;
 use crate::style;
 use crate::sysroot::{self, Sysroot};
 use crate::tools::{self, Context, Scratch};
@@ -70,6 +71,11 @@ pub(crate) const GATES: &[Gate] = &[
         word: "clients",
         what: "client libraries for Python, JavaScript and Rust do their everyday work with kv servers",
         run: clients::gate,
+    },
+    Gate {
+        word: "scripts",
+        what: "Python and JavaScript files pass ruff, mypy and eslint",
+        run: scripts::gate,
     },
     Gate {
         word: "course",

@@ -1,0 +1,54 @@
+//! Installs pinned Python and Node packages below the build output, once for each list of versions.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Result;
+
+use crate::tools::{self, skip};
+
+/// The interpreter of a virtual environment in `home` that has these packages. `probe` is Python
+/// code that succeeds only if they are installed.
+pub(crate) fn python(home: &Path, packages: &[&str], probe: &str) -> Result<PathBuf> {
+    tools::program("python3", "python3-venv")?;
+    let environment = home.join(packages.join("+"));
+    let python = environment.join("bin/python");
+    let install = || {
+        let mut venv = Command::new("python3");
+        let mut pip = Command::new(&python);
+        tools::succeeds(venv.args(["-m", "venv"]).arg(&environment))
+            && tools::succeeds(pip.args(["-m", "pip", "install"]).args(packages))
+    };
+    if !(tools::succeeds(Command::new(&python).args(["-c", probe])) || install()) {
+        return skip(format!(
+            "Python packages are missing; apt-get install python3-venv, and pip install {} has to work",
+            packages.join(" ")
+        ));
+    }
+    Ok(python)
+}
+
+/// A `node_modules` folder in `home` that has these packages. `probe` is JavaScript code that
+/// succeeds only if they are installed.
+pub(crate) fn node(home: &Path, packages: &[&str], probe: &str) -> Result<PathBuf> {
+    tools::program("node", "nodejs")?;
+    tools::program("npm", "npm")?;
+    // The name of a scoped package has a slash.
+    let folder = home.join(packages.join("+").replace('/', "-"));
+    let modules = folder.join("node_modules");
+    let install = || {
+        let mut npm = Command::new("npm");
+        // One of the lock clients asks for an older ioredis, and works with the pinned one.
+        npm.args(["install", "--no-audit", "--no-fund", "--legacy-peer-deps"]);
+        tools::succeeds(npm.arg("--prefix").arg(&folder).args(packages))
+    };
+    let mut node = Command::new("node");
+    node.args(["-e", probe]).env("NODE_PATH", &modules);
+    if !(modules.exists() && tools::succeeds(&mut node) || install()) {
+        return skip(format!(
+            "Node packages are missing; npm install {} has to work",
+            packages.join(" ")
+        ));
+    }
+    Ok(modules)
+}
