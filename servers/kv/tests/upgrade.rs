@@ -1,7 +1,7 @@
 //! Groups in which some nodes run an earlier release: they agree, in whatever order nodes are replaced, and nothing enters
 //! the log that one of them cannot read.
 //!
-//! `cargo xtask upgrade` builds that release and says where it is. The tests that need it are left out without.
+//! `cargo xtask upgrade` builds each release and runs the ignored tests once for each.
 
 mod writer;
 
@@ -12,9 +12,10 @@ use std::sync::{Arc, Mutex};
 use std::thread::{sleep, spawn};
 use std::time::Duration;
 
-use self::writer::{Writer, check};
+use self::writer::Writer;
 use crate::support::{
-    Client, Node, PROGRAM, for_both, form_group, free_addresses, leader, signal, trio, wait_for,
+    Client, Node, PROGRAM, ask_leader, for_both, form_group, free_addresses, leader, signal, trio,
+    wait_for,
 };
 
 for_both! {
@@ -26,7 +27,7 @@ for_both! {
 
 /// Where the earlier release is, and in which orders to replace nodes: digits, one word for each order.
 const RELEASED: &str = "KV_RELEASED";
-const ORDERS: &str = "KV_ORDERS";
+const ORDERS: &str = "UPGRADE_ORDERS";
 /// Each node is replaced once there and once back.
 const ORDER: &str = "231";
 
@@ -207,9 +208,34 @@ fn released_trio(protocol: &str, root: &Path) -> Vec<Node> {
     let mut nodes = [1, 2, 3].map(|id| Node::new(root, id));
     for node in &mut nodes {
         node.program = Program::Released.path();
+        node.window = Some("4");
     }
     form_group(protocol, &mut nodes);
     nodes.into()
+}
+
+/// The latest version of operations that a running node reads. The first release does not say.
+fn version_read_by(node: &Node) -> u8 {
+    node.connect();
+    field(node, "reads").map_or(1, |version| version.parse().unwrap())
+}
+
+/// Replaces a node, and meanwhile lets the others compact their logs beyond the end of its own.
+fn replace_with_snapshot(program: Program, nodes: &mut [Node], index: usize) {
+    let count = |node: &Node| node.log().matches("receiving a snapshot").count();
+    let before = count(&nodes[index]);
+    nodes[index].end();
+    // More than the window.
+    let padding = "p".repeat(500_000);
+    for _ in 0..10 {
+        assert_eq!(ask_leader(nodes, &["SET", "padding", &padding]), "+OK");
+    }
+    ask_leader(nodes, &["DEL", "padding"]);
+    nodes[index].program = program.path();
+    nodes[index].start();
+    wait_for("a snapshot from the other release", || {
+        (count(&nodes[index]) > before).then_some(())
+    });
 }
 
 /// Waits until a node has what was written before.
@@ -248,13 +274,19 @@ fn change_members(nodes: &[Node], index: usize) {
 fn nodes_are_replaced_one_after_the_other_while_writes_go_on(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = released_trio(protocol, root.path());
-    let writer = Writer::start(&nodes);
+    let version = version_read_by(&nodes[0]);
+    let writer = Writer::start(&nodes, version);
+    writer.go_on();
     let orders = std::env::var(ORDERS).unwrap_or_else(|_| ORDER.into());
     for order in orders.split_whitespace() {
         for program in [Program::Today, Program::Released] {
-            for digit in order.bytes() {
+            for (step, digit) in order.bytes().enumerate() {
                 let index = usize::from(digit - b'1');
-                program.replace(&mut nodes[index]);
+                // Only at the first step is the leader sure to run the other release.
+                match step {
+                    0 => replace_with_snapshot(program, &mut nodes, index),
+                    _ => program.replace(&mut nodes[index]),
+                }
                 writer.go_on();
                 wait_until_level(&nodes, index);
                 change_members(&nodes, index);
@@ -266,12 +298,14 @@ fn nodes_are_replaced_one_after_the_other_while_writes_go_on(protocol: &str) {
         Program::Today.replace(&mut nodes[index]);
         wait_until_level(&nodes, index);
     }
-    let count = writer.end();
-    nodes.iter().for_each(|node| check(node, count));
+    let count = writer.end(&nodes);
+    for node in &nodes {
+        assert_eq!(field(node, "version"), Some(version.to_string()));
+    }
     for log in nodes.iter().map(Node::log) {
         assert!(!log.contains("damaged"), "{log}");
     }
-    println!("{protocol}: {count} writes, orders {orders}");
+    println!("kv with {protocol}: {count} writes, operations up to version {version}");
 }
 
 fn nothing_is_written_that_a_member_cannot_read(protocol: &str) {
@@ -310,10 +344,15 @@ fn nothing_is_written_that_a_member_cannot_read(protocol: &str) {
     newcomer.program = Program::Released.path();
     newcomer.join(&nodes[wait_for("a leader", || leader(&nodes))]);
     newcomer.start();
+    let text = format!(
+        "node 4 is sent nothing: it reads operations up to version {}, and the log has some of version 200",
+        version_read_by(&newcomer)
+    );
     wait_for("the reason", || {
-        let text = "node 4 is sent nothing: it reads operations up to version 1, and the log has some of version 200";
         let logs = nodes.iter().map(Node::log);
-        logs.into_iter().any(|log| log.contains(text)).then_some(())
+        logs.into_iter()
+            .any(|log| log.contains(&text))
+            .then_some(())
     });
     assert_eq!(newcomer.connect().call(&["PING"]), "+PONG");
     assert_eq!(field(&newcomer, "applied").as_deref(), Some("0"));
@@ -354,15 +393,16 @@ fn a_member_that_went_back_too_late_is_sent_nothing_by_those_that_restart(protoc
     // Of the other two one is there, which has the entry in its log and does not know that it is decided.
     nodes[2].program = Program::Released.path();
     nodes[2].start();
+    let version = version_read_by(&nodes[2]);
+    let reason = format!("node 3 is sent nothing: it reads operations up to version {version}");
     // It is the first that may take over.
     sleep(Duration::from_secs(1));
     nodes[0].start();
-    let reason = "node 3 is sent nothing: it reads operations up to version 1";
     wait_for("the reason", || {
         let older = nodes[2].process.as_mut().unwrap();
         let ended = older.try_wait().unwrap();
         assert!(ended.is_none(), "{}", nodes[2].log());
-        nodes[0].log().contains(reason).then_some(())
+        nodes[0].log().contains(&reason).then_some(())
     });
     nodes[1].start();
     wait_for("a leader", || leader(&nodes[..2]));
