@@ -1,5 +1,7 @@
 //! Real processes.
 
+mod upgrade;
+
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -73,6 +73,11 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Sets the program for the nodes that are added or restarted from now on.
+    pub fn set_program(&mut self, program: &Path) {
+        self.program = program.into();
+    }
+
     /// Starts one more node.
     pub async fn add(&mut self) -> anyhow::Result<()> {
         let (index, listener) = (

@@ -1,0 +1,136 @@
+//! Rolling upgrades: nodes of a released mesh are replaced by today's, one at a time, and back.
+//!
+//! `cargo xtask upgrade` builds the released program and runs this test.
+
+use std::env;
+use std::path::Path;
+
+use super::{Cluster, Connection, PROGRAM, comes_true, talk};
+
+const NODES: usize = 3;
+
+fn variable(name: &str) -> String {
+    env::var(name).unwrap_or_else(|_| panic!("`cargo xtask upgrade` sets {name}"))
+}
+
+/// Writes a string, a counter and a set at one node, and deletes a key. Returns the script that
+/// reads them back.
+async fn write(cluster: &Cluster, index: usize, name: &str) -> String {
+    let writes = format!(
+        "MSET {name}.text {name} {name}.gone {name} -> +OK
+        DECRBY {name}.count 7 -> :-7
+        SADD {name}.set a b -> :2
+        SREM {name}.set a -> :1
+        DEL {name}.gone -> :1"
+    );
+    talk(cluster, index, &writes).await;
+    format!(
+        "GET {name}.text -> {name}
+        GET {name}.count -> -7
+        SMEMBERS {name}.set -> b
+        EXISTS {name}.gone -> :0\n"
+    )
+}
+
+/// Writes the same keys at two nodes that cannot reach each other. Returns the script that reads
+/// the merged values.
+async fn write_conflicts(cluster: &Cluster, mut sides: [usize; 2], name: &str) -> String {
+    for index in sides {
+        let writes = format!(
+            "SET {name}.text {index} -> +OK
+            INCRBY {name}.count 5 -> :5
+            SADD {name}.set {index} -> :1"
+        );
+        talk(cluster, index, &writes).await;
+    }
+    sides.sort_unstable();
+    let [low, high] = sides;
+    format!(
+        "MESH.SIBLINGS {name}.text -> {low} {high}
+        GET {name}.count -> 10
+        SMEMBERS {name}.set -> {low} {high}\n"
+    )
+}
+
+/// Kills a node while increments of a key are in flight. Returns how many it acknowledged.
+async fn kill_under_writes(cluster: &mut Cluster, index: usize, key: &str) -> u64 {
+    let mut connection = Connection::open(cluster.address(index)).await.unwrap();
+    (0..5_000).for_each(|_| connection.push([b"INCR", key.as_bytes()].into_iter()));
+    connection.send().await.unwrap();
+    let mut last = connection.receive(|it| it.to_string()).await.unwrap();
+    cluster.kill(index).await.unwrap();
+    while let Ok(answer) = connection.receive(|it| it.to_string()).await {
+        last = answer;
+    }
+    last[1..].parse().unwrap()
+}
+
+/// Restarts a node with the cluster's current program. `reads` is the script that reads all that
+/// was acknowledged so far; this adds to it.
+async fn replace(cluster: &mut Cluster, index: usize, name: &str, reads: &mut String) {
+    // While the node is partitioned, repair cannot make up for a journal that it misreads.
+    cluster.cut(&[index]);
+    let other = (index + 1) % NODES;
+    *reads += &write(cluster, index, &format!("{name}.alone")).await;
+    let merged = write_conflicts(cluster, [index, other], &format!("{name}.both")).await;
+    let key = format!("{name}.in-flight");
+    let acknowledged = kill_under_writes(cluster, index, &key).await;
+    let missed = write(cluster, other, &format!("{name}.missed")).await;
+
+    cluster.restart(index).await.unwrap();
+    talk(cluster, index, reads).await;
+    let stored = cluster.ask(index, &["GET", &key]).await.unwrap();
+    assert!(
+        stored.parse().is_ok_and(|count: u64| count >= acknowledged),
+        "node {index} has {stored} of {acknowledged} increments"
+    );
+    cluster.cut(&[]);
+    *reads += &format!("{merged}{missed}GET {key} -> {stored}\n");
+}
+
+/// Writes at each of the first `count` nodes, and waits until each reads all that was written.
+async fn converge(cluster: &Cluster, count: usize, name: &str, reads: &mut String) {
+    for index in 0..count {
+        *reads += &write(cluster, index, &format!("{name}.at{index}")).await;
+    }
+    for index in 0..count {
+        comes_true(cluster, index, reads).await;
+    }
+}
+
+/// Adds a fourth node. Each key has three owners, so every node now forwards some requests, and
+/// the releases have to agree on the owners.
+async fn add_and_forward(cluster: &mut Cluster, reads: &mut String) {
+    cluster.add().await.unwrap();
+    for index in 0..=NODES {
+        let has_caught_up = |nodes: &str| nodes.matches("level").count() == NODES;
+        let caught_up = cluster.wait(index, &["MESH.NODES"], has_caught_up).await;
+        caught_up.unwrap();
+    }
+    for round in 0..3 {
+        converge(cluster, NODES + 1, &format!("added{round}"), reads).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "cargo xtask upgrade"]
+async fn mixed_clusters_converge_and_lose_no_acknowledged_write() {
+    let released = variable("MESH_RELEASED");
+    let (released, today) = (Path::new(&released), Path::new(PROGRAM));
+    for order in variable("UPGRADE_ORDERS").split_whitespace() {
+        let mut cluster = Cluster::start(released, NODES).await.unwrap();
+        let mut reads = String::new();
+        for (direction, program) in [("upgrade", today), ("rollback", released)] {
+            cluster.set_program(program);
+            for digit in order.bytes() {
+                let index = usize::from(digit - b'1');
+                let name = format!("{direction}{index}");
+                replace(&mut cluster, index, &name, &mut reads).await;
+                converge(&cluster, NODES, &name, &mut reads).await;
+            }
+        }
+        cluster.set_program(today);
+        add_and_forward(&mut cluster, &mut reads).await;
+        println!("mesh, order {order}: {} keys", reads.lines().count());
+    }
+}
