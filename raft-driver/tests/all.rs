@@ -9,4 +9,5 @@ mod outcomes;
 mod snapshots;
 mod stored;
 mod wire;
+mod upgrade;
 mod world;

@@ -1,0 +1,335 @@
+//! Rolling upgrades: processes of a released service are replaced by today's, one at a time, and
+//! back. The services are `examples/map.rs` over TCP and the `udp` program of `minimal`.
+//!
+//! `cargo xtask upgrade` builds both versions of both programs and runs these tests.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::time::{Duration, Instant};
+use std::{env, iter, thread};
+
+use tempfile::TempDir;
+
+/// After this a test fails instead of hanging.
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// The number of commands that a node is given at once.
+const BATCH: usize = 10;
+
+fn variable(name: &str) -> String {
+    env::var(name).unwrap_or_else(|_| panic!("`cargo xtask upgrade` sets {name}"))
+}
+
+#[track_caller]
+fn repeat_until(what: &str, mut is_done: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !is_done() {
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
+        thread::sleep(Duration::from_millis(1));
+    }
+}
+
+/// The programs listen on fixed ports. The lock keeps other tests away, that of `minimal` too.
+fn reserve_ports() -> File {
+    let lock = File::create(env::temp_dir().join("raft-driver-example-ports.lock"));
+    let lock = lock.expect("a lock file");
+    lock.lock().expect("the lock");
+    for port in 7001..=7003 {
+        let address = (Ipv4Addr::LOCALHOST, port);
+        let is_free = TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok();
+        assert!(is_free, "another program uses port {port}");
+    }
+    lock
+}
+
+/// The indices of the two other nodes.
+fn others(index: usize) -> [usize; 2] {
+    [(index + 1) % 3, (index + 2) % 3]
+}
+
+/// A process that reads commands from standard input, one on each line.
+struct Node {
+    process: Child,
+    output: Receiver<String>,
+}
+
+impl Node {
+    fn start(program: &str, root: &Path, index: usize) -> Self {
+        let mut command = Command::new(program);
+        command.arg((index + 1).to_string()).current_dir(root);
+        let process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let mut process = process.expect("the program starts");
+        let lines = BufReader::new(process.stdout.take().expect("piped")).lines();
+        let (sender, output) = channel();
+        thread::spawn(move || {
+            lines
+                .map_while(Result::ok)
+                .try_for_each(|it| sender.send(it))
+        });
+        Self { process, output }
+    }
+
+    fn submit(&mut self, command: &str) {
+        let input = self.process.stdin.as_mut().expect("piped");
+        writeln!(input, "{command}").expect("the node runs");
+    }
+
+    /// The next line of output, if one comes in time.
+    fn line_within(&self, timeout: Duration) -> Option<String> {
+        match self.output.recv_timeout(timeout) {
+            Ok(line) => Some(line),
+            Err(RecvTimeoutError::Timeout) => None,
+            Err(RecvTimeoutError::Disconnected) => panic!("a node has exited"),
+        }
+    }
+
+    fn line(&self) -> String {
+        self.line_within(TIMEOUT).expect("the node answers")
+    }
+
+    /// Kills the process once it has printed another line. Returns all output not read before.
+    fn kill_while_busy(&mut self) -> Vec<String> {
+        let first = self.line();
+        self.process.kill().expect("the node runs");
+        self.process.wait().expect("the node exits");
+        iter::once(first).chain(&self.output).collect()
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+struct Group {
+    /// Before the directory, so that the processes end first.
+    nodes: [Node; 3],
+    root: TempDir,
+    submitted: usize,
+}
+
+impl Group {
+    fn start(program: &str) -> Self {
+        let root = tempfile::tempdir().expect("a directory");
+        Self {
+            nodes: [0, 1, 2].map(|index| Node::start(program, root.path(), index)),
+            root,
+            submitted: 0,
+        }
+    }
+
+    fn restart(&mut self, index: usize, program: &str) {
+        self.nodes[index] = Node::start(program, self.root.path(), index);
+    }
+
+    /// Gives a node commands that are all new, without waiting for it. Returns them.
+    fn submit_batch(&mut self, index: usize) -> Vec<String> {
+        let numbers = self.submitted..self.submitted + BATCH;
+        self.submitted = numbers.end;
+        let commands: Vec<_> = numbers.map(|it| format!("key{it}=value{it}")).collect();
+        commands.iter().for_each(|it| self.nodes[index].submit(it));
+        commands
+    }
+
+    /// The names of a node's snapshot files, which contain index, term and checksum.
+    fn snapshots(&self, index: usize) -> BTreeSet<String> {
+        let directory = self.root.path().join(format!("node-{}", index + 1));
+        let files = fs::read_dir(directory).expect("the node has a directory");
+        let names = files.flatten().map(|file| file.file_name());
+        let names = names.filter_map(|name| name.into_string().ok());
+        names.filter(|name| name.starts_with("snapshot-")).collect()
+    }
+}
+
+/// Which node is restarted with which program: first all with today's, then all with the released.
+fn steps<'a>(order: &str, released: &'a str, today: &'a str) -> Vec<(usize, &'a str)> {
+    let indices = || order.bytes().map(|digit| usize::from(digit - b'1'));
+    let pass = |program| indices().map(move |index| (index, program));
+    pass(today).chain(pass(released)).collect()
+}
+
+/// `map` prints the outcome of each command, with what its own copy held under that key before.
+struct Map {
+    group: Group,
+    /// The last acknowledged command for each key.
+    acknowledged: BTreeMap<String, String>,
+}
+
+impl Map {
+    /// Records a command if this outcome acknowledges it, and says whether it does.
+    fn note(&mut self, command: &str, outcome: &str) -> bool {
+        let is_done = outcome.starts_with("Done(");
+        if is_done {
+            let (key, _) = command.split_once('=').expect("a key and a value");
+            self.acknowledged.insert(key.into(), command.into());
+        }
+        is_done
+    }
+
+    /// Repeats a command until it is acknowledged, and returns that outcome.
+    fn execute(&mut self, index: usize, command: &str) -> String {
+        let mut outcome = String::new();
+        repeat_until("an acknowledgement", || {
+            self.group.nodes[index].submit(command);
+            outcome = self.group.nodes[index].line();
+            self.note(command, &outcome)
+        });
+        outcome
+    }
+
+    /// Kills a node while all nodes have commands in flight, and goes on writing at the others.
+    fn kill_under_writes(&mut self, index: usize) {
+        let batches = [0, 1, 2].map(|node| self.group.submit_batch(node));
+        let outcomes = self.group.nodes[index].kill_while_busy();
+        for (command, outcome) in batches[index].iter().zip(outcomes) {
+            self.note(command, &outcome);
+        }
+        for other in others(index) {
+            for command in &batches[other] {
+                let outcome = self.group.nodes[other].line();
+                self.note(command, &outcome);
+            }
+            self.execute(other, &format!("missed{}-{other}=", self.group.submitted));
+        }
+    }
+
+    /// Writes large values until both other nodes have compacted their logs beyond this node's.
+    fn outrun(&mut self, index: usize) {
+        let before = others(index).map(|other| (other, self.group.snapshots(other)));
+        let (mut count, padding) = (0, "p".repeat(60_000));
+        repeat_until("new snapshots", || {
+            // With three such keys a snapshot is sent in several chunks.
+            count += 1;
+            let command = format!("large{}={count}{padding}", count % 3);
+            self.execute(others(index)[0], &command);
+            let mut before = before.iter();
+            before.all(|(other, old)| !self.group.snapshots(*other).is_subset(old))
+        });
+    }
+
+    fn wait_for_snapshot_of_another_node(&self, index: usize) {
+        repeat_until("a snapshot from the other release", || {
+            let own = self.group.snapshots(index);
+            let theirs = others(index).map(|other| self.group.snapshots(other));
+            theirs.iter().any(|theirs| !theirs.is_disjoint(&own))
+        });
+    }
+
+    /// Reads a node's copy of every key by writing the same value again.
+    fn check(&mut self, index: usize) {
+        for (key, command) in self.acknowledged.clone() {
+            let outcome = self.execute(index, &command);
+            let is_kept = outcome == format!("Done(Some({command:?}))");
+            assert!(is_kept, "node {} lost {key}: {outcome:.60}", index + 1);
+        }
+    }
+}
+
+#[test]
+#[ignore = "cargo xtask upgrade"]
+fn tcp_nodes_exchange_snapshots_and_lose_no_acknowledged_write() {
+    let (released, today) = (variable("MAP_RELEASED"), variable("MAP_TODAY"));
+    let _ports = reserve_ports();
+    for order in variable("UPGRADE_ORDERS").split_whitespace() {
+        let mut map = Map {
+            group: Group::start(&released),
+            acknowledged: BTreeMap::new(),
+        };
+        map.execute(0, "first=write");
+        for (step, (index, program)) in steps(order, &released, &today).into_iter().enumerate() {
+            map.kill_under_writes(index);
+            // At the first step of each pass the leader is sure to run the other release. At the
+            // other steps the node opens the other release's snapshot and catches up from the log.
+            if step % 3 == 0 {
+                map.outrun(index);
+                map.group.restart(index, program);
+                map.wait_for_snapshot_of_another_node(index);
+            } else {
+                map.group.restart(index, program);
+            }
+            map.check(index);
+        }
+        let count = map.acknowledged.len();
+        println!("raft-driver over TCP, order {order}: {count} keys");
+    }
+}
+
+/// `udp` prints every command that it applies, after its log index. The log stays too short for a
+/// snapshot, so a restarted node prints all of them again.
+struct Log {
+    group: Group,
+    /// All that any node has applied, by log index.
+    committed: BTreeMap<u64, String>,
+    /// The log indices that each running process has printed.
+    applied: [BTreeSet<u64>; 3],
+}
+
+impl Log {
+    fn note(&mut self, index: usize, line: &str) {
+        let (position, command) = line.split_once(' ').expect("an index and a command");
+        let position = position.parse().expect("a log index");
+        let known = self.committed.entry(position).or_insert(command.into());
+        assert_eq!(known, command, "node {}, entry {position}", index + 1);
+        self.applied[index].insert(position);
+    }
+
+    /// Repeats a new command until the node applies it. It must have applied all earlier ones.
+    fn check(&mut self, index: usize) {
+        let earlier: Vec<u64> = self.committed.keys().copied().collect();
+        let command = format!("check {} at {index}", earlier.len());
+        repeat_until("a command to be applied", || {
+            self.group.nodes[index].submit(&command);
+            while let Some(line) = self.group.nodes[index].line_within(Duration::from_secs(1)) {
+                self.note(index, &line);
+                if line.ends_with(&command) {
+                    return true;
+                }
+            }
+            false
+        });
+        let is_lost = |position: &&u64| !self.applied[index].contains(position);
+        let lost: Vec<_> = earlier.iter().filter(is_lost).collect();
+        assert!(lost.is_empty(), "node {} lost {lost:?}", index + 1);
+    }
+
+    fn replace(&mut self, index: usize, program: &str) {
+        for node in 0..3 {
+            self.group.submit_batch(node);
+        }
+        for line in self.group.nodes[index].kill_while_busy() {
+            self.note(index, &line);
+        }
+        for other in others(index) {
+            self.check(other);
+        }
+        self.applied[index].clear();
+        self.group.restart(index, program);
+        self.check(index);
+    }
+}
+
+#[test]
+#[ignore = "cargo xtask upgrade"]
+fn udp_nodes_agree_on_the_log_and_lose_no_committed_entry() {
+    let (released, today) = (variable("UDP_RELEASED"), variable("UDP_TODAY"));
+    let _ports = reserve_ports();
+    for order in variable("UPGRADE_ORDERS").split_whitespace() {
+        let mut log = Log {
+            group: Group::start(&released),
+            committed: BTreeMap::new(),
+            applied: Default::default(),
+        };
+        (0..3).for_each(|index| log.check(index));
+        for (index, program) in steps(order, &released, &today) {
+            log.replace(index, program);
+        }
+        let count = log.committed.len();
+        println!("raft-driver over UDP, order {order}: {count} entries");
+    }
+}
