@@ -59,7 +59,7 @@ pub(crate) const GATES: &[Gate] = &[
     },
     Gate {
         word: "upgrade",
-        what: "a group of kv servers is upgraded from the first release while it is written to",
+        what: "rolling upgrades of kv, raft-driver and mesh from each release and back lose no write",
         run: upgrade::gate,
     },
     Gate {

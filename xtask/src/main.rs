@@ -78,7 +78,7 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         word: "upgrade",
-        what: "groups of kv servers are upgraded from the first release, and back: [ORDER...], such as 231",
+        what: "rolling upgrades of kv, raft-driver and mesh from each release, and back: [ORDER...], such as 231",
         run: upgrade::main,
     },
     Command {

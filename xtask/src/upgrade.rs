@@ -1,7 +1,7 @@
-//! Groups of kv servers that are upgraded from the first release while they are written to.
+//! Rolling upgrades from each release to today's programs, and back, under writes.
 //!
-//! The release is built from the repository's history, once. The tests that run it beside today's program are those of
-//! `servers/kv/tests/upgrade.rs`.
+//! Each release is built once from the repository's history. The tests that run it beside today's
+//! programs are the ignored ones in the `upgrade` modules of kv, raft-driver and mesh.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,18 +9,53 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
+use crate::gates;
 use crate::tools::{self, Context, skip};
 
-/// The first release: what it stored and sent is read for ever.
+/// The released commits, oldest first. What they stored and sent stays readable.
 pub(crate) const RELEASES: [&str; 2] = [
     "8e32618ed5f25337aef5d506e95139556def59f9",
     "a278bbd834889ee61be642079a4a2274688bf5b7",
 ];
+
+/// A program whose nodes are replaced.
+struct Program {
+    /// The tests find its released build in the variable `<NAME>_RELEASED`.
+    name: &'static str,
+    /// The index in [`RELEASES`] of the first release that it is upgraded from.
+    since: usize,
+    /// Prefixes of the names of its tests. Each has to match at least one.
+    tests: &'static [&'static str],
+}
+
+const PROGRAMS: [Program; 4] = [
+    Program {
+        name: "kv",
+        since: 0,
+        tests: &["upgrade::raft::", "upgrade::paxos::"],
+    },
+    Program {
+        name: "map",
+        since: 1,
+        tests: &["upgrade::tcp_"],
+    },
+    Program {
+        name: "udp",
+        since: 1,
+        tests: &["upgrade::udp_"],
+    },
+    Program {
+        name: "mesh",
+        since: 1,
+        tests: &["processes::upgrade::"],
+    },
+];
+
 /// In which order three nodes are replaced.
 const QUICK: &str = "231";
 const ALL: &str = "123 132 213 231 312 321";
 
-/// One order for each protocol.
+/// One order for each program and release.
 pub(crate) fn gate(context: &Context) -> Result<()> {
     run(context, QUICK)
 }
@@ -39,29 +74,96 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
 }
 
 fn run(context: &Context, orders: &str) -> Result<()> {
-    let released = released(context)?;
-    let mut cargo = context.cargo(&["test", "--test", "all"]);
-    cargo.args(["upgrade::", "--", "--ignored", "--nocapture"]);
-    context.stream(cargo.env("KV_RELEASED", released).env("KV_ORDERS", orders))
-}
-
-/// The server of the first release.
-fn released(context: &Context) -> Result<PathBuf> {
-    let home = context.target.join("released");
-    let program = home.join("debug/kv");
-    if program.exists() {
-        return Ok(program);
+    // With the features of the step `unit`, which has built all of today's programs and tests.
+    let features = gates::linkable_features(context)?;
+    let mut cargo = context.cargo(&["build", "--features", &features]);
+    context.run(cargo.args(["--example", "map", "--bin", "udp"]))?;
+    for (index, release) in RELEASES.into_iter().enumerate() {
+        println!("   from {}, in the orders {orders}:", short(release));
+        let programs: Vec<_> = PROGRAMS.iter().filter(|it| it.since <= index).collect();
+        let released = build(context, release, &programs)?;
+        let mut cargo = context.cargo(&["test", "--features", &features, "--test", "all"]);
+        for Program { name, .. } in &programs {
+            let variable = format!("{}_RELEASED", name.to_uppercase());
+            cargo.env(variable, released.join(name));
+        }
+        cargo.env("MAP_TODAY", context.target.join("debug/examples/map"));
+        cargo.env("UDP_TODAY", context.target.join("debug/udp"));
+        cargo.env("UPGRADE_ORDERS", orders);
+        let tests: Vec<_> = programs.iter().flat_map(|it| it.tests).copied().collect();
+        run_ignored(context, &mut cargo, &tests)?;
     }
-    let source = home.join("source");
-    extract(context, RELEASES[0], &source)?;
-    let mut cargo = context.cargo(&["build", "--bin", "kv"]);
-    cargo.current_dir(&source).env("CARGO_TARGET_DIR", &home);
-    // So much of what others wrote is built already.
-    context.run(cargo.env("CARGO_BUILD_BUILD_DIR", &context.target))?;
-    Ok(program)
+    Ok(())
 }
 
-/// Lays out the sources of the release, to be built beside today's.
+/// Runs the ignored tests whose names begin with these prefixes.
+fn run_ignored(context: &Context, cargo: &mut Command, prefixes: &[&str]) -> Result<()> {
+    cargo.args(["--", "--ignored", "--show-output"]);
+    let (success, output) = tools::capture(cargo.args(prefixes))?;
+    ensure!(success, "{output}\n`{}` failed", tools::line(cargo));
+    if context.verbose {
+        println!("{output}");
+    }
+    for name in passed(&output, prefixes)? {
+        println!("     {name}");
+    }
+    Ok(())
+}
+
+/// The tests that passed. Cargo succeeds when a filter matches nothing; here that is an error.
+fn passed<'a>(output: &'a str, prefixes: &[&str]) -> Result<Vec<&'a str>> {
+    // `--show-output` lists them at the end, where no output of a node can come between.
+    let lists = output.split("successes:\n").skip(1);
+    let names = lists.flat_map(|list| list.lines().map_while(|line| line.strip_prefix("    ")));
+    let names: Vec<_> = names.collect();
+    for prefix in prefixes {
+        let has_run = names.iter().any(|name| name.starts_with(prefix));
+        ensure!(has_run, "{output}\nno test `{prefix}*` ran");
+    }
+    Ok(names)
+}
+
+fn short(release: &str) -> &str {
+    release.get(..8).unwrap_or(release)
+}
+
+/// Builds programs of a release, unless they exist, and returns the directory that has them.
+fn build(context: &Context, release: &str, programs: &[&Program]) -> Result<PathBuf> {
+    let home = context.target.join("released").join(short(release));
+    let (source, built) = (home.join("source"), home.join("debug"));
+    if programs.iter().all(|it| built.join(it.name).exists()) {
+        return Ok(built);
+    }
+    extract(context, release, &source)?;
+    // Building an example would also build the simulator, and give kv the features of its tests.
+    // As a program of `minimal` it needs neither.
+    let map = source.join("raft-driver/examples/map.rs");
+    if map.exists() {
+        fs::copy(map, source.join("examples/minimal/src/bin/map.rs"))?;
+    }
+    let mut cargo = context.cargo(&["build"]);
+    cargo.args(programs.iter().flat_map(|it| ["--bin", it.name]));
+    // Optimising the released crates takes longer than the tests run.
+    for package in packages(&fs::read_to_string(source.join("Cargo.toml"))?)? {
+        cargo.arg(format!(
+            "--config=profile.dev.package.{package}.opt-level=0"
+        ));
+    }
+    cargo.current_dir(&source).env("CARGO_TARGET_DIR", &home);
+    // Today's build has compiled most third-party dependencies already.
+    context.run(cargo.env("CARGO_BUILD_BUILD_DIR", &context.target))?;
+    Ok(built)
+}
+
+/// The packages of a released workspace, which are named like their folders.
+fn packages(manifest: &str) -> Result<impl Iterator<Item = &str>> {
+    let members = manifest.lines().find(|line| line.starts_with("members"));
+    let members = members.context("the workspace lists no members")?;
+    let folders = members.split('"').skip(1).step_by(2);
+    Ok(folders.filter_map(|folder| folder.rsplit('/').next()))
+}
+
+/// Writes the sources of a release to `source`, ready to be built beside today's.
 pub(crate) fn extract(context: &Context, release: &str, source: &Path) -> Result<()> {
     let git = |words: &[&str]| {
         let mut git = Command::new("git");
@@ -85,20 +187,28 @@ pub(crate) fn extract(context: &Context, release: &str, source: &Path) -> Result
     let today = fs::read_to_string(context.root.join("Cargo.toml"))?;
     let manifest = source.join("Cargo.toml");
     let released = fs::read_to_string(&manifest)?;
-    fs::write(manifest, manifest_beside(&released, &today)?)?;
+    fs::write(manifest, manifest_beside(release, &released, &today)?)?;
+    // Cargo drops the entries that the release does not need, and keeps the versions of the rest.
     fs::copy(context.root.join("Cargo.lock"), source.join("Cargo.lock"))?;
     Ok(())
 }
 
-/// The manifest of a released workspace with the profiles of today's, so that they share what others wrote, and with a version
-/// that no other has: cargo would take packages of one name and version for the same, wherever they are.
-fn manifest_beside(released: &str, today: &str) -> Result<String> {
-    const PROFILES: &str = "[profile.";
+/// The manifest of a released workspace, changed so that it can share today's build directory.
+///
+/// It gets today's profiles, so that third-party dependencies are compiled once; cargo only warns
+/// of a profile for a package that the release lacks. It also gets a version of its own, because
+/// cargo takes packages with the same name, version and relative path for the same package.
+fn manifest_beside(release: &str, released: &str, today: &str) -> Result<String> {
+    const PROFILES: &str = "\n[profile.";
     const VERSION: &str = "version = \"0.1.0\"";
-    let split = |text: &str| text.find(PROFILES).context("the workspace has profiles");
+    const REQUIREMENT: &str = "version = \"=0.1.0\"";
+    let split = |text: &str| text.find(PROFILES).context("the workspace has no profiles");
     let packages = &released[..split(released)?];
     ensure!(packages.contains(VERSION), "it has another version");
-    let packages = packages.replacen(VERSION, "version = \"0.0.0-released\"", 1);
+    let version = format!("0.0.0-released-{}", short(release));
+    let packages = packages
+        .replacen(VERSION, &format!("version = \"{version}\""), 1)
+        .replace(REQUIREMENT, &format!("version = \"={version}\""));
     Ok(packages + &today[split(today)?..])
 }
 
@@ -107,13 +217,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_released_workspace_has_its_packages_and_the_profiles_of_today() {
-        let released = "members = [\"a\"]\nversion = \"0.1.0\"\n[profile.dev]\ndebug = 1\n";
+    fn a_released_workspace_has_its_own_version_and_the_profiles_of_today() {
+        let released =
+            "version = \"0.1.0\"\na = { version = \"=0.1.0\" }\n[profile.dev]\ndebug = 1\n";
         let today = "version = \"0.1.0\"\n[profile.dev]\ndebug = 2\n";
         assert_eq!(
-            manifest_beside(released, today).unwrap(),
-            "members = [\"a\"]\nversion = \"0.0.0-released\"\n[profile.dev]\ndebug = 2\n"
+            manifest_beside("0123456789", released, today).unwrap(),
+            "version = \"0.0.0-released-01234567\"\n\
+             a = { version = \"=0.0.0-released-01234567\" }\n\
+             [profile.dev]\ndebug = 2\n"
         );
-        assert!(manifest_beside(today, "no profiles").is_err());
+        assert!(manifest_beside("0123456789", today, "no profiles").is_err());
+    }
+
+    #[test]
+    fn packages_are_named_like_their_folders() {
+        let manifest = "[workspace]\nmembers = [\"a\", \"examples/b\"]\nexclude = [\"c\"]\n";
+        assert!(packages(manifest).unwrap().eq(["a", "b"]));
+    }
+
+    #[test]
+    fn a_filter_that_matched_no_test_is_an_error() {
+        let output =
+            "successes:\n\n---- a::one stdout ----\n    b::two\n\nsuccesses:\n    a::one\n\nok\n";
+        assert_eq!(passed(output, &["a::"]).unwrap(), ["a::one"]);
+        let error = passed(output, &["a::", "b::"]).unwrap_err();
+        assert!(error.to_string().ends_with("no test `b::*` ran"));
     }
 }
