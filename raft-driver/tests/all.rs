@@ -8,6 +8,6 @@ mod members;
 mod outcomes;
 mod snapshots;
 mod stored;
-mod wire;
 mod upgrade;
+mod wire;
 mod world;

@@ -2,10 +2,10 @@
 
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use crate::gates;
-use crate::tools::{Context, Scratch};
+use crate::tools::{self, Context, Scratch};
 use crate::unit;
 
 /// The environment that `cargo clippy -- -Dwarnings` gives to `cargo check`. With it `cargo doc`
@@ -20,6 +20,7 @@ const RUSTDOC: &str =
     "#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc -Zunstable-options --check \"$@\"\n";
 
 pub(crate) fn clippy(context: &Context) -> Result<()> {
+    warning_fails_the_check(context)?;
     let check = |words: &[&str]| cargo(context, &[&["check"], words].concat());
     context.run(&mut check(&["--all-targets", "--all-features"]))?;
     context.run(&mut check(&["-p", "conformance"]))?;
@@ -49,27 +50,18 @@ fn cargo(context: &Context, words: &[&str]) -> Command {
     cargo
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::tools;
-
-    /// `CLIPPY_ARGS` is no stable interface. If clippy ignored it, every warning would pass.
-    #[test]
-    fn a_warning_of_clippy_fails_the_check() {
-        let scratch = Scratch::new("lints").unwrap();
-        let manifest = "[package]\nname = \"linted\"\nedition = \"2024\"\n[workspace]\n";
-        scratch.write("Cargo.toml", manifest).unwrap();
-        let code = "pub fn one() -> u8 { return 1; }";
-        scratch.write("src/lib.rs", code).unwrap();
-        let context = Context {
-            root: scratch.path().to_owned(),
-            target: scratch.path().join("target"),
-            verbose: false,
-            ci: false,
-        };
-        let mut check = cargo(&context, &["check", "--target-dir", "target"]);
-        let (success, output) = tools::capture(&mut check).unwrap();
-        assert!(!success && output.contains("needless_return"), "{output}");
-    }
+/// The negative control. `CLIPPY_ARGS` is no stable interface, and if clippy ignored it, every
+/// warning would pass.
+fn warning_fails_the_check(context: &Context) -> Result<()> {
+    let scratch = Scratch::new("lints")?;
+    let manifest = "[package]\nname = \"linted\"\nedition = \"2024\"\n[workspace]\n";
+    scratch.write("Cargo.toml", manifest)?;
+    scratch.write("src/lib.rs", "pub fn one() -> u8 { return 1; }")?;
+    let mut check = cargo(context, &["check", "--target-dir", "target"]);
+    let (success, output) = tools::capture(check.current_dir(scratch.path()))?;
+    ensure!(
+        !success && output.contains("needless_return"),
+        "a warning of clippy does not fail the check:\n{output}"
+    );
+    Ok(())
 }

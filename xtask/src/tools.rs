@@ -47,13 +47,17 @@ impl Context {
     pub(crate) fn cargo(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("cargo");
         command.args(arguments).current_dir(&self.root);
+        // Cargo set these for xtask itself. Build scripts watch them, so passing them on would
+        // rebuild what a plain `cargo test` has built.
+        for (name, _) in std::env::vars_os() {
+            let text = name.to_string_lossy();
+            if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+                command.env_remove(&name);
+            }
+        }
         if self.ci {
-            // Nothing is built a second time there, so nothing has to be kept for it.
+            // CI builds nothing twice, and uses no debugger.
             command.env("CARGO_INCREMENTAL", "0");
-            // Other crates keep the processors busy, and a crate in one piece is less work.
-            command.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "1");
-            // And nobody debugs: a panic says where it was all the same. Programs build a tenth faster.
-            command.env("CARGO_PROFILE_DEV_DEBUG", "0");
             command.env("CARGO_PROFILE_RELEASE_DEBUG", "0");
             command.env("CARGO_PROFILE_LTO_DEBUG", "0");
             // With huge pages the compiler is 4 % faster.

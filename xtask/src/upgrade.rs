@@ -9,7 +9,6 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::gates;
 use crate::tools::{self, Context, skip};
 
 /// The released commits, oldest first. What they stored and sent stays readable.
@@ -74,15 +73,13 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
 }
 
 fn run(context: &Context, orders: &str) -> Result<()> {
-    // With the features of the step `unit`, which has built all of today's programs and tests.
-    let features = gates::linkable_features(context)?;
-    let mut cargo = context.cargo(&["build", "--features", &features]);
-    context.run(cargo.args(["--example", "map", "--bin", "udp"]))?;
+    // The example makes cargo take the features of `cargo test`, which has built both.
+    context.run(&mut context.cargo(&["build", "--example", "map", "--bin", "udp"]))?;
     for (index, release) in RELEASES.into_iter().enumerate() {
         println!("   from {}, in the orders {orders}:", short(release));
         let programs: Vec<_> = PROGRAMS.iter().filter(|it| it.since <= index).collect();
         let released = build(context, release, &programs)?;
-        let mut cargo = context.cargo(&["test", "--features", &features, "--test", "all"]);
+        let mut cargo = context.cargo(&["test", "--test", "all"]);
         for Program { name, .. } in &programs {
             let variable = format!("{}_RELEASED", name.to_uppercase());
             cargo.env(variable, released.join(name));
