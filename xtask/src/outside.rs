@@ -241,14 +241,17 @@ impl<'a> User<'a> {
         Ok(())
     }
 
-    /// A library that has moved can still be used through the link at its released path.
+    /// A library that has moved can still be used through the link at its released path, also
+    /// beside its new path, by which other libraries depend on it.
     fn links_work(&self) -> Result<()> {
         for Package { name, .. } in &self.libraries {
             if self.checkout().join("examples").join(name).is_symlink() {
                 let project = self.empty_program(&format!("linked-{name}"), "linked")?;
                 let mut manifest = fs::read_to_string(project.join("Cargo.toml"))?;
                 manifest += &format!(
-                    "[dependencies]\n{name} = {{ path = \"../checkout/examples/{name}\" }}\n"
+                    "[dependencies]\n\
+                     {name} = {{ path = \"../checkout/examples/{name}\", version = \"{FIRST_VERSION}\" }}\n\
+                     moved = {{ path = \"../checkout/{name}\", package = {name:?} }}\n"
                 );
                 fs::write(project.join("Cargo.toml"), manifest)?;
                 self.context.run(&mut self.cargo(&["check"], &project))?;

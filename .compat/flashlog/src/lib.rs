@@ -1,0 +1,5 @@
+//! `flashlog` under its first path. New programs depend on the top-level folder.
+
+#![no_std]
+
+pub use moved::*;
