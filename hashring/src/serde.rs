@@ -61,15 +61,14 @@ impl<I, M: Serialize, B> Serialize for Partitions<I, M, B> {
     }
 }
 
-/// The table does not record its basis. Read it with the basis that it was written with, or with
-/// [`History`](crate::basis::History) if its origin is unknown.
-impl<'de, I, M, B> Deserialize<'de> for Partitions<I, M, B>
+/// As [`Partitions::stored`]: nothing shows that a table which was read follows from its members.
+impl<'de, I, M> Deserialize<'de> for Partitions<I, M, crate::basis::History>
 where
     I: Identifier,
     M: AsRef<[I]> + Deserialize<'de>,
 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::wrap(M::deserialize(deserializer)?).map_err(D::Error::custom)
+        Self::stored(M::deserialize(deserializer)?).map_err(D::Error::custom)
     }
 }
 

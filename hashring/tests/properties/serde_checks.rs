@@ -35,7 +35,7 @@ fn tables_return_unless_they_are_empty() {
 
     let source = Rendezvous::new([1_u8, 2, 3]).unwrap();
     let partitions = Partitions::placed([0; 8], &source).unwrap();
-    let read: Partitions<u8, [u8; 8]> = reread(&partitions).unwrap();
+    let read: Partitions<u8, [u8; 8], hashring::basis::History> = reread(&partitions).unwrap();
     assert_eq!(read.owners(), partitions.owners());
-    assert!(reread::<Partitions<u8, [u8; 0]>>(&()).is_none());
+    assert!(reread::<Partitions<u8, [u8; 0], hashring::basis::History>>(&()).is_none());
 }

@@ -74,7 +74,7 @@ assert_all! { [Format + Serialize + DeserializeOwned]
     clocks::version::Siblings<u8, u32, 3, 8>,
     clocks::version::VersionVector<u8, 3>,
     hashring::Maglev<u8, [u8; 8]>,
-    hashring::Partitions<u8, [u8; 8]>,
+    hashring::Partitions<u8, [u8; 8], hashring::basis::History>,
     hashring::Refused<u8>,
     hashring::Rendezvous<u8, [u8; 8]>,
     hashring::Weighted<u8>,
@@ -215,6 +215,7 @@ assert_all! { [Format + Serialize]
 
 // Holding one of these proves that something happened, so none may come from bytes.
 assert_unforgeable! {
+    hashring::Partitions<u8, [u8; 8]>,
     clocks::hybrid::Ticket,
     clocks::hybrid::Write<'static, 12>,
     hashring::balance::Request<u8>,
