@@ -33,11 +33,9 @@ fn repeat_until(what: &str, mut is_done: impl FnMut() -> bool) {
     }
 }
 
-/// The programs listen on fixed ports. The lock keeps other tests away, that of `minimal` too.
+/// The programs listen on fixed ports. The lock keeps other tests away.
 fn reserve_ports() -> File {
-    let lock = File::create(env::temp_dir().join("raft-driver-example-ports.lock"));
-    let lock = lock.expect("a lock file");
-    lock.lock().expect("the lock");
+    let lock = harness::ports::reserve().expect("the lock");
     for port in 7001..=7003 {
         let address = (Ipv4Addr::LOCALHOST, port);
         let is_free = TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok();
@@ -172,15 +170,13 @@ impl Map {
         is_done
     }
 
-    /// Repeats a command until it is acknowledged, and returns that outcome.
-    fn execute(&mut self, index: usize, command: &str) -> String {
-        let mut outcome = String::new();
+    /// Repeats a command until it is acknowledged.
+    fn execute(&mut self, index: usize, command: &str) {
         repeat_until("an acknowledgement", || {
             self.group.nodes[index].submit(command);
-            outcome = self.group.nodes[index].line();
+            let outcome = self.group.nodes[index].line();
             self.note(command, &outcome)
         });
-        outcome
     }
 
     /// Kills a node while all nodes have commands in flight, and goes on writing at the others.
@@ -221,13 +217,27 @@ impl Map {
         });
     }
 
-    /// Reads a node's copy of every key by writing the same value again.
+    /// Reads a node's copy of every key by writing the same value again. A write with an unknown
+    /// outcome may have restored a lost key, so only a first attempt proves anything.
     fn check(&mut self, index: usize) {
+        self.execute(index, "ready=yes");
+        let mut proved = 0;
         for (key, command) in self.acknowledged.clone() {
-            let outcome = self.execute(index, &command);
-            let is_kept = outcome == format!("Done(Some({command:?}))");
-            assert!(is_kept, "node {} lost {key}: {outcome:.60}", index + 1);
+            self.group.nodes[index].submit(&command);
+            let outcome = self.group.nodes[index].line();
+            if outcome.starts_with("Done(") {
+                let is_kept = outcome == format!("Done(Some({command:?}))");
+                assert!(is_kept, "node {} lost {key}: {outcome:.60}", index + 1);
+                proved += 1;
+            } else {
+                self.execute(index, "ready=yes");
+            }
         }
+        let count = self.acknowledged.len();
+        assert!(
+            proved * 2 > count,
+            "only {proved} of {count} keys were read"
+        );
     }
 }
 

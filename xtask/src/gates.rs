@@ -22,6 +22,7 @@ use crate::sysroot::{self, Sysroot};
 use crate::tools::{self, Context, Scratch};
 use crate::unit::{self, program};
 use crate::upgrade;
+use crate::workspace;
 
 /// One check of the repository.
 pub(crate) struct Gate {
@@ -158,9 +159,6 @@ pub(crate) const CORE_CRATES: [&str; 10] = [
     "pbft-core",
 ];
 
-/// What runs on boards besides.
-const EMBEDDED: [&str; 6] = ["-p", "flashlog", "-p", "transports", "-p", "device"];
-
 /// Workspaces of their own, in which cargo has to be called separately.
 const OTHER_WORKSPACES: [&str; 3] = ["examples/firmware", TEMPLATE, "fuzz"];
 /// What one copies for a real board. There is none here, so it is only compiled.
@@ -226,18 +224,22 @@ fn bare_metal(context: &Context) -> Result<()> {
         cargo
     };
     let kinds = sysroot::KINDS.map(|target| ["--target", target]);
+    let mut libraries = workspace::libraries(context)?;
+    libraries.retain(|library| library.is_no_std);
+    let features = libraries.iter().flat_map(|library| {
+        let features = library.features.keys().filter(|name| *name != "std");
+        features.map(|feature| format!("{}/{feature}", library.name))
+    });
+    let features = features.collect::<Vec<_>>().join(",");
     // Features only add code, so without them the poorest processor stands for all.
     let poorest = ["--no-default-features", "--target", sysroot::CORTEX_M0];
-    let all = [&["--all-features"], kinds.as_flattened()].concat();
+    let all = [&["--features", &features], kinds.as_flattened()].concat();
     for words in [&poorest[..], &all] {
-        context.run(check(words).args(packages()).args(EMBEDDED))?;
+        context.run(check(words).args(workspace::selection(&libraries)))?;
     }
-    // All features of the drivers but `std`.
-    let drivers = "-p raft-driver -p pbft-driver --features flash,serde,defmt --target";
-    context.run(check(&drivers.split(' ').collect::<Vec<_>>()).arg(sysroot::CORTEX_M0))?;
     println!(
-        "   {} and what boards need besides compile without alloc for {}",
-        CORE_CRATES.join(", "),
+        "   {} no_std libraries compile without alloc for {}",
+        libraries.len(),
         sysroot::KINDS.join(", ")
     );
     let mut cargo = check(&["--target", sysroot::CORTEX_M4]);

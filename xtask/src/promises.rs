@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
 
-use crate::tools::{Context, skip};
+use crate::tools::{self, Context, skip};
 use crate::usable;
 use crate::workspace::{self, Package};
 
@@ -30,6 +30,8 @@ const OFFERED_AGAIN: [(&str, &str); 3] = [
     ("proof_kit::clock", "simulator::world::clock"),
     ("proof_kit::random", "simulator::world::random"),
 ];
+/// Libraries that were in no release yet, and so have no list.
+const UNRELEASED: [&str; 0] = [];
 const LISTS: &str = "xtask/promises";
 const USAGE: &str = "`cargo xtask promises` compares, `--write` adds what is new, before a release";
 
@@ -41,6 +43,12 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     let mut count = 0;
     let mut broken = Vec::new();
     let released = listed(&context.root.join(LISTS))?;
+    for Package { name, .. } in &libraries {
+        ensure!(
+            released.contains(name) || UNRELEASED.contains(&name.as_str()),
+            "{name} has no list in {LISTS}; if it is new, add it to UNRELEASED in xtask/src/promises.rs"
+        );
+    }
     for name in &released {
         let Some(library) = libraries.iter().find(|library| library.name == *name) else {
             bail!("{name} was released, and is no longer a library of the workspace");
@@ -68,16 +76,22 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
 
 /// Applies the rules of [`usable`] to the descriptions that this step has made anyway.
 fn usable_alone(context: &Context, libraries: &[Package]) -> Result<()> {
+    let mut controls = context.cargo(&["test", "--bins", "usable::", "--", "--ignored"]);
+    ensure!(
+        tools::passed_tests(&mut controls)? > 0,
+        "no test of the rules ran"
+    );
     let conformance = fs::read_to_string(context.root.join(usable::CONFORMANCE))?;
     let mut findings = Vec::new();
-    for Package { name, folder, .. } in libraries {
-        let root = fs::read_to_string(context.root.join(folder).join("src/lib.rs"))?;
-        let is_no_std = root.lines().any(|line| line == "#![no_std]");
+    for Package {
+        name, is_no_std, ..
+    } in libraries
+    {
         let description = serde_json::from_slice(&fs::read(description(context, name))?)?;
         findings.extend(usable::findings(
             name,
             &description,
-            is_no_std,
+            *is_no_std,
             &conformance,
         ));
     }
@@ -172,9 +186,8 @@ fn offered(context: &Context, library: &Package) -> Result<BTreeSet<String>> {
             .collect();
     }
     lines.extend(features(library));
-    let home = context.root.join(&library.folder).canonicalize()?;
     for folder in [library.name.clone(), format!("examples/{}", library.name)] {
-        if context.root.join(&folder).canonicalize().ok().as_ref() == Some(&home) {
+        if context.root.join(&folder).join("Cargo.toml").exists() {
             lines.insert(format!("folder {folder}"));
         }
     }

@@ -14,6 +14,7 @@ use crate::gates::CORE_CRATES;
 use crate::museum;
 use crate::source;
 use crate::tools::Context;
+use crate::workspace;
 
 const FILE_LINES_MAX: usize = 500;
 const README_LINES_MAX: usize = 150;
@@ -67,7 +68,10 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
         }
     }
     let mut findings = check(&files);
-    findings.extend(no_panic::check(&files));
+    let libraries = workspace::libraries(context)?;
+    let no_std = libraries.iter().filter(|library| library.is_no_std);
+    let no_std: Vec<_> = no_std.map(|library| library.folder.as_str()).collect();
+    findings.extend(no_panic::check(&files, &no_std));
     findings.extend(foreign_source::check(
         &files,
         &foreign_source::links(context)?,

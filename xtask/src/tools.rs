@@ -55,6 +55,10 @@ impl Context {
                 command.env_remove(&name);
             }
         }
+        // Other steps keep the cores busy, so tests get fewer threads than .cargo/config.toml gives.
+        if let Ok(cores) = std::thread::available_parallelism() {
+            command.env("RUST_TEST_THREADS", cores.to_string());
+        }
         if self.ci {
             // CI builds nothing twice, and uses no debugger.
             command.env("CARGO_INCREMENTAL", "0");
@@ -150,6 +154,16 @@ pub(crate) fn capture(command: &mut Command) -> Result<(bool, String)> {
     reader.read_to_end(&mut output)?;
     let success = child.wait()?.success();
     Ok((success, String::from_utf8_lossy(&output).into_owned()))
+}
+
+/// Runs `cargo test` and counts the tests that passed, because a filter may match none.
+pub(crate) fn passed_tests(cargo: &mut Command) -> Result<usize> {
+    let (success, output) = capture(cargo)?;
+    if !success {
+        bail!("{}\n`{}` failed", shortened(&output), line(cargo));
+    }
+    let is_passed = |line: &&str| line.starts_with("test ") && line.ends_with(" ... ok");
+    Ok(output.lines().filter(is_passed).count())
 }
 
 /// Whether a command can be started and succeeds. Its output is of no interest.

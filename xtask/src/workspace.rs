@@ -20,6 +20,8 @@ pub(crate) struct Package {
     pub(crate) features: BTreeMap<String, Vec<String>>,
     /// The names of its binaries.
     pub(crate) programs: Vec<String>,
+    /// Whether its library target declares `no_std`.
+    pub(crate) is_no_std: bool,
     /// Its entry in the output of `cargo metadata`.
     pub(crate) metadata: Value,
     has_library_target: bool,
@@ -34,7 +36,10 @@ impl Package {
             let targets = targets.iter().filter(move |it| it["kind"][0] == kind);
             targets.filter_map(|target| Some(target["name"].as_str()?.to_owned()))
         };
+        let root_module = std::fs::read_to_string(manifest.with_file_name("src/lib.rs"));
+        let is_no_std = |line: &str| line.starts_with("#![") && line.contains("no_std");
         Some(Self {
+            is_no_std: root_module.is_ok_and(|text| text.lines().any(is_no_std)),
             name: metadata["name"].as_str()?.to_owned(),
             folder: folder.to_str()?.to_owned(),
             features: serde_json::from_value(metadata["features"].clone()).ok()?,
@@ -55,13 +60,17 @@ impl Package {
     }
 }
 
-/// Every member.
-pub(crate) fn packages(context: &Context) -> Result<Vec<Package>> {
+fn metadata(context: &Context) -> Result<Value> {
     let mut cargo = context.cargo(&["metadata", "--no-deps", "--format-version=1"]);
     let output = cargo.output()?;
     let errors = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "cargo metadata failed:\n{errors}");
-    let metadata: Value = serde_json::from_slice(&output.stdout)?;
+    Ok(serde_json::from_slice(&output.stdout)?)
+}
+
+/// Every member.
+pub(crate) fn packages(context: &Context) -> Result<Vec<Package>> {
+    let metadata = metadata(context)?;
     let read = || {
         let root = Path::new(metadata["workspace_root"].as_str()?);
         let packages = metadata["packages"].as_array()?.iter();
@@ -87,6 +96,18 @@ pub(crate) fn selection(packages: &[Package]) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Plain `cargo test` and `cargo clippy` see only the default members.
+    #[test]
+    fn only_bench_and_conformance_are_not_default_members() {
+        let context = Context::from_environment(false).unwrap();
+        let defaults = metadata(&context).unwrap()["workspace_default_members"].take();
+        let mut others = packages(&context).unwrap();
+        others.retain(|it| !defaults.as_array().unwrap().contains(&it.metadata["id"]));
+        let mut names: Vec<_> = others.iter().map(|it| it.name.as_str()).collect();
+        names.sort_unstable();
+        assert_eq!(names, ["bench", "conformance"]);
+    }
 
     #[test]
     fn libraries_are_found_and_programs_and_test_crates_are_not() {

@@ -179,6 +179,10 @@ fn log(event: Event) {
 fn log(_: Event) {}
 
 /// Members were let in by their address, so it is that of their name.
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "the id was made from an address"
+)]
 fn address(node: NodeId) -> u8 {
     node.value() as u8
 }

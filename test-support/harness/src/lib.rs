@@ -15,6 +15,8 @@ pub mod driver_letters;
 pub mod network;
 #[cfg(feature = "pbft-keys")]
 pub mod pbft_keys;
+#[cfg(feature = "ports")]
+pub mod ports;
 #[cfg(feature = "raft-group")]
 pub mod raft_group;
 #[cfg(feature = "replication-machines")]

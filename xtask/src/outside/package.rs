@@ -40,6 +40,11 @@ fn manifest_findings(library: &Package, libraries: &[Package]) -> Vec<String> {
     if library.metadata["metadata"]["docs"]["rs"]["all-features"] != true {
         findings.push("[package.metadata.docs.rs] lacks `all-features = true`".to_owned());
     }
+    for feature in ["defmt", "serde"] {
+        if library.is_no_std && !library.features.contains_key(feature) {
+            findings.push(format!("it is no_std and lacks the feature {feature}"));
+        }
+    }
     let dependencies = library.metadata["dependencies"].as_array();
     for dependency in dependencies.into_iter().flatten() {
         let name = &dependency["name"];

@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 
 use super::{LISTS, listed};
-use crate::tools::Context;
+use crate::tools::{self, Context};
 use crate::workspace;
 
 const TEST: &str = "command_line_is_as_promised";
@@ -15,7 +15,7 @@ const TEST: &str = "command_line_is_as_promised";
 /// `minimal` and `xtask` pass the released arguments; `hostile_control` takes one optional number.
 const WITHOUT_PARSER: [&str; 4] = ["udp", "tokio-udp", "xtask", "hostile_control"];
 
-/// Every program has a list. `cargo test` compares all of them except that of `bench`.
+/// Every program has a list, and every list is compared by a test that passes.
 pub(super) fn check(context: &Context) -> Result<()> {
     let lists = listed(&context.root.join(LISTS).join("commands"))?;
     for package in workspace::packages(context)? {
@@ -27,15 +27,22 @@ pub(super) fn check(context: &Context) -> Result<()> {
             );
         }
     }
-    context.run(&mut bench(context))?;
-    println!("   {} command lines have a list", lists.len());
+    let mut passed = 0;
+    for mut cargo in tests(context) {
+        passed += tools::passed_tests(&mut cargo)?;
+    }
+    ensure!(
+        passed == lists.len(),
+        "{passed} tests `{TEST}` ran for {} lists: a program or its test is gone",
+        lists.len()
+    );
+    println!("   {passed} command lines are as promised");
     Ok(())
 }
 
 /// Adds what is new to the lists.
 pub(super) fn write(context: &Context) -> Result<()> {
-    let others = context.cargo(&["test", "--lib", "--bins", TEST]);
-    for mut cargo in [others, bench(context)] {
+    for mut cargo in tests(context) {
         context.run(cargo.env("WRITE_PROMISES", "1"))?;
     }
     Ok(())
@@ -43,9 +50,9 @@ pub(super) fn write(context: &Context) -> Result<()> {
 
 /// `bench` is not a default member, because it depends on the libraries that it compares with.
 /// Those change the features of shared crates, so it is built apart, and without optimisation.
-fn bench(context: &Context) -> Command {
-    let mut cargo = context.cargo(&["test", "--release", "-p", "bench", "--bin", "bench", TEST]);
-    cargo.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
-    cargo.env("CARGO_TARGET_DIR", context.target.join("bench-unoptimised"));
-    cargo
+fn tests(context: &Context) -> [Command; 2] {
+    let mut bench = context.cargo(&["test", "--release", "-p", "bench", "--bin", "bench", TEST]);
+    bench.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
+    bench.env("CARGO_TARGET_DIR", context.target.join("bench-unoptimised"));
+    [context.cargo(&["test", "--lib", "--bins", TEST]), bench]
 }

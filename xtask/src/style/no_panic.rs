@@ -1,7 +1,6 @@
 //! The no-panic lints: each `no_std` library denies all of them in its `lib.rs`.
 
 use super::File;
-use crate::gates::CORE_CRATES;
 use crate::source;
 
 /// What these crates must not do outside their tests: panic, compute with floats, or convert a
@@ -22,27 +21,20 @@ const LINTS: [&str; 13] = [
     "clippy::unwrap_used",
 ];
 
-/// The libraries that have the lints besides the core crates.
-const OTHER_CRATES: [&str; 3] = ["flashlog", "pbft-driver", "raft-driver"];
-
 /// How the attribute begins, without white space.
 const ATTRIBUTE: &str = "#![cfg_attr(not(test),deny(";
 
-/// Finds each lint that a crate does not deny.
-pub(super) fn check(files: &[File]) -> Vec<String> {
+/// Finds each lint that the crate in one of these folders does not deny.
+pub(super) fn check(files: &[File], folders: &[&str]) -> Vec<String> {
     let mut findings = Vec::new();
-    for path in roots() {
+    for folder in folders {
+        let path = format!("{folder}/src/lib.rs");
         let root = files.iter().find(|file| file.path == path);
         for lint in missing(root.map_or("", |file| &file.text)) {
             findings.push(format!("{path}: {ATTRIBUTE}...))] lacks {lint}"));
         }
     }
     findings
-}
-
-fn roots() -> impl Iterator<Item = String> {
-    let crates = CORE_CRATES.into_iter().chain(OTHER_CRATES);
-    crates.map(|name| format!("{name}/src/lib.rs"))
 }
 
 fn missing(root: &str) -> Vec<&'static str> {
@@ -66,11 +58,11 @@ mod tests {
 
     #[test]
     fn a_crate_that_lacks_a_lint_is_found() {
-        let mut files: Vec<File> = roots().map(|path| file(&path, &complete())).collect();
-        assert_eq!(check(&files), [""; 0]);
+        let mut files = [file("quorum/src/lib.rs", &complete())];
+        assert_eq!(check(&files, &["quorum"]), [""; 0]);
         files[0].text = complete().replace("clippy::panic", "clippy::panic_in_result_fn");
         assert_eq!(
-            check(&files),
+            check(&files, &["quorum"]),
             ["quorum/src/lib.rs: #![cfg_attr(not(test),deny(...))] lacks clippy::panic"]
         );
     }

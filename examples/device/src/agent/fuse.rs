@@ -83,6 +83,10 @@ impl<F: NorFlash> NorFlash for Fused<F> {
     fn erase(&mut self, from: u32, to: u32) -> Result<(), Blown> {
         for page in (from..to).step_by(F::ERASE_SIZE) {
             let is_last = self.blows()?;
+            #[expect(
+                clippy::cast_possible_truncation,
+                reason = "flash addresses have 32 bits"
+            )]
             let erased = self.flash.erase(page, page + F::ERASE_SIZE as u32);
             erased.ok().filter(|()| !is_last).ok_or(Blown)?;
         }

@@ -47,6 +47,10 @@ where
         now: Instant,
         piece: Piece<'_>,
     ) -> Result<(), Failure<F::Error>> {
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "a wrong offset fails the checksum"
+        )]
         let (name, offset) = (piece.snapshot(), piece.offset() as usize);
         if offset > self.incoming.len() {
             return Ok(());
@@ -78,6 +82,10 @@ pub(super) fn load<S: State>(name: &Snapshot, bytes: &[u8]) -> Option<S> {
 }
 
 /// All members have to use the same.
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "the checksum is the low half"
+)]
 fn checksum(bytes: &[u8]) -> u32 {
     fnv1a64(bytes) as u32
 }
