@@ -36,6 +36,8 @@ pub(super) const PIECES: &[Piece] = &[
             "restore",
             "admit",
             "handle_persisted",
+            "fence::Mark::to_bytes",
+            "fence::Mark::from_bytes",
             "fence::Token::new",
             "fence::Token::value",
             "fence::Token::is_shared",
