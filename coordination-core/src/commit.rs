@@ -86,9 +86,9 @@ pub enum Presumption {
     /// It was aborted. The usual choice: what fails or only reads costs no write.
     Abort,
     /// It was committed. Saves the acknowledgements where nearly everything is committed, for one
-    /// more write at the beginning. **It can commit at one participant and abort at another**,
-    /// after a crash that follows a "no" vote or when a `Prepare` overtakes the work. Use `Abort`
-    /// instead.
+    /// more write at the beginning. **It can commit at one participant and abort at another** if a
+    /// participant joins after it has answered a message about the transaction, which the caller
+    /// must prevent: see [`Participant::join`]. `Abort` has no such requirement.
     Commit,
 }
 

@@ -97,6 +97,40 @@ impl Group {
     }
 }
 
+/// A "no" lets the coordinator forget, and after a crash the participant would presume a commit.
+#[test]
+fn prepared_participant_voted_no_before_its_abort_was_stored() {
+    let (coordinator, peer) = (member(0), member(2));
+    let parties = Parties {
+        coordinators: MemberSet::single(coordinator),
+        participants: MemberSet::single(peer),
+    };
+    let abort = Message::Decided {
+        decision: Decision::Abort,
+        wants_answer: false,
+    };
+    let asked = |participant: &mut Participant<1>| {
+        let prepare = participant.handle_message(coordinator, PAYMENT, Message::Prepare);
+        assert_eq!(prepare, Ok(()));
+        participant.poll_transmit().map(|it| it.message)
+    };
+    // A write that is still in flight may reach the storage too.
+    for has_write_ended in [false, true] {
+        let mut participant = Participant::new(ms(100));
+        participant.join(PAYMENT, parties, LATE).unwrap();
+        participant.vote(PAYMENT, Vote::Yes).unwrap();
+        assert_eq!(asked(&mut participant), None);
+        if has_write_ended {
+            participant.handle_persisted(at(0), Promise::Prepared(PAYMENT, parties));
+            assert_eq!(asked(&mut participant), Some(Message::Voted(Vote::Yes)));
+        }
+        participant.handle_message(peer, PAYMENT, abort).unwrap();
+        assert_eq!(asked(&mut participant), None);
+        participant.handle_persisted(at(0), Promise::Decided(PAYMENT, Decision::Abort));
+        assert_eq!(asked(&mut participant), Some(Message::Voted(Vote::No)));
+    }
+}
+
 /// The table at the top of the module, counted. Each participant writes once when it promises, and once when it hears the outcome.
 #[test]
 fn rules_cost_what_they_say() {

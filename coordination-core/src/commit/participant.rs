@@ -103,6 +103,8 @@ struct Part {
     transaction: Transaction,
     parties: Parties,
     phase: Phase,
+    /// While a decision is being stored: the storage may still say that it is prepared.
+    may_be_prepared: bool,
     /// The coordinator that waits for the vote, or to hear that the decision is stored.
     asked: Option<Member>,
     /// Those that are to be asked now for the outcome.
@@ -119,6 +121,7 @@ const NOBODY: Parties = Parties {
 
 impl Part {
     fn become_deciding(&mut self, decision: Decision, asked: Option<Member>) {
+        self.may_be_prepared = matches!(self.phase, Phase::Voting | Phase::Prepared);
         (self.phase, self.asked) = (Phase::Deciding(decision), asked);
         self.unsent = NOBODY;
     }
@@ -184,6 +187,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
             transaction,
             parties,
             phase,
+            may_be_prepared: false,
             asked: None,
             unsent: parties,
             uncertain: MemberSet::EMPTY,
@@ -215,6 +219,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
             transaction,
             parties,
             phase: Phase::Working,
+            may_be_prepared: false,
             asked: None,
             unsent: NOBODY,
             uncertain: MemberSet::EMPTY,
@@ -424,6 +429,9 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
             Phase::Ready => (part.phase, part.asked) = (Phase::Voting, Some(from)),
             Phase::Working | Phase::Voting | Phase::Prepared => part.asked = Some(from),
             Phase::Over(None) => return Some(Message::Voted(Vote::ReadOnly)),
+            // After a "no" the coordinator may forget the transaction. A crash would then leave this
+            // participant in doubt, and a presumed commit would be wrong. The coordinator asks again.
+            Phase::Deciding(Decision::Abort) if part.may_be_prepared => {}
             Phase::Deciding(Decision::Abort) | Phase::Over(Some(Decision::Abort)) => {
                 return Some(Message::Voted(Vote::No));
             }
