@@ -30,6 +30,15 @@ const OFFERED_AGAIN: [(&str, &str); 3] = [
     ("proof_kit::clock", "simulator::world::clock"),
     ("proof_kit::random", "simulator::world::random"),
 ];
+/// Paths through private modules, which rustdoc prints although no program can write them, and what
+/// they count as.
+const PRIVATE_PATHS: [(&str, &str); 5] = [
+    ("raft_core::durable::", "raft_core::types::"),
+    ("hostile::begun::Begun", "hostile::Begun"),
+    ("raft::changing::Move", "raft::Move"),
+    ("raft::profile::Menu", "raft::Menu"),
+    ("raft::profile::Time", "raft::Time"),
+];
 /// Libraries that were in no release yet, and so have no list.
 const UNRELEASED: [&str; 0] = [];
 const LISTS: &str = "xtask/promises";
@@ -239,15 +248,14 @@ fn read(description: &Path) -> Result<BTreeSet<String>> {
     surface::lines(description)
 }
 
-/// A line without what no program can name: the private fields that a derived `defmt::Format` asks about, and the file in which a type of
-/// another crate stands.
+/// A line without what no program can name: the private fields that a derived `defmt::Format` asks about, and [`PRIVATE_PATHS`].
 fn public(line: &str) -> String {
     let is_derived = line.starts_with("impl") && line.contains("defmt::traits::Format for ");
     let line = match line.split_once(" where ") {
         Some((head, _)) if is_derived => head,
         _ => line,
     };
-    line.replace("raft_core::durable::", "raft_core::types::")
+    renamed(line, &PRIVATE_PATHS)
 }
 
 /// Promised lines that are there no more. A function that became `const` can do all that it did.
