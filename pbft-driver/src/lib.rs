@@ -23,7 +23,7 @@
 //! snapshots and state transfer included.
 //!
 //! It is part of Quorate and runs a replica of [`pbft_core`]. You provide the transport, a
-//! [`Service`](pbft_core::Service) and the [`Keys`](pbft_core::Keys). The crate is `no_std`, never
+//! [`Service`] and the [`Keys`]. The crate is `no_std`, never
 //! allocates, starts no threads and has no `unsafe` code.
 //!
 //! This is the body of the event loop. The README has a complete program with four nodes.
@@ -59,7 +59,7 @@
 //! | [`Node`] | A replica with its service and storage. [`Node::start`] resumes from the disk. |
 //! | [`Output`] | Frames to send, executed requests and refused frames. |
 //! | [`Failure`] | Why a node did not start, or has stopped. Start it again from its disk. |
-//! | [`Saved`] | Adapts a service to any [`Disk`](raft_driver::Disk): files, flash or your own. |
+//! | [`Saved`] | Adapts a service to any [`Disk`]: files, flash or your own. |
 //!
 //! # Features
 //!
