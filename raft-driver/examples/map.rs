@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, env, io};
 use raft_driver::{Entry, Sink, Source, State, tcp};
 
 #[derive(Clone, Default)]
-struct Map(BTreeMap<String, String>); // "colour" is in "colour=red"
+struct Map(BTreeMap<String, String>); // from "colour" to "colour=red"
 
 impl State for Map {
     type Answer = Option<String>;
