@@ -1,5 +1,18 @@
 #![no_std]
 #![forbid(unsafe_code)]
+#![cfg_attr(
+    not(all(
+        feature = "version",
+        feature = "itc",
+        feature = "sync",
+        feature = "atomic",
+        feature = "trace"
+    )),
+    allow(
+        rustdoc::broken_intra_doc_links,
+        reason = "this page links to optional modules"
+    )
+)]
 #![deny(missing_docs)]
 #![cfg_attr(
     not(test),

@@ -35,7 +35,7 @@ fn repeat_until(what: &str, mut is_done: impl FnMut() -> bool) {
 
 /// The programs listen on fixed ports. The lock keeps other tests away.
 fn reserve_ports() -> File {
-    let lock = harness::ports::reserve().expect("the lock");
+    let lock = harness::ports::reserve(harness::ports::DRIVER_EXAMPLES).expect("the lock");
     for port in 7001..=7003 {
         let address = (Ipv4Addr::LOCALHOST, port);
         let is_free = TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok();

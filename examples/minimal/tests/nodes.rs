@@ -78,7 +78,7 @@ impl Drop for Node {
 /// Ports are fixed, so all of it is one test.
 #[test]
 fn nodes_agree_and_go_on_with_what_the_first_release_stored() {
-    let _ports = harness::ports::reserve().expect("the lock");
+    let _ports = harness::ports::reserve(harness::ports::DRIVER_EXAMPLES).expect("the lock");
     let directory = tempfile::tempdir().expect("a directory");
     fs::write(directory.path().join("node-1.journal"), JOURNAL).expect("it has room");
     let start = |program, words: &[&str]| Node::start(program, directory.path(), words);

@@ -43,14 +43,7 @@ fn nodes(protocol: &str, root: &Path) -> Vec<Node> {
 
 /// Keeps other runs of this test away from these addresses.
 pub(crate) fn reserve(protocol: &str) -> File {
-    let path = std::env::temp_dir().join(format!("kv-specimen-{protocol}.lock"));
-    let file = File::options()
-        .create(true)
-        .append(true)
-        .open(path)
-        .unwrap();
-    file.lock().unwrap();
-    file
+    harness::ports::reserve(&format!("kv-specimen-{protocol}")).unwrap()
 }
 
 fn archive(protocol: &str) -> PathBuf {

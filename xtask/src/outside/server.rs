@@ -70,7 +70,7 @@ impl Drop for Server {
 }
 
 pub(super) fn run(program: &Path, directory: &Path) -> Result<()> {
-    let _ports = harness::ports::reserve()?;
+    let _ports = harness::ports::reserve(harness::ports::DRIVER_EXAMPLES)?;
     let start = |id| Server::start(program, directory, id);
     let mut servers = (1..=SERVERS).map(start).collect::<Result<Vec<_>>>()?;
     for (place, server) in servers.iter_mut().enumerate() {
