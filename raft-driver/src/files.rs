@@ -89,7 +89,19 @@ pub struct Folder {
     /// Those that are written.
     files: BTreeMap<String, File>,
     /// As long as it is open, no other process takes the directory.
-    lock: Arc<File>,
+    lock: Arc<Lock>,
+}
+
+/// A locked file. Closing it would not be enough to unlock it: a child process that another thread
+/// is starting holds a copy of the descriptor until it runs its program.
+#[derive(Debug)]
+struct Lock(File);
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        // If this fails, the lock ends when the last copy is closed.
+        let _ = self.0.unlock();
+    }
 }
 
 impl Folder {
@@ -121,7 +133,7 @@ impl Folder {
         Ok(Folder {
             path,
             files: BTreeMap::new(),
-            lock: Arc::new(lock),
+            lock: Arc::new(Lock(lock)),
         })
     }
 

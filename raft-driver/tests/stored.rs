@@ -284,3 +284,18 @@ fn fixtures_are_written() {
     }
     fs::write(to.join("known.txt"), known).unwrap();
 }
+
+#[test]
+fn a_starting_child_process_kept_the_directory_locked() {
+    let directory = tempfile::tempdir().unwrap();
+    std::thread::scope(|scope| {
+        let children = scope.spawn(|| {
+            for _ in 0..200 {
+                std::process::Command::new("true").status().unwrap();
+            }
+        });
+        while !children.is_finished() {
+            drop(Files::open(directory.path()).unwrap());
+        }
+    });
+}

@@ -20,7 +20,7 @@ const SMALL_LEN_MAX: usize = ZEROS_LEN / 32;
 #[derive(Debug)]
 pub struct Journal {
     directory: PathBuf,
-    lock: File,
+    lock: Lock,
     file: File,
     number: u64,
     /// Where the next batch goes, and how long the file is.
@@ -28,6 +28,18 @@ pub struct Journal {
     len: u64,
     /// Room for a header, then the frames that are not written yet.
     batch: Vec<u8>,
+}
+
+/// A locked file. Closing it would not be enough to unlock it: a child process that another thread
+/// is starting holds a copy of the descriptor until it runs its program.
+#[derive(Debug)]
+struct Lock(File);
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        // If this fails, the lock ends when the last copy is closed.
+        let _ = self.0.unlock();
+    }
 }
 
 impl Journal {
@@ -42,6 +54,7 @@ impl Journal {
         fs::create_dir_all(directory)?;
         let lock = File::open(directory)?;
         lock.try_lock().ok().context("another process uses it")?;
+        let lock = Lock(lock);
         let (mut number, mut end) = (1, 0);
         for found in numbers(directory)? {
             let path = path(directory, found);
@@ -49,7 +62,7 @@ impl Journal {
             (number, end) = (found, read.with_context(|| path.display().to_string())?);
         }
         let file = create(&path(directory, number), end)?;
-        lock.sync_all()?;
+        lock.0.sync_all()?;
         let end = end.max(MAGIC.len() as u64);
         Ok(Self {
             directory: directory.into(),
@@ -104,7 +117,7 @@ impl Journal {
         self.number += 1;
         self.file = create(&path(&self.directory, self.number), 0)?;
         (self.end, self.len) = (MAGIC.len() as u64, MAGIC.len() as u64);
-        Ok(self.lock.sync_all()?)
+        Ok(self.lock.0.sync_all()?)
     }
 
     /// Deletes all files but the latest, which holds everything by now.

@@ -68,3 +68,18 @@ fn a_crash_while_the_journal_is_rewritten_loses_nothing() {
     drop(journal);
     assert_eq!(open(directory.path()).unwrap().1, "new");
 }
+
+#[test]
+fn a_starting_child_process_kept_the_directory_locked() {
+    let directory = tempfile::tempdir().unwrap();
+    std::thread::scope(|scope| {
+        let children = scope.spawn(|| {
+            for _ in 0..200 {
+                std::process::Command::new("true").status().unwrap();
+            }
+        });
+        while !children.is_finished() {
+            drop(open(directory.path()).unwrap());
+        }
+    });
+}
