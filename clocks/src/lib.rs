@@ -70,6 +70,7 @@
 //! | space-time diagrams | [`trace::Recorder`] |
 //! | monotonic time and wall time | [`Instant`], [`Duration`], [`WallTime`] |
 //! | timers, jitter, a wrapping hardware counter | [`TimerTable`], [`Jitter`], [`Tick32`] |
+//! | recovery from a wrong clock reading | [`Latest`] |
 //!
 //! # Features
 //!
@@ -103,6 +104,7 @@ mod counters;
 mod duration;
 mod instant;
 mod jitter;
+mod latest;
 #[cfg(feature = "bounded")]
 mod offset;
 mod tick;
@@ -133,6 +135,7 @@ pub use causality::Causality;
 pub use duration::Duration;
 pub use instant::Instant;
 pub use jitter::Jitter;
+pub use latest::{Latest, Reading};
 #[cfg(feature = "bounded")]
 pub use offset::{Estimate, Offset};
 pub use tick::Tick32;

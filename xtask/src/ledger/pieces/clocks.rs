@@ -43,6 +43,11 @@ pub(super) const PIECES: &[Piece] = &[
     ),
     piece(
         "clocks",
+        "Latest",
+        &["new", "now", "observe", "poll_timeout"],
+    ),
+    piece(
+        "clocks",
         "TimerTable<Timer, 8>",
         &[
             "new",

@@ -1,0 +1,162 @@
+//! The latest time that a state machine has seen, and the rule for a wrong clock.
+//!
+//! A machine's time never runs back: a reading before the latest one counts as the latest, so no
+//! promise ends early. By that rule alone, one reading far in the future would stop every timer
+//! until that time has come.
+//!
+//! So two advancing readings in a row that are both more than [`Latest::FAR`] behind mean that the
+//! clock was corrected, and the machine continues from the second one. A single low reading changes
+//! nothing, however many calls it is passed to.
+//!
+//! Bounds: a reading that is at most [`Latest::FAR`] ahead stops the timers for as long as it is
+//! ahead. A reading far ahead cannot be told from a long pause, so the timers that it ends stay
+//! ended; leases are safe only while clocks keep their declared drift.
+
+use crate::{Duration, Instant};
+
+/// The latest reading of a monotonic clock. It recovers from a reading far in the future.
+///
+/// ```
+/// use clocks::{Duration, Instant, Latest, Reading};
+///
+/// let at = |seconds: u64| Instant::from_micros(seconds * 1_000_000);
+/// let mut latest = Latest::new(at(5));
+/// assert_eq!(latest.observe(at(86_405)), Reading::Current); // wrong by a day
+/// assert_eq!(latest.observe(at(6)), Reading::Behind);
+/// assert_eq!(latest.now(), at(86_405));
+///
+/// let by = Duration::from_secs(86_398);
+/// assert_eq!(latest.observe(at(7)), Reading::Corrected { by });
+/// assert_eq!(latest.now(), at(7));
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct Latest {
+    now: Instant,
+    /// The previous reading if it was far behind, and otherwise [`Instant::MAX`].
+    behind: Instant,
+}
+
+/// What [`Latest::observe`] made of a reading.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[must_use = "timers stand still unless a correction is applied to them"]
+pub enum Reading {
+    /// It is not before the latest time, and is now the latest.
+    Current,
+    /// It is before the latest time, which stays. Do not rely on a lease at this reading.
+    Behind,
+    /// The clock was corrected, and the latest time went back to this reading. It is unknown how
+    /// much time has really passed: give up the leases that you hold, and restart every wait or
+    /// move it back by the same amount.
+    Corrected {
+        /// How far the latest time went back.
+        by: Duration,
+    },
+}
+
+impl Latest {
+    /// A reading that is more than this behind the latest one was not merely passed in late.
+    pub const FAR: Duration = Duration::from_secs(10);
+
+    /// How long after a reading far behind the clock should be read again.
+    const RECHECK: Duration = Duration::from_millis(1);
+
+    /// Starts at `now`.
+    #[inline]
+    #[must_use]
+    pub const fn new(now: Instant) -> Self {
+        Self {
+            now,
+            behind: Instant::MAX,
+        }
+    }
+
+    /// The time that counts.
+    #[inline]
+    #[must_use]
+    pub const fn now(&self) -> Instant {
+        self.now
+    }
+
+    /// Takes a reading of the clock.
+    #[inline]
+    pub fn observe(&mut self, now: Instant) -> Reading {
+        if now < self.now {
+            return self.observe_earlier(now);
+        }
+        *self = Self::new(now);
+        Reading::Current
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn observe_earlier(&mut self, now: Instant) -> Reading {
+        let by = self.now.saturating_since(now);
+        if by <= Self::FAR {
+            self.behind = Instant::MAX;
+        } else if now <= self.behind {
+            self.behind = now;
+        } else {
+            *self = Self::new(now);
+            return Reading::Corrected { by };
+        }
+        Reading::Behind
+    }
+
+    /// After a reading far behind: when the clock should be read again. Include it in the machine's
+    /// own `poll_timeout`, whose other deadlines may lie in the wrong future.
+    #[inline]
+    #[must_use]
+    pub const fn poll_timeout(&self) -> Option<Instant> {
+        self.behind.checked_add(Self::RECHECK)
+    }
+}
+
+impl Default for Latest {
+    fn default() -> Self {
+        Self::new(Instant::ZERO)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn at(millis: u64) -> Instant {
+        Instant::from_micros(millis * 1_000)
+    }
+
+    #[test]
+    fn one_low_reading_changes_nothing_however_often_it_is_passed() {
+        let mut latest = Latest::new(at(60_000));
+        for _ in 0..3 {
+            assert_eq!(latest.observe(at(5)), Reading::Behind);
+        }
+        assert_eq!(latest.poll_timeout(), Some(at(6)));
+        assert_eq!(latest.observe(at(60_000)), Reading::Current);
+        assert_eq!(latest, Latest::new(at(60_000)));
+        assert_eq!(latest.poll_timeout(), None);
+    }
+
+    #[test]
+    fn readings_at_most_ten_seconds_behind_correct_nothing() {
+        let mut latest = Latest::new(at(60_000));
+        for millis in [49_999, 50_000, 50_001] {
+            assert_eq!(latest.observe(at(millis)), Reading::Behind);
+        }
+        assert_eq!(latest, Latest::new(at(60_000)));
+    }
+
+    #[test]
+    fn the_end_of_time_is_corrected_too() {
+        let mut latest = Latest::default();
+        assert_eq!(latest.observe(Instant::MAX), Reading::Current);
+        assert_eq!(latest.observe(at(2)), Reading::Behind);
+        assert_eq!(latest.observe(at(1)), Reading::Behind);
+        let by = Instant::MAX.saturating_since(at(60_000));
+        assert_eq!(latest.observe(at(60_000)), Reading::Corrected { by });
+        assert_eq!(latest, Latest::new(at(60_000)));
+    }
+}
