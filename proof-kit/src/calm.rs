@@ -6,14 +6,12 @@ use crate::law::{ENDS, Judge};
 use crate::media::Fate;
 use crate::process::Process;
 use crate::random::{Random, Stream};
-use crate::world::World;
+use crate::world::{WAKES_MAX, World};
 
 /// For so many times their patience the members may take.
 const PATIENCES: u64 = 200;
 /// Parts of a patience, in each of which everything that is under way comes to its end.
 const PARTS: u64 = 8;
-/// Timers that end in such a part, at most.
-const WAKES_MAX: u32 = 1_000;
 
 impl<P: Process, J: Judge<P>> World<P, J> {
     /// Goes on without faults until all is well, and accuses the members if that does not come.

@@ -6,6 +6,7 @@ use core::str::FromStr;
 
 use serde::{Serialize, de::DeserializeOwned};
 
+use crate::injection::{Injection, hex};
 use crate::media::Fate;
 
 /// Which packet.
@@ -62,6 +63,37 @@ pub enum Decision<W> {
     Rate(usize, i64),
     /// The storm is over, and all links are whole. What is cut after that stays so.
     Calm,
+}
+
+impl<W> Decision<W> {
+    /// The highest node id that it names.
+    pub(crate) fn highest_node(&self) -> Option<usize> {
+        match self.injection() {
+            Some((node, Injection::Foreign(from, _))) => return Some(node.max(from)),
+            Some((node, _)) => return Some(node),
+            None => {}
+        }
+        match self {
+            Decision::Deliver(which, _) | Decision::Lose(which) => match which {
+                Which::Named { from, to, .. } => Some(*from.max(to)),
+                Which::Place(_) => None,
+            },
+            Decision::Wake(me)
+            | Decision::Idle(me)
+            | Decision::Serve(me)
+            | Decision::ServeOnce(me, _)
+            | Decision::Written(me, ..)
+            | Decision::Crash(me, _)
+            | Decision::Start(me)
+            | Decision::Ask(me, _)
+            | Decision::Lie(_, me, _)
+            | Decision::Rate(me, _) => Some(*me),
+            Decision::Cut(from, to) | Decision::Mend(from, to) => {
+                Members(from.0 | to.0).iter().last()
+            }
+            Decision::Calm => None,
+        }
+    }
 }
 
 impl Members {
@@ -127,6 +159,9 @@ impl fmt::Display for Which {
 /// A line of a story.
 impl<W: Serialize> fmt::Display for Decision<W> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some((node, injection)) = self.injection() {
+            return f.write_str(&injection.line(node));
+        }
         match self {
             Decision::Deliver(which, false) => write!(f, "deliver {which}"),
             Decision::Deliver(which, true) => write!(f, "repeat {which}"),
@@ -149,10 +184,7 @@ impl<W: Serialize> fmt::Display for Decision<W> {
                 let wish = ron::to_string(wish).map_err(|_| fmt::Error)?;
                 write!(f, "ask {me} {wish}")
             }
-            Decision::Lie(from, to, bytes) => {
-                write!(f, "lie {from}>{to} ")?;
-                bytes.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-            }
+            Decision::Lie(from, to, bytes) => write!(f, "lie {from}>{to} {}", hex(bytes)),
             Decision::Cut(from, to) => write!(f, "cut {from}>{to}"),
             Decision::Mend(from, to) => write!(f, "mend {from}>{to}"),
             Decision::Rate(me, rate) => write!(f, "clock {me} {rate:+}"),
@@ -241,12 +273,28 @@ impl<W: DeserializeOwned> FromStr for Decision<W> {
                 Decision::Rate(number(first)?, second.parse().map_err(wrong)?)
             }
             "calm" if rest.is_empty() => Decision::Calm,
-            _ => return Err(format!("`{line}`: what can happen is {VERBS}")),
+            "damage" => {
+                let wrong = |_| format!("`{second}`: records are numbered from 0");
+                Injection::Damage(second.parse().map_err(wrong)?).at(number(first)?)
+            }
+            "clock-jump" => {
+                let wrong = |_| format!("`{second}`: a clock jumps by whole seconds");
+                Injection::ClockJump(second.parse().map_err(wrong)?).at(number(first)?)
+            }
+            "foreign" => {
+                let (from, to, word) = ends()?;
+                Injection::Foreign(from, bytes(word)?).at(to)
+            }
+            verb => match Injection::PLAIN.iter().find(|(known, _)| *known == verb) {
+                Some((_, injection)) => injection.at(alone()?),
+                None => return Err(format!("`{line}`: what can happen is {VERBS}")),
+            },
         })
     }
 }
 
-const VERBS: &str = "deliver, repeat, lose, wake, idle, serve, serve-once, written, crash, start, ask, lie, cut, mend, clock and calm";
+const VERBS: &str = "deliver, repeat, lose, wake, idle, serve, serve-once, written, crash, start, ask, lie, cut, mend, clock, calm, \
+    start-late, wipe, back-up, restore, hang, resume, damage, duplicate, swap, foreign, clock-jump and overload";
 
 /// The first word, and what stands behind it.
 pub(crate) fn first_word(line: &str) -> (&str, &str) {

@@ -2,24 +2,27 @@
 //! fault.
 //!
 //! [`Judge::is_well`] says what progress is required, and
-//! [`Group::is_linked`](crate::Group::is_linked) tells it which links work.
+//! [`Group::is_linked`](crate::Group::is_linked) tells it which links work. A checker that demands
+//! progress with every link cut, and does not ask, says nothing about partitions and is skipped.
 
 use crate::clock::Moment;
 use crate::crash::Finding;
 use crate::decision::{Decision, Members};
-use crate::law::Judge;
+use crate::law::{ENDS, Judge};
+use crate::panics;
 use crate::process::Process;
 use crate::story::{Story, go_on};
 
 /// Members of a group whose graphs are tried, at most: five have a million.
 pub const MEMBERS_MAX: usize = 4;
 
-/// Tries all link graphs on the group of a seed. Gives how many there are, or what went wrong; none if there are too many.
+/// Tries all link graphs on the group of a seed. Gives how many there are, or what went wrong; none if there are too many,
+/// or if the checker takes no account of links.
 pub fn every<P: Process, J: Judge<P>>(seed: u64) -> Result<u64, Box<Finding<P::Wish>>> {
     let blank = Story::new(seed);
     let group = blank.group::<P>();
     let members = group.0;
-    if members > MEMBERS_MAX {
+    if members > MEMBERS_MAX || ignores_links::<P, J>(&blank) {
         return Ok(0);
     }
     let links = members * (members - 1);
@@ -31,7 +34,9 @@ pub fn every<P: Process, J: Judge<P>>(seed: u64) -> Result<u64, Box<Finding<P::W
             let below = left & ((1 << me) - 1);
             let above = (left & ((1 << (members - 1)) - 1)) >> me << (me + 1);
             left >>= members - 1;
-            lines.push(Decision::Cut(Members::one(me), Members(below | above)));
+            if below | above != 0 {
+                lines.push(Decision::Cut(Members::one(me), Members(below | above)));
+            }
         }
         let story = Story {
             lines: lines
@@ -49,4 +54,20 @@ pub fn every<P: Process, J: Judge<P>>(seed: u64) -> Result<u64, Box<Finding<P::W
         }
     }
     Ok(1 << links)
+}
+
+/// Whether the checker demands progress with every link cut, without asking for links.
+fn ignores_links<P: Process, J: Judge<P>>(blank: &Story<P::Wish>) -> bool {
+    let probe = || {
+        let mut world = blank.begin::<P, J>(blank.group::<P>()).ok()?;
+        let all = Members::first(world.hosts.len());
+        world.perform(Decision::Calm);
+        world.perform(Decision::Cut(all, all)).then_some(())?;
+        world.settle();
+        let group = world.group();
+        let is_stuck =
+            world.court.breach.as_ref()?.law == ENDS.name && !world.judge.is_well(&group);
+        Some(is_stuck && !group.has_asked_links.get())
+    };
+    panics::catch(probe) == Ok(Some(true))
 }

@@ -7,6 +7,7 @@ use clocks::{Duration, Instant};
 use crate::clock::Moment;
 use crate::decision::Members;
 use crate::draw::Rank;
+use crate::hazard::Hazard;
 use crate::host::Host;
 use crate::law::Fault;
 use crate::media::Disk;
@@ -23,6 +24,8 @@ pub struct Group<'w, P: Process> {
     pub(crate) is_calm: bool,
     /// Whether anybody has looked at a member.
     pub(crate) has_looked: Cell<bool>,
+    /// Whether anybody has asked which links work.
+    pub(crate) has_asked_links: Cell<bool>,
     /// What the group is like.
     pub plan: &'w P::Plan,
 }
@@ -76,7 +79,20 @@ impl<'w, P: Process> Group<'w, P> {
 
     /// Whether packets pass from one member to another.
     pub fn is_linked(&self, from: usize, to: usize) -> bool {
+        self.has_asked_links.set(true);
         !self.cut.get(from).is_some_and(|cut| cut.contains(to))
+    }
+
+    /// The hazard that has struck in this run so far, and the node that it struck.
+    pub fn struck(&self) -> Option<(Hazard, usize)> {
+        (0..self.len()).find_map(|me| Some((self.host(me)?.hazard?, me)))
+    }
+
+    /// Whether no progress can be expected of a node: its disk hangs, it has halted, or another
+    /// process has used its id.
+    pub fn is_faulty(&self, me: usize) -> bool {
+        let host = self.host(me);
+        host.is_some_and(|host| host.is_hung || host.twin.is_some() || host.has_halted())
     }
 
     /// Whether the storm is over.

@@ -3,6 +3,7 @@
 use clocks::{Duration, Instant};
 
 use crate::clock::{HostClock, Moment};
+use crate::hazard::Hazard;
 use crate::law::Fault;
 use crate::media::{Disk, Fate, Write};
 use crate::print::Print;
@@ -60,6 +61,15 @@ pub(crate) struct Host<P> {
     writes: u32,
     /// Its driver leaves for later what there is to do.
     pub(crate) is_idle: bool,
+    /// The hazard that has struck it.
+    pub(crate) hazard: Option<Hazard>,
+    /// None of its writes ends.
+    pub(crate) is_hung: bool,
+    pub(crate) backup: Option<Disk>,
+    /// The other process with its id, which does not run at the moment.
+    pub(crate) twin: Option<Box<Host<P>>>,
+    /// When it was last woken, and how often at that moment.
+    pub(crate) woken: (Moment, u32),
 }
 
 impl Watch {
@@ -110,7 +120,18 @@ impl<P: Process> Host<P> {
             starts: 0,
             writes: 0,
             is_idle: false,
+            hazard: None,
+            is_hung: false,
+            backup: None,
+            twin: None,
+            woken: Default::default(),
         }
+    }
+
+    /// Whether it is up, but has refused to go on.
+    #[inline]
+    pub(crate) fn has_halted(&self) -> bool {
+        self.process.as_ref().is_some_and(P::has_halted)
     }
 
     /// Prints what a search has to tell apart.
@@ -182,6 +203,9 @@ impl<P: Process> Host<P> {
         let Some(process) = &mut self.process else {
             return false;
         };
+        if process.has_halted() {
+            return true;
+        }
         if let Some(input) = input {
             process.handle(now, input, out);
         }
@@ -189,7 +213,7 @@ impl<P: Process> Host<P> {
         let is_idle = self.is_idle || habit.driver == Driver::Lazy;
         let mut things = 0;
         loop {
-            while !is_idle && process.serve(now, out) {
+            while !is_idle && !process.has_halted() && process.serve(now, out) {
                 things += 1;
                 assert!(things < THINGS_MAX, "a member never rests");
             }
@@ -230,7 +254,8 @@ impl<P: Process> Host<P> {
 
     /// The oldest write to a file ends. Says what the member is told, if there was one; who was told early is not told again.
     pub(crate) fn end_write(&mut self, file: u8, fate: Fate, fault: Fault) -> Option<Option<bool>> {
-        let place = self.writing.iter().position(|write| write.file == file)?;
+        let place = self.writing.iter().position(|write| write.file == file);
+        let place = place.filter(|_| !self.is_hung)?;
         let write = self.writing.remove(place);
         self.writes += 1;
         let is_lost = fault == Fault::LosesWrites && self.writes.is_multiple_of(5);
@@ -245,7 +270,7 @@ impl<P: Process> Host<P> {
         if self.process.take().is_none() {
             return false;
         }
-        let kept = kept.min(self.writing.len());
+        let kept = if self.is_hung { 0 } else { kept };
         for write in self.writing.drain(..).take(kept) {
             self.disk.store(write);
         }

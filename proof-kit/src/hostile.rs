@@ -29,7 +29,7 @@ pub fn episode<P: Process, J: Judge<P>>(seed: u64) -> Result<(), Box<Finding<P::
         ..Options::default()
     };
     let mut storm = Storm::<P, (Ear, J)>::new(seed, options);
-    while !storm.world.is_calm {
+    while !storm.world.is_calm && !storm.is_over() {
         storm.step();
     }
     let heard = core::mem::take(&mut storm.world.judge.0.0);

@@ -46,6 +46,12 @@ pub const ENDS: Law = law(
     "when nothing fails any more, whatever has to come comes",
     Fault::StaysCut,
 );
+/// Under [overload](crate::Hazard::Overload), every client is served in turn.
+pub const FAIR: Law = law(
+    "fair",
+    "under overload every client is answered, none more than twice as often as another",
+    Fault::None,
+);
 /// Nobody panics.
 pub const NO_PANIC: Law = own_law("no-panic", "nothing panics, whatever arrives", Fault::None);
 
@@ -150,6 +156,12 @@ pub trait Judge<P: Process>: Clone + Default {
         true
     }
 
+    /// How many answers each client has had, for [`FAIR`]. Empty if the protocol has no clients.
+    fn answered(&self, group: &Group<'_, P>) -> Vec<u64> {
+        let _ = group;
+        Vec::new()
+    }
+
     /// The history is over: what can only be told now.
     fn close(&mut self, group: &Group<'_, P>, court: &mut Court) {
         let _ = (group, court);
@@ -187,6 +199,10 @@ impl<P: Process, A: Judge<P>, B: Judge<P>> Judge<P> for (A, B) {
 
     fn is_well(&self, group: &Group<'_, P>) -> bool {
         self.0.is_well(group) && self.1.is_well(group)
+    }
+
+    fn answered(&self, group: &Group<'_, P>) -> Vec<u64> {
+        [self.0.answered(group), self.1.answered(group)].concat()
     }
 
     fn close(&mut self, group: &Group<'_, P>, court: &mut Court) {

@@ -1,12 +1,22 @@
 //! What survives a crash: a few files of records. A record is there as a whole or not at all, as checksums make it.
 
+use clocks::Instant;
 use serde::de::DeserializeOwned;
 
+use crate::print::Print;
 use crate::read;
 
 /// Files by their number, each with its records in order.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
-pub struct Disk(Vec<(u8, Vec<u8>)>);
+pub struct Disk(Vec<(u8, Vec<u8>)>, Option<Damage>);
+
+/// The one record whose checksum would fail.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+struct Damage {
+    file: u8,
+    /// Its index in the file.
+    index: usize,
+}
 
 /// Something that is being stored.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -34,15 +44,54 @@ impl Disk {
         self.0.is_empty()
     }
 
+    /// The index among [`records`](Disk::records) of a record whose checksum would fail. Only
+    /// [`Hazard::DamagedRecord`](crate::Hazard::DamagedRecord) makes one, and it lasts until the
+    /// file is replaced.
+    pub fn damaged(&self, file: u8) -> Option<usize> {
+        let damage = self.1.filter(|damage| damage.file == file);
+        damage.map(|damage| damage.index)
+    }
+
+    /// Whether any file has a [damaged](Disk::damaged) record.
+    pub fn is_damaged(&self) -> bool {
+        self.1.is_some()
+    }
+
+    /// The number of records in all files.
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Flips a bit of a record, unless there is no such record or one is damaged already.
+    pub(crate) fn damage(&mut self, record: usize) -> bool {
+        let Some((file, bytes)) = self.0.get_mut(record).filter(|_| self.1.is_none()) else {
+            return false;
+        };
+        let mut print = Print::new(Instant::ZERO, &[]);
+        print.value(bytes);
+        let bit = print.end() as usize % (8 * bytes.len()).max(1);
+        if let Some(byte) = bytes.get_mut(bit / 8) {
+            *byte ^= 1 << (bit % 8);
+        }
+        let file = *file;
+        let index = self.0[..record]
+            .iter()
+            .filter(|(of, _)| *of == file)
+            .count();
+        self.1 = Some(Damage { file, index });
+        true
+    }
+
     pub(crate) fn store(&mut self, write: Write) {
         if write.is_anew {
             self.0.retain(|(file, _)| *file != write.file);
+            self.1.take_if(|damage| damage.file == write.file);
         }
         self.0.push((write.file, write.record));
     }
 
     pub(crate) fn wipe(&mut self) {
-        self.0.clear();
+        *self = Disk::default();
     }
 }
 

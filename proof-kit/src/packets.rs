@@ -20,10 +20,15 @@ pub(crate) struct Packets {
     sent: u64,
     /// Those for which nobody has decided yet when they arrive.
     pub(crate) fresh: Vec<u32>,
+    /// If set: sender, receiver and bytes of every packet that was added.
+    pub(crate) capture: Option<Vec<(usize, usize, Vec<u8>)>>,
 }
 
 impl Packets {
     pub(crate) fn add(&mut self, from: usize, to: usize, bytes: Vec<u8>) {
+        if let Some(capture) = &mut self.capture {
+            capture.push((from, to, bytes.clone()));
+        }
         let place = self.free.pop().unwrap_or_else(|| {
             self.places.push(Packet::default());
             self.places.len() as u32 - 1
@@ -51,6 +56,10 @@ impl Packets {
             packet.bytes = bytes;
             self.fresh.push(place);
         }
+    }
+
+    pub(crate) fn receiver(&self, place: u32) -> usize {
+        self.places[place as usize].to
     }
 
     pub(crate) fn remove(&mut self, place: u32) -> bool {

@@ -6,6 +6,7 @@ use clocks::{Duration, Instant};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::draw::State;
+use crate::hazard::{Hazard, Response};
 use crate::media::{Disk, Write};
 use crate::print::Print;
 use crate::random::Random;
@@ -124,6 +125,37 @@ pub trait Process: Clone {
 
     /// Whether it has given up, as one does whose disk has failed: then it is started again with what its disk holds.
     fn has_stopped(&self) -> bool {
+        false
+    }
+
+    /// What the protocol does about a hazard. [`hazard::check`](crate::hazard::check) verifies it.
+    /// A hazard for which nothing is declared is not simulated.
+    fn response(hazard: Hazard) -> Option<Response> {
+        let _ = hazard;
+        None
+    }
+
+    /// Draws a cluster for a run with this hazard.
+    fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, Self::Plan) {
+        let _ = hazard;
+        Self::plan(chance)
+    }
+
+    /// Whether this hazard may strike this node. Exclude nodes that only model clients.
+    fn is_exposed(plan: &Self::Plan, hazard: Hazard, node: usize) -> bool {
+        let _ = (plan, hazard, node);
+        true
+    }
+
+    /// The parameters of another cluster of the same size. If the protocol has a cluster id or
+    /// keys, change them here.
+    fn foreign_plan(plan: &Self::Plan) -> Self::Plan {
+        plan.clone()
+    }
+
+    /// Whether it has noticed a hazard and refuses to go on; see [`Response::Stops`]. It then gets
+    /// no input and no restart, unless its host happens to crash.
+    fn has_halted(&self) -> bool {
         false
     }
 

@@ -1,21 +1,24 @@
 //! A program for one protocol: all that the kit can do with it, in words.
 
+mod program;
+mod traces;
+
 use std::fmt::Write as _;
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Args, Subcommand, ValueEnum};
 
+pub use self::program::prove;
+pub(crate) use self::traces::failure;
+use self::traces::{read, replay, tell};
 use crate::crash::{self, Finding};
 use crate::forks::Explorer;
 use crate::law::{self, Fault, Judge, NO_PANIC, laws};
 use crate::process::Process;
 use crate::search::explore::{End, Limits, explore};
 use crate::search::small::{Bounds, Small};
-use crate::storm::{self, Options, Storm};
-use crate::story::{self, Story};
+use crate::storm::{self, Options, Schedule, Storm};
 use crate::{graphs, hostile};
 
 /// Seeds within which a law has to notice its fault.
@@ -114,44 +117,22 @@ pub struct Seeds {
     pub seconds: Option<u64>,
 }
 
-#[derive(Parser)]
-struct Command {
-    /// Without a word everything is done for some seconds.
-    #[command(subcommand)]
-    word: Option<Word>,
-}
-
-/// The `main` of a program for one protocol.
-pub fn prove<P: Process, J: Judge<P>>(small: Vec<SmallWorld<P>>) -> ExitCode {
-    let all = Seeds {
-        seeds: None,
-        first: 1,
-        seconds: None,
-    };
-    let words = match Command::parse().word {
-        Some(word) => vec![word],
-        None => vec![
-            Word::Storms(all),
-            Word::Faults,
-            Word::Forks { events: 1_000_000 },
-            Word::Search { world: None },
-            Word::CrashPoints(all),
-            Word::Hostile(all),
-            Word::Graphs(all),
-        ],
-    };
-    // What panics is told as a finding.
-    std::panic::set_hook(Box::new(|_| {}));
-    for word in words {
-        match run::<P, J>(&word, &small) {
-            Ok(words) => println!("{}", words.trim_end()),
-            Err(words) => {
-                println!("{}", words.trim_end());
-                return ExitCode::FAILURE;
-            }
+impl Seeds {
+    /// The seeds `1..=count`.
+    pub const fn first(count: u64) -> Self {
+        Seeds {
+            seeds: Some(count),
+            first: 1,
+            seconds: None,
         }
     }
-    ExitCode::SUCCESS
+
+    /// So many seeds, or fewer if the time runs out.
+    pub(crate) fn take(&self, count: u64) -> impl Iterator<Item = u64> {
+        let (began, limit) = (Instant::now(), self.seconds.map(Duration::from_secs));
+        let seeds = (self.first..=u64::MAX).take(count as usize);
+        seeds.take_while(move |_| limit.is_none_or(|limit| began.elapsed() < limit))
+    }
 }
 
 /// Does what one word says; gives what there is to say about it.
@@ -184,7 +165,10 @@ pub fn run<P: Process, J: Judge<P>>(
         }
         Word::Graphs(seeds) => {
             let graphs = each(seeds, 4, graphs::every::<P, J>);
-            graphs.map(|(_, graphs)| format!("{graphs} link graphs"))
+            graphs.map(|(_, graphs)| match graphs {
+                0 => "0 link graphs: they need at most 4 nodes, and an `is_well` that asks `Group::is_linked`".into(),
+                graphs => format!("{graphs} link graphs"),
+            })
         }
         Word::Story { seed, fault, whole } => return tell::<P, J>(*seed, fault, *whole),
         Word::Replay { file } => return replay::<P, J>(read::<P>(file, small)?),
@@ -208,37 +192,14 @@ pub fn run<P: Process, J: Judge<P>>(
     said.map(|words| format!("{words}, {} ms", began.elapsed().as_millis()))
 }
 
-/// A story and its group.
-type Told<P> = (Story<<P as Process>::Wish>, (usize, <P as Process>::Plan));
-
-fn read<P: Process>(file: &Path, small: &[SmallWorld<P>]) -> Result<Told<P>, String> {
-    let wrong = |error: String| format!("{}: {error}", file.display());
-    let text = fs::read_to_string(file).map_err(|error| wrong(error.to_string()))?;
-    let story: Story<P::Wish> = text.parse().map_err(wrong)?;
-    let group = match &story.world {
-        None => Some(story.group::<P>()),
-        Some(name) => {
-            let world = small.iter().find(|(known, ..)| known == name);
-            world.map(|(_, group, _)| group.clone())
-        }
-    };
-    let group = group.ok_or_else(|| wrong("there is no small world of that name".into()))?;
-    Ok((story, group))
-}
-
 /// Tries one seed after the other; gives how many there were, and the sum of what they give.
 fn each<W: serde::Serialize + Clone>(
     seeds: &Seeds,
     usual: u64,
     mut try_seed: impl FnMut(u64) -> Result<u64, Box<Finding<W>>>,
 ) -> Result<(u64, u64), String> {
-    let began = Instant::now();
     let (mut tried, mut sum) = (0, 0);
-    for seed in (seeds.first..).take(seeds.seeds.unwrap_or(usual) as usize) {
-        let limit = seeds.seconds.map(Duration::from_secs);
-        if limit.is_some_and(|limit| began.elapsed() >= limit) {
-            break;
-        }
+    for seed in seeds.take(seeds.seeds.unwrap_or(usual)) {
         sum += try_seed(seed).map_err(|finding| {
             let Finding { breach, story } = *finding;
             format!("FAILED seed {seed}: {breach}\n\n{story}")
@@ -251,15 +212,11 @@ fn each<W: serde::Serialize + Clone>(
 fn storms<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
     let began = Instant::now();
     let mut cases: Vec<(&str, u64)> = J::cases().iter().map(|case| (*case, 0)).collect();
-    let (mut events, mut looks) = (0, 0);
-    let (tried, _) = each::<P::Wish>(seeds, 10_000, |seed| {
+    let (mut tried, mut events, mut looks) = (0, 0, 0);
+    for seed in seeds.take(seeds.seeds.unwrap_or(10_000)) {
         let history = storm::run::<P, J>(seed, Options::default());
         if let Some(breach) = history.breach {
-            let story = short::<P, J>(seed, Fault::None).unwrap_or_else(|_| Story::new(seed));
-            // The short story may say it with other numbers.
-            let told = story.play::<P, J>(story.group::<P>());
-            let breach = told.ok().flatten().unwrap_or(breach);
-            return Err(Box::new(Finding { breach, story }));
+            return Err(failure::<P, J>(Schedule::Usual, seed, breach));
         }
         (events, looks) = (events + history.events, looks + history.court.looks);
         for (case, times) in history.court.met() {
@@ -268,8 +225,8 @@ fn storms<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
                 None => cases.push((case, *times)),
             }
         }
-        Ok(0)
-    })?;
+        tried += 1;
+    }
     let mut words = String::new();
     for (case, times) in &cases {
         _ = writeln!(words, "{times:>12}  {case}");
@@ -291,23 +248,6 @@ fn storms<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
         "{tried} storms, {events} events ({speed:.1} million a second), {looks} judgements"
     );
     Ok(words)
-}
-
-/// The shortest story of a seed that breaks a law.
-fn short<P: Process, J: Judge<P>>(seed: u64, fault: Fault) -> Result<Story<P::Wish>, String> {
-    let story = whole::<P, J>(seed, fault)?;
-    story.shrink::<P, J>(&story.group::<P>())
-}
-
-fn whole<P: Process, J: Judge<P>>(seed: u64, fault: Fault) -> Result<Story<P::Wish>, String> {
-    let options = Options {
-        fault,
-        keeps_story: true,
-        ..Options::default()
-    };
-    let history = storm::run::<P, J>(seed, options);
-    let story = history.story;
-    story.ok_or_else(|| format!("seed {seed} panics, and its story is lost"))
 }
 
 fn faults<P: Process, J: Judge<P>>() -> Result<String, String> {
@@ -393,29 +333,4 @@ fn search<P: Process, J: Judge<P>>(
         }
     }
     Ok(words + "small worlds searched")
-}
-
-fn tell<P: Process, J: Judge<P>>(seed: u64, fault: &str, is_whole: bool) -> Result<String, String> {
-    let fault = story::fault::<P, J>(fault)?;
-    let story = whole::<P, J>(seed, fault)?;
-    if is_whole || story.expect.is_none() {
-        return Ok(story.to_string());
-    }
-    Ok(story.shrink::<P, J>(&story.group::<P>())?.to_string())
-}
-
-fn replay<P: Process, J: Judge<P>>((story, group): Told<P>) -> Result<String, String> {
-    let breach = story.play::<P, J>(group)?;
-    let found = breach.as_ref().map(|breach| breach.law);
-    let said = breach.map_or("no law is broken".into(), |breach| breach.to_string());
-    match story.expected::<P, J>()? {
-        expected if found == expected => Ok(said),
-        None => Err(format!("FAILED: {said}")),
-        Some(law) => Err(format!("FAILED: {said}, but the story expects {law}")),
-    }
-}
-
-#[test]
-fn command_line_is_as_promised() {
-    command_lines::check::<Command>("proof-kit");
 }

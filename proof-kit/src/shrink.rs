@@ -1,12 +1,12 @@
 //! The shortest story in which the same law is broken.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
 use crate::clock::Moment;
 use crate::decision::Decision;
 use crate::law::{Judge, NO_PANIC};
+use crate::panics;
 use crate::process::Process;
 use crate::story::{Story, go_on};
+use crate::world::WAKES_MAX;
 
 /// Up to so many lines are tried at every place, not only one block behind the other.
 const NEAR: usize = 8;
@@ -24,7 +24,9 @@ impl<W: Clone> Story<W> {
             let mut ways = [true, false].into_iter();
             ways.find_map(|is_patient| story.retell::<P, J>(group, law?, is_patient))
         };
-        let Some(mut best) = breaks(self) else {
+        // A node that spins is woken many times at the end, and `calm` does the same in one line.
+        let without_spin = self.without_spin().and_then(|story| breaks(&story));
+        let Some(mut best) = without_spin.or_else(|| breaks(self)) else {
             return Err("it breaks no law, or not the one that it expects".into());
         };
         let (mut size, mut before) = (best.lines.len().div_ceil(2), usize::MAX);
@@ -42,6 +44,18 @@ impl<W: Clone> Story<W> {
             size = NEAR;
         }
         Ok(best)
+    }
+
+    /// The trace with `calm` in place of the timers that fire without end at its last moment.
+    fn without_spin(&self) -> Option<Self> {
+        let (end, _) = self.lines.last()?;
+        let is_spin =
+            |(at, line): &(Moment, Decision<W>)| at == end && matches!(line, Decision::Wake(_));
+        let mut story = self.clone();
+        story.lines.retain(|line| !is_spin(line));
+        let wakes = self.lines.len() - story.lines.len();
+        story.lines.push((*end, Decision::Calm));
+        (wakes >= WAKES_MAX as usize).then_some(story)
     }
 
     /// Leaves out blocks of so many lines; says whether any could go.
@@ -101,7 +115,10 @@ impl<W: Clone> Story<W> {
     ) -> Option<Self> {
         let mut told = self.clone();
         told.lines.clear();
-        let mut world = self.begin::<P, J>(group.clone()).ok()?;
+        let mut world = match panics::catch(|| self.begin::<P, J>(group.clone())) {
+            Ok(world) => world.ok()?,
+            Err(panic) => return (panic.law == law).then_some(told),
+        };
         let mut late = clocks::Duration::ZERO;
         for (at, decision) in &self.lines {
             let (mut at, mut decision) = (at.plus(late), decision.clone());
@@ -121,8 +138,7 @@ impl<W: Clone> Story<W> {
                 _ => {}
             }
             told.lines.push((at, decision.clone()));
-            let perform = AssertUnwindSafe(|| world.perform(decision));
-            let is_panic = catch_unwind(perform).is_err();
+            let is_panic = panics::catch(|| world.perform(decision)).is_err();
             let breach = world.court.breach.as_ref().map(|breach| breach.law);
             if let Some(broken) = breach.or(is_panic.then_some(NO_PANIC.name)) {
                 return (broken == law).then_some(told);

@@ -1,12 +1,15 @@
 //! Deterministic simulation with fault injection: a seed draws the fault rates, then every event.
 
-use std::any::Any;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+mod faults;
+mod hazards;
+mod restarts;
 
 use crate::clock::Moment;
-use crate::decision::{Decision, Members, Which};
-use crate::law::{Breach, Court, ENDS, Fault, Judge, NO_PANIC};
+use crate::decision::{Decision, Which};
+use crate::hazard::Hazard;
+use crate::law::{Breach, Court, ENDS, Fault, Judge};
 use crate::media::Fate;
+use crate::panics;
 use crate::process::Process;
 use crate::queue::Queue;
 use crate::random::{Random, Stream};
@@ -18,6 +21,8 @@ use crate::world::{CUT, World};
 const CALM_EVENTS_MAX: u64 = 50_000;
 /// Events after which a storm is said to go on for ever.
 const EVENTS_MAX: u64 = 1_000_000;
+/// Steps in a row in which nothing happens, after which nothing will.
+const IDLE_STEPS_MAX: u32 = 1_000_000;
 
 /// What is due: its kind stands above these bits, and in them which packet or member.
 const KIND: u32 = 28;
@@ -30,6 +35,7 @@ const SERVE: u32 = 5;
 const MEND: u32 = 6;
 const STRIKE: u32 = 7;
 const WANT: u32 = 8;
+const HAZARD: u32 = 9;
 
 /// What has to happen in a thousand storms, beside what the judges want to see.
 pub const CASES: [&str; 10] = [
@@ -56,6 +62,17 @@ pub struct Options {
     pub keeps_story: bool,
 }
 
+/// Which faults a run has.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Schedule {
+    /// Those of [`run`]. Nothing else may draw a random number, so that seeds keep their history.
+    Usual,
+    /// Those of [`crate::restarts`].
+    Restarts,
+    /// The usual ones and a hazard.
+    Hazard(Hazard),
+}
+
 /// What came of a seed.
 #[derive(Clone, Debug)]
 pub struct History<W> {
@@ -77,6 +94,7 @@ pub struct History<W> {
 pub struct Storm<P: Process, J> {
     pub(crate) world: World<P, J>,
     seed: u64,
+    schedule: Schedule,
     weather: Weather,
     pub(crate) chance: Random,
     queue: Queue,
@@ -86,6 +104,14 @@ pub struct Storm<P: Process, J> {
     writes: Vec<usize>,
     /// Until when links of each member are cut.
     cut_until: Vec<Moment>,
+    /// Until when each node gets no input at all.
+    paused_until: Vec<Moment>,
+    /// Before when no timer of each node fires.
+    timers_from: Vec<Moment>,
+    /// The node that the hazard strikes, once it is chosen.
+    victim: Option<usize>,
+    /// Steps since the latest event.
+    idle_steps: u32,
     pub(crate) events: u64,
     /// How many there were when the storm ended.
     calm_since: u64,
@@ -103,6 +129,8 @@ impl<P: Process, J: Clone> Clone for Storm<P, J> {
             wakes: self.wakes.clone(),
             writes: self.writes.clone(),
             cut_until: self.cut_until.clone(),
+            paused_until: self.paused_until.clone(),
+            timers_from: self.timers_from.clone(),
             ..*self
         }
     }
@@ -110,37 +138,86 @@ impl<P: Process, J: Clone> Clone for Storm<P, J> {
 
 /// The history of a seed, whatever becomes of it.
 pub fn run<P: Process, J: Judge<P>>(seed: u64, options: Options) -> History<P::Wish> {
-    let play = || Storm::<P, J>::new(seed, options).play();
-    catch_unwind(AssertUnwindSafe(play)).unwrap_or_else(|panic| {
-        let breach = panicked(&*panic);
-        let counts = options.only.is_none_or(|only| only == breach.law);
-        History {
-            breach: counts.then_some(breach),
+    run_with::<P, J>(Schedule::Usual, seed, options)
+}
+
+/// The history of a seed under a schedule. A panic ends it, and is a violation.
+pub(crate) fn run_with<P: Process, J: Judge<P>>(
+    schedule: Schedule,
+    seed: u64,
+    options: Options,
+) -> History<P::Wish> {
+    match panics::catch(|| Storm::<P, J>::with(schedule, seed, options)) {
+        Ok(mut storm) => {
+            if let Err(panic) = panics::catch(|| storm.finish()) {
+                storm.world.court.must(panic.law, false, || panic.what);
+            }
+            storm.into_history()
+        }
+        Err(panic) => History {
+            story: options.keeps_story.then(|| Story {
+                expect: Some(panic.law.into()),
+                ..schedule.story(seed, options.fault)
+            }),
+            breach: Some(panic).filter(|panic| options.only.is_none_or(|only| only == panic.law)),
             events: 0,
             calm_events: 0,
             court: Court::default(),
-            story: None,
-        }
-    })
+        },
+    }
 }
 
-/// What a panic says.
-pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Breach {
-    let words = panic.downcast_ref::<String>().map(String::as_str);
-    let words = words.or_else(|| panic.downcast_ref::<&str>().copied());
-    Breach {
-        law: NO_PANIC.name,
-        what: words.unwrap_or("something panicked").into(),
+impl Schedule {
+    /// The head of a trace of this schedule.
+    fn story<W>(self, seed: u64, fault: Fault) -> Story<W> {
+        let world = match self {
+            Schedule::Hazard(hazard) => Some(hazard.name().into()),
+            Schedule::Usual | Schedule::Restarts => None,
+        };
+        Story {
+            world,
+            fault: fault.name().into(),
+            ..Story::new(seed)
+        }
     }
 }
 
 impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// The group of a seed, before anything has happened.
     pub fn new(seed: u64, options: Options) -> Self {
+        Self::with(Schedule::Usual, seed, options)
+    }
+
+    pub(crate) fn with(schedule: Schedule, seed: u64, options: Options) -> Self {
         let mut chance = Random::new(seed, Stream::Swarm);
-        let (members, plan) = P::plan(&mut chance);
+        let group = match schedule {
+            Schedule::Hazard(hazard) => P::plan_for(hazard, &mut chance),
+            Schedule::Usual | Schedule::Restarts => P::plan(&mut chance),
+        };
+        Self::begin(group, chance, schedule, seed, options)
+    }
+
+    /// A run of a given cluster, with the usual faults.
+    fn of(group: (usize, P::Plan), seed: u64, options: Options) -> Self {
+        let chance = Random::new(seed, Stream::Swarm);
+        Self::begin(group, chance, Schedule::Usual, seed, options)
+    }
+
+    fn begin(
+        (members, plan): (usize, P::Plan),
+        mut chance: Random,
+        schedule: Schedule,
+        seed: u64,
+        options: Options,
+    ) -> Self {
         let times = (P::patience(&plan), P::drift(&plan));
-        let weather = Weather::draw(&mut chance, times, options.fault);
+        let mut weather = Weather::draw(&mut chance, times, options.fault);
+        match schedule {
+            Schedule::Usual => {}
+            Schedule::Restarts => weather.add_restarts(&mut chance),
+            Schedule::Hazard(Hazard::Overload) => weather.overload(),
+            Schedule::Hazard(_) => weather.add_hazard(&mut chance),
+        }
         let mut world = World::new(members, plan, seed, options.fault);
         world.court.only = options.only.into_iter().collect();
         world.story = options.keeps_story.then(Vec::new);
@@ -152,6 +229,11 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             wakes: vec![Moment::MAX; members],
             writes: vec![0; members],
             cut_until: vec![Moment::default(); members],
+            paused_until: vec![Moment::default(); members],
+            timers_from: vec![Moment::default(); members],
+            schedule,
+            victim: None,
+            idle_steps: 0,
             events: 0,
             calm_since: 0,
             is_stuck: false,
@@ -162,18 +244,29 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         for me in 0..members {
             storm.drift(me);
         }
+        if let Schedule::Hazard(hazard) = schedule {
+            storm.plan_hazard(hazard);
+        }
         storm.foresee();
         storm
     }
 
     /// From the beginning to the end.
     pub fn play(mut self) -> History<P::Wish> {
+        self.finish();
+        self.into_history()
+    }
+
+    fn finish(&mut self) {
         while !self.is_over() {
             self.step();
         }
         if self.world.court.breach.is_none() {
             self.world.close();
         }
+    }
+
+    fn into_history(mut self) -> History<P::Wish> {
         let calm_since = if self.world.is_calm {
             self.calm_since
         } else {
@@ -196,9 +289,8 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     pub(crate) fn into_story(self) -> Option<Story<P::Wish>> {
         let lines = self.world.story?;
         Some(Story {
-            fault: self.world.habit.fault.name().into(),
             lines,
-            ..Story::new(self.seed)
+            ..self.schedule.story(self.seed, self.world.habit.fault)
         })
     }
 
@@ -215,6 +307,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             true => calm_events > CALM_EVENTS_MAX,
             false => self.events > EVENTS_MAX,
         };
+        let too_long = too_long || self.idle_steps > IDLE_STEPS_MAX;
         let Some((at, due)) = self.queue.pop().filter(|_| !too_long) else {
             self.is_stuck = true;
             let words = || format!("not all is well after {calm_events} events without a fault");
@@ -226,6 +319,9 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         self.world.pass(at);
         let which = due & ((1 << KIND) - 1);
         let me = which as usize;
+        if self.schedule == Schedule::Restarts && self.put_off(due) {
+            return;
+        }
         let did = match due >> KIND {
             ARRIVE => self.arrive(which),
             WRITTEN => self.end_write(me),
@@ -235,10 +331,37 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             SERVE => self.perform(Decision::Serve(me)),
             MEND => self.mend(me),
             STRIKE => self.strike(),
+            HAZARD => self.strike_hazard(),
             _ => self.want(),
         };
         self.events += u64::from(did);
+        self.idle_steps = if did { 0 } else { self.idle_steps + 1 };
+        if did {
+            self.maybe_bounce();
+            self.maybe_swap();
+        }
         self.foresee();
+    }
+
+    /// Queues an event again if its node is paused or its timers are late, and says so.
+    fn put_off(&mut self, due: u32) -> bool {
+        let which = due & ((1 << KIND) - 1);
+        let me = which as usize;
+        let until = match due >> KIND {
+            ARRIVE => self.paused_until[self.world.packets.receiver(which)],
+            WRITTEN | SERVE => self.paused_until[me],
+            WAKE if self.wakes[me] == self.world.now => {
+                let until = self.paused_until[me].max(self.timers_from[me]);
+                self.wakes[me] = until.max(self.world.now);
+                until
+            }
+            _ => return false,
+        };
+        let is_early = self.world.now < until;
+        if is_early {
+            self.queue.push(until, due);
+        }
+        is_early
     }
 
     fn perform(&mut self, decision: Decision<P::Wish>) -> bool {
@@ -260,7 +383,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             let mut delay = 1 + self.chance.below(self.weather.delay_max);
             if self.chance.chance(self.weather.late) {
                 self.meet("late packets");
-                delay += self.chance.below(30 * self.weather.patience);
+                delay += self.chance.below(self.weather.late_max);
             }
             self.after(delay, ARRIVE, place);
         }
@@ -276,7 +399,9 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         if self.world.has_stopped(me) {
             self.after(0, CRASH, me as u32);
         }
-        while self.writes[me] < self.world.hosts[me].writing.len() {
+        let host = &self.world.hosts[me];
+        let writes = if host.is_hung { 0 } else { host.writing.len() };
+        while self.writes[me] < writes {
             self.writes[me] += 1;
             let takes = 1 + self.chance.below(self.weather.write_max);
             if self.chance.chance(self.weather.breaks) {
@@ -339,108 +464,22 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         is_due && self.perform(Decision::Wake(me))
     }
 
-    fn crash(&mut self, me: usize) -> bool {
-        if self.world.is_calm && !self.world.has_stopped(me) {
-            return false;
-        }
-        let under_way = self.world.hosts[me].writing.len();
-        let kept = self.chance.index(under_way + 1);
-        if !self.perform(Decision::Crash(me, kept)) {
-            return false;
-        }
-        self.meet("crashes");
-        // Members that never write have no such cases.
-        if under_way > 0 {
-            self.world.court.meet("writes done in a crash", kept as u64);
-            let lost = under_way - kept;
-            self.world.court.meet("writes lost in a crash", lost as u64);
-        }
-        let longest = self.chance.pick(&[1, 8]) * self.weather.patience;
-        let down = self.chance.below(longest);
-        self.after(down, START, me as u32);
-        true
-    }
-
-    /// Something goes wrong.
-    fn strike(&mut self) -> bool {
-        if self.world.is_calm {
-            return false;
-        }
-        let next = 1 + self.chance.below(2 * self.weather.calm_spell);
-        self.after(next, STRIKE, 0);
-        let members = self.world.hosts.len();
-        // What happens to a leader matters more than what happens to others.
-        let is_leader = |me: &usize| {
-            let process = &self.world.hosts[*me].process;
-            process.as_ref().is_some_and(P::is_leader)
-        };
-        let leader = (0..members).find(is_leader);
-        let leader = leader.filter(|_| self.chance.chance(500));
-        let me = leader.unwrap_or_else(|| self.chance.index(members));
-        let did = match self.chance.chance(self.weather.crashes) {
-            true => self.crash(me),
-            false => self.cut(me),
-        };
-        self.drift(me);
-        if self.world.habit.fault == Fault::ClocksRunAway {
-            (0..members).for_each(|other| _ = self.perform(Decision::Rate(other, 1_000_000)));
-            self.perform(Decision::Rate(me, -500_000));
-        }
-        did
-    }
-
-    /// A clock is as wrong as it may be, or right: so bounds that are too short show.
-    fn drift(&mut self, me: usize) {
-        let drift = self.weather.drift;
-        let rate = self.chance.pick(&[-drift, 0, drift]);
-        self.perform(Decision::Rate(me, rate));
-    }
-
-    /// Cuts one link in one direction, or a member off, in one or both.
-    fn cut(&mut self, one: usize) -> bool {
-        let members = self.world.hosts.len();
-        let longest = self.chance.pick(&[2, 20]) * self.weather.patience;
-        let takes = self.chance.below(longest);
-        let until = Moment::from_micros(self.world.now.as_micros() + takes);
-        let others = Members(Members::first(members).0 & !(1 << one));
-        let other = Members::one(self.chance.index(members));
-        let way = self.chance.below(4);
-        let cuts = match way {
-            0 => [(Members::one(one), other), Default::default()],
-            1 => [(Members::one(one), others), Default::default()],
-            2 => [(others, Members::one(one)), Default::default()],
-            _ => [(Members::one(one), others), (others, Members::one(one))],
-        };
-        self.meet(if way == 0 {
-            "links cut"
-        } else {
-            "members cut off"
-        });
-        self.cut_until[one] = self.cut_until[one].max(until);
-        self.queue.push(until, MEND << KIND | one as u32);
-        for (from, to) in cuts {
-            self.perform(Decision::Cut(from, to));
-        }
-        true
-    }
-
-    fn mend(&mut self, one: usize) -> bool {
-        if self.cut_until[one] > self.world.now || self.world.is_calm {
-            return false;
-        }
-        let (one, all) = (Members::one(one), Members::first(self.world.hosts.len()));
-        let did = self.perform(Decision::Mend(one, all));
-        self.perform(Decision::Mend(all, one)) || did
-    }
-
     fn want(&mut self) -> bool {
-        let group = self.world.group();
-        let wish = self.world.judge.wish(&group, &mut self.chance);
+        let wish = self.wish();
         // Where nobody wants anything it is enough to ask now and then.
         let pause = self.weather.pause * if wish.is_some() { 1 } else { 4 };
         let next = 1 + self.chance.below(pause);
         self.after(next, WANT, 0);
-        wish.is_some_and(|(me, wish)| self.perform(Decision::Ask(me, wish)))
+        wish.is_some_and(|ask| self.perform(ask))
+    }
+
+    /// The next client request. A paused node takes none.
+    fn wish(&mut self) -> Option<Decision<P::Wish>> {
+        let group = self.world.group();
+        let (me, wish) = self.world.judge.wish(&group, &mut self.chance)?;
+        let paused_until = self.paused_until.get(me);
+        let is_paused = paused_until.is_some_and(|until| self.world.now < *until);
+        (!is_paused).then_some(Decision::Ask(me, wish))
     }
 
     /// The storm is over: links are whole, everybody comes back, and all that was begun has to end.

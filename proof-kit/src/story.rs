@@ -12,21 +12,22 @@
 //! ```
 //!
 //! A number with a plus says how many milliseconds have passed since the line before. Lines that begin with `#` are remarks.
+//! The output of a failed check is a trace too: what stands before its `seed` line is skipped.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::str::FromStr;
 
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::clock::Moment;
 use crate::decision::{Decision, first_word};
+use crate::hazard::Hazard;
 use crate::host::{Driver, Habit};
-use crate::law::{Breach, Fault, Judge, laws};
+use crate::law::{Breach, FAIR, Fault, Judge, laws};
+use crate::panics;
 use crate::process::Process;
 use crate::random::{Random, Stream};
-use crate::storm::panicked;
 use crate::world::World;
 
 /// What was decided, and when.
@@ -38,7 +39,7 @@ pub type Lines<W> = Vec<(Moment, Decision<W>)>;
 pub struct Story<W> {
     /// By which the members start, and by which the group was drawn, unless it is that of a small world.
     pub seed: u64,
-    /// The small world in which a search found it, by its name.
+    /// The name of the model-checking configuration or of the [`Hazard`] under which it was found.
     pub world: Option<String>,
     /// What is broken on purpose, by its name.
     pub fault: String,
@@ -96,7 +97,9 @@ impl<W: DeserializeOwned> FromStr for Story<W> {
         let mut story = Story::new(1);
         let mut at = 0;
         let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-        for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
+        let lines: Vec<&str> = text.split(['\n', '\r']).collect();
+        let report = report_lines(&lines);
+        for (number, line) in (1..).zip(lines).skip(report) {
             let wrong = |why: String| format!("line {number}: {why}");
             let (word, rest) = first_word(line);
             match word.to_ascii_lowercase().as_str() {
@@ -134,6 +137,16 @@ impl<W: DeserializeOwned> FromStr for Story<W> {
         }
         Ok(story)
     }
+}
+
+/// How many lines at the top are the report of a failed check, and not its trace.
+fn report_lines(lines: &[&str]) -> usize {
+    let starts = |line: &&str, word: &str| first_word(line).0.trim_end_matches(':') == word;
+    let Some(failed) = lines.iter().position(|line| starts(line, "FAILED")) else {
+        return 0;
+    };
+    let seed = lines[failed..].iter().position(|line| starts(line, "seed"));
+    seed.map_or(0, |seed| failed + seed)
 }
 
 /// 100 days, in microseconds: clocks go no further.
@@ -202,14 +215,23 @@ impl<W> Story<W> {
 impl<W: Clone> Story<W> {
     /// The group that the seed draws.
     pub fn group<P: Process<Wish = W>>(&self) -> (usize, P::Plan) {
-        P::plan(&mut Random::new(self.seed, Stream::Swarm))
+        let mut chance = Random::new(self.seed, Stream::Swarm);
+        match self.world.as_deref().and_then(Hazard::named) {
+            Some(hazard) => P::plan_for(hazard, &mut chance),
+            None => P::plan(&mut chance),
+        }
     }
 
     /// The law that shall be broken, if any.
     pub fn expected<P: Process<Wish = W>, J: Judge<P>>(
         &self,
     ) -> Result<Option<&'static str>, String> {
-        let known = || laws::<P, J>().into_iter().map(|law| (law.name, law.name));
+        let known = || {
+            laws::<P, J>()
+                .into_iter()
+                .chain([FAIR])
+                .map(|law| (law.name, law.name))
+        };
         let expect = self.expect.as_ref();
         expect.map(|name| named("law", name, known())).transpose()
     }
@@ -224,7 +246,9 @@ impl<W: Clone> Story<W> {
             driver: self.driver,
         };
         let mut world = World::with(members, plan, self.seed, habit, self.is_timeless);
-        let is_lie = |line: &(Moment, Decision<W>)| matches!(line.1, Decision::Lie(..));
+        let is_lie = |line: &(Moment, Decision<W>)| {
+            matches!(line.1, Decision::Lie(..)) && line.1.injection().is_none()
+        };
         if self.lines.iter().any(is_lie) {
             let own = laws::<P, J>().into_iter().filter(|law| law.is_own);
             world.court.only = own.map(|law| law.name).collect();
@@ -237,8 +261,10 @@ impl<W: Clone> Story<W> {
         &self,
         group: (usize, P::Plan),
     ) -> Result<Option<Breach>, String> {
-        let world = self.begin::<P, J>(group)?;
-        Ok(go_on(world, &self.lines))
+        match panics::catch(|| self.begin::<P, J>(group)) {
+            Ok(world) => Ok(go_on(world?, &self.lines)),
+            Err(panic) => Ok(Some(panic)),
+        }
     }
 }
 
@@ -247,7 +273,7 @@ pub(crate) fn go_on<P: Process, J: Judge<P>>(
     mut world: World<P, J>,
     lines: &[(Moment, Decision<P::Wish>)],
 ) -> Option<Breach> {
-    let play = AssertUnwindSafe(|| {
+    let play = || {
         for (at, decision) in lines {
             world.pass(*at);
             world.perform(decision.clone());
@@ -262,6 +288,6 @@ pub(crate) fn go_on<P: Process, J: Judge<P>>(
             world.close();
         }
         world.court.breach.take()
-    });
-    catch_unwind(play).unwrap_or_else(|panic| Some(panicked(&*panic)))
+    };
+    panics::catch(play).unwrap_or_else(Some)
 }

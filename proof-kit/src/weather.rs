@@ -19,6 +19,8 @@ pub(crate) struct Weather {
     pub(crate) repeats: u64,
     /// Packets that come when nobody expects them any more.
     pub(crate) late: u64,
+    /// How much later they come, at most.
+    pub(crate) late_max: u64,
     pub(crate) failures: u64,
     /// How often a host crashes while it writes.
     pub(crate) breaks: u64,
@@ -32,6 +34,14 @@ pub(crate) struct Weather {
     pub(crate) crashes: u64,
     /// From one wish to the next.
     pub(crate) pause: u64,
+    /// Events that are followed by an immediate restart.
+    pub(crate) bounces: u64,
+    /// Of these restarts, those after which packets may arrive before the first timer fires.
+    pub(crate) late_starts: u64,
+    /// Of the faults, those that are a pause, a crash of all or a partition.
+    pub(crate) wide: u64,
+    /// Events after which the other of two processes with one id runs.
+    pub(crate) swaps: u64,
 }
 
 impl Weather {
@@ -65,11 +75,48 @@ impl Weather {
             calm_spell: percent(chance.between(50, 2_000)),
             crashes,
             pause: percent(chance.between(5, 100)),
+            late_max: 30 * patience,
+            bounces: 0,
+            late_starts: 0,
+            wide: 0,
+            swaps: 0,
         };
         if fault == Fault::ClocksRunAway {
             weather.run_away();
         }
         weather
+    }
+
+    /// Frequent restarts, and duplicates that are still in flight after them.
+    pub(crate) fn add_restarts(&mut self, chance: &mut Random) {
+        self.bounces = chance.pick(&[2, 10, 30, 100]);
+        self.late_starts = chance.pick(&[0, 500, 1_000]);
+        self.wide = chance.pick(&[0, 500, 900]);
+        self.repeats = chance.pick(&[self.repeats, 300, 600]);
+        self.late = chance.pick(&[self.late, 100, 300]);
+        self.late_max = chance.pick(&[2, 5]) * self.patience;
+        // What happens within one round trip decides most races, so most runs are short and fast.
+        if chance.chance(750) {
+            self.storm = self.patience * chance.between(3, 12);
+            self.calm_spell = self.patience * chance.between(1, 6);
+            self.delay_max = (self.patience * chance.between(5, 60) / 100).max(1);
+            self.write_max = (self.patience * chance.between(1, 20) / 100).max(1);
+        }
+    }
+
+    /// Half of the runs are mild, so that the cluster has something to lose when the hazard strikes.
+    pub(crate) fn add_hazard(&mut self, chance: &mut Random) {
+        self.swaps = chance.pick(&[20, 100, 400]);
+        if chance.chance(500) {
+            self.clear_up();
+        }
+    }
+
+    /// No fault at all, for long enough to compare the clients.
+    pub(crate) fn overload(&mut self) {
+        self.clear_up();
+        self.storm = 100 * self.patience;
+        self.calm_spell = 2 * self.storm;
     }
 
     /// Clocks that are far more wrong than was declared, and nothing else that could hide it.

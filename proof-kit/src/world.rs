@@ -1,20 +1,26 @@
 //! Hosts, packets and time; and [`World::perform`], the one function by which anything happens.
 
+mod inject;
+
 use core::cell::Cell;
 
 use clocks::{Duration, Instant};
 
+use self::inject::Timers;
 use crate::clock::{HostClock, Moment};
 use crate::decision::{Decision, Members, Which};
 use crate::group::{Event, Group, known};
 use crate::host::{Driver, Habit, Host, Watch};
-use crate::law::{Court, Fault, Judge};
+use crate::law::{Court, ENDS, Fault, Judge};
 use crate::packets::Packets;
 use crate::process::{Input, Out, Process};
 use crate::search::space::mix;
 
 /// A case: a packet was sent where nothing passes.
 pub(crate) const CUT: &str = "packets into a cut link";
+
+/// Times that a node may be woken at one moment.
+pub(crate) const WAKES_MAX: u32 = 1_000;
 
 /// Members of a world, at most.
 const MEMBERS_MAX: usize = 64;
@@ -120,7 +126,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             story: None,
         };
         for me in 0..members {
-            world.start(me);
+            world.start(me, Timers::Prompt);
         }
         world
     }
@@ -134,6 +140,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             cut: known(&self.cut, self.is_calm, self.habit.fault),
             is_calm: self.is_calm,
             has_looked: Cell::new(false),
+            has_asked_links: Cell::new(false),
             plan: &self.plan,
         }
     }
@@ -146,13 +153,28 @@ impl<P: Process, J: Judge<P>> World<P, J> {
     /// Lets it happen now; false: it fits nothing here, and nothing has happened.
     pub fn perform(&mut self, decision: Decision<P::Wish>) -> bool {
         let told = self.story.is_some().then(|| self.named(decision.clone()));
-        let did = match decision {
+        // It is recorded first, so that the trace of a panic ends with its cause.
+        if let (Some(story), Some(told)) = (&mut self.story, told) {
+            story.push((self.now, told));
+        }
+        let did = match decision.injection() {
+            Some((me, injection)) => self.inject(me, injection),
+            None => self.carry_out(decision),
+        };
+        if !did && let Some(story) = &mut self.story {
+            story.pop();
+        }
+        did
+    }
+
+    fn carry_out(&mut self, decision: Decision<P::Wish>) -> bool {
+        match decision {
             Decision::Deliver(which, stays) => self.deliver(&which, stays),
             Decision::Lose(which) => {
                 let place = self.find(&which);
                 place.is_some_and(|place| self.packets.remove(place))
             }
-            Decision::Wake(me) => self.tend(me, Some(Input::Time)),
+            Decision::Wake(me) => self.wake(me),
             Decision::Idle(me) => self.set_idle(me, true),
             Decision::Serve(me) => self.set_idle(me, false) && self.tend(me, None),
             Decision::ServeOnce(me, chore) => self.serve_once(me, chore),
@@ -173,7 +195,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                 }
                 did
             }
-            Decision::Start(me) => me < self.hosts.len() && self.start(me),
+            Decision::Start(me) => me < self.hosts.len() && self.start(me, Timers::Prompt),
             Decision::Ask(me, wish) => {
                 let is_up = self.group().member(me).is_some();
                 if is_up {
@@ -187,11 +209,24 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             Decision::Mend(from, to) => self.link(from, to, |cut, to| cut.0 &= !to.0),
             Decision::Rate(me, rate) => self.set_rate(me, rate),
             Decision::Calm => self.calm(),
-        };
-        if did && let (Some(story), Some(told)) = (&mut self.story, told) {
-            story.push((self.now, told));
         }
-        did
+    }
+
+    /// A timer fires. One that is due again and again at one moment would stop the simulation.
+    fn wake(&mut self, me: usize) -> bool {
+        if !self.tend(me, Some(Input::Time)) {
+            return false;
+        }
+        let now = self.now;
+        let (at, times) = &mut self.hosts[me].woken;
+        *times = if *at == now { *times + 1 } else { 1 };
+        *at = now;
+        if *times >= WAKES_MAX && self.deadline(me) == Some(now) {
+            self.court.must(ENDS.name, false, || {
+                format!("node {me} was woken {WAKES_MAX} times at one moment: its `poll_timeout` does not advance")
+            });
+        }
+        true
     }
 
     /// The same with packets by their words, as a story tells it.
@@ -241,7 +276,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         did
     }
 
-    fn start(&mut self, me: usize) -> bool {
+    fn start(&mut self, me: usize, timers: Timers) -> bool {
         let members = self.hosts.len();
         let seed = self.seed_of_start(me);
         let host = &mut self.hosts[me];
@@ -249,6 +284,8 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         let did = host.start((me, members), &self.plan, seed, self.now, fault);
         if did {
             let greeting = host.greeting();
+            let is_late = timers == Timers::Late && self.deadline(me) == Some(self.now);
+            let greeting = greeting.filter(|_| !is_late);
             self.look(&Event::Started(me));
             self.tend(me, greeting);
         }
@@ -286,6 +323,9 @@ impl<P: Process, J: Judge<P>> World<P, J> {
     }
 
     fn calm(&mut self) -> bool {
+        if !self.is_calm {
+            self.check_fairness();
+        }
         if self.habit.fault != Fault::StaysCut && !self.is_calm {
             self.cut.fill(Members::default());
         }
@@ -341,6 +381,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             cut: known(cut, self.is_calm, self.habit.fault),
             is_calm: self.is_calm,
             has_looked: Cell::new(false),
+            has_asked_links: Cell::new(false),
             plan,
         };
         for fact in out.facts.drain(..) {
@@ -356,6 +397,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             }
         }
         judge.look(&group, &Event::Served(me), court);
+        self.check_hazard(me);
     }
 
     /// The members, and who looks at them.
@@ -368,6 +410,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             cut: known(&self.cut, self.is_calm, self.habit.fault),
             is_calm: self.is_calm,
             has_looked: Cell::new(false),
+            has_asked_links: Cell::new(false),
             plan: &self.plan,
         };
         (group, &mut self.judge, &mut self.court)
@@ -401,7 +444,8 @@ impl<P: Process, J: Judge<P>> World<P, J> {
     #[inline]
     pub(crate) fn deadline(&self, me: usize) -> Option<Moment> {
         let host = &self.hosts[me];
-        let deadline = host.process.as_ref()?.poll_timeout()?;
+        let process = host.process.as_ref().filter(|_| !host.has_halted());
+        let deadline = process?.poll_timeout()?;
         match &host.watch {
             Watch::Runs(clock) => Some(clock.when(deadline).max(self.now)),
             Watch::Stands(..) => None,

@@ -1,6 +1,7 @@
 //! All tests of this crate that need no private parts, in one program.
 
 mod flawed;
+mod hazards;
 #[allow(dead_code)]
 #[path = "../examples/lock.rs"]
 mod lock;
@@ -11,4 +12,5 @@ mod readme;
 mod search_textbook;
 mod small;
 mod stories;
+mod synod;
 mod textbook;

@@ -2,14 +2,15 @@
 
 use core::mem::{replace, take};
 use std::collections::BTreeSet;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::{Cause, Diagram, PENS, Rank, Row, Sign, State};
 use crate::decision::Decision;
 use crate::group::{Event, Group};
+use crate::injection::Injection;
 use crate::law::{Court, Judge, Law};
 use crate::media::Fate;
 use crate::packets::kind;
+use crate::panics;
 use crate::print::Print;
 use crate::process::Process;
 use crate::story::Story;
@@ -160,8 +161,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         };
         self.world.packets.fresh.clear();
         let (before, writes) = (self.print(me), self.world.hosts[me].writing.len());
-        let perform = AssertUnwindSafe(|| self.world.perform(decision.clone()));
-        let Ok(did) = catch_unwind(perform) else {
+        let Ok(did) = panics::catch(|| self.world.perform(decision.clone())) else {
             self.step(me, cause, true);
             self.diagram.note("PANIC");
             return false;
@@ -217,6 +217,17 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
     /// To whom it happens, and as what it is shown.
     fn cause(&mut self, decision: &Decision<P::Wish>) -> Option<(usize, Cause)> {
         let other = |words: &str| Cause::Other(words.into());
+        if let Some((me, injection)) = decision.injection() {
+            let cause = match &injection {
+                Injection::StartLate => Cause::Restart,
+                Injection::Foreign(_, packet) => {
+                    other(&format!("foreign {}", short(&P::words(packet))))
+                }
+                Injection::ClockJump(seconds) => other(&format!("clock reads +{seconds} s")),
+                injection => other(kind(&injection.line(me))),
+            };
+            return (me < self.states.len()).then_some((me, cause));
+        }
         let (me, cause) = match decision {
             Decision::Deliver(which, _) | Decision::Lose(which) => {
                 let message = self.places[self.world.find(which)? as usize];

@@ -100,6 +100,7 @@ impl<P: Process> Known<P> {
             cut: &[],
             is_calm: false,
             has_looked: false.into(),
+            has_asked_links: false.into(),
             plan: &self.plan,
         }
     }

@@ -1,0 +1,74 @@
+//! Checks that a seed gives the same run twice.
+//!
+//! Traces cannot be replayed or shrunk if a node or a checker iterates over a `HashMap`, or uses
+//! a global, the system's clock or its random numbers.
+
+use crate::group::{Event, Group};
+use crate::injection::hex;
+use crate::law::{Court, Judge, Law};
+use crate::print::Print;
+use crate::process::Process;
+use crate::prove::Seeds;
+use crate::storm::{Options, Schedule, Storm};
+
+/// Runs each seed twice, by default 20 of them, and compares all requests, packets, facts and disks.
+///
+/// # Errors
+///
+/// The first event in which two runs differ.
+pub fn check<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
+    let mut runs = 0;
+    for seed in seeds.take(seeds.seeds.unwrap_or(20)) {
+        let (first, second) = (events::<P, J>(seed), events::<P, J>(seed));
+        let mut places = 0..first.len().max(second.len());
+        if let Some(place) = places.find(|place| first.get(*place) != second.get(*place)) {
+            let [first, second] =
+                [&first, &second].map(|run| run.get(place).map_or("nothing", String::as_str));
+            return Err(format!(
+                "FAILED seed {seed}: two runs differ at event {place}\n  first:  {first}\n  \
+                 second: {second}\nLook for a HashMap, a global, or the system's clock or RNG."
+            ));
+        }
+        runs += 1;
+    }
+    Ok(format!("{runs} seeds gave the same run twice"))
+}
+
+fn events<P: Process, J: Judge<P>>(seed: u64) -> Vec<String> {
+    let start = || Storm::<P, (Log, J)>::with(Schedule::Usual, seed, Options::default());
+    // The other checks report panics and violations.
+    let Ok(mut storm) = crate::panics::catch(start) else {
+        return Vec::new();
+    };
+    _ = crate::panics::catch(|| {
+        while !storm.is_over() {
+            storm.step();
+        }
+    });
+    storm.world.judge.0.0
+}
+
+#[derive(Clone, Default)]
+struct Log(Vec<String>);
+
+impl<P: Process> Judge<P> for Log {
+    fn laws() -> Vec<Law> {
+        Vec::new()
+    }
+
+    fn look(&mut self, group: &Group<'_, P>, event: &Event<'_, P>, _: &mut Court) {
+        let what = match event {
+            Event::Served(_) | Event::Crashed(_) => return,
+            Event::Started(me) => format!("{me} starts from {:?}", group.disk(*me)),
+            Event::Asked(me, wish) => format!("{me} is asked {wish:?}"),
+            Event::Told(me, fact) => format!("{me} reports {fact:?}"),
+            Event::Sent(from, to, packet) => {
+                format!("{from}>{to} {} ({})", P::words(packet), hex(packet))
+            }
+        };
+        self.0
+            .push(format!("{} µs: {what}", group.now().as_micros()));
+    }
+
+    fn print(&self, _: &mut Print<'_>) {}
+}

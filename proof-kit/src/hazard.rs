@@ -1,0 +1,226 @@
+//! Faults beyond crashes and lost packets, and what a protocol declares about each of them.
+//!
+//! Operators lose disks, restore backups, reuse ids and bring more load than fits. For each
+//! [`Hazard`], [`Process::response`] declares one [`Response`], and [`check`] verifies it by
+//! simulation. A run has one hazard, which strikes one node, on top of the usual faults.
+//!
+//! A checker can ask [`Group::struck`](crate::Group::struck) what has happened. Its liveness
+//! condition should excuse a node that [`Group::is_faulty`](crate::Group::is_faulty).
+
+use core::fmt;
+
+use crate::law::{Breach, FAIR, Judge};
+use crate::process::Process;
+use crate::prove::{Seeds, failure};
+use crate::storm::{self, History, Options, Schedule};
+
+/// Seeds within which a breach of the caller's duty must violate an invariant, at least.
+const DUTY_SEEDS: u64 = 2_000;
+
+/// Coverage counters of a run.
+pub(crate) const STRUCK: &str = "hazard injected";
+pub(crate) const HALTED: &str = "nodes halted";
+
+/// A fault that the usual crash-recovery model leaves out.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[non_exhaustive]
+pub enum Hazard {
+    /// A node restarts with a blank disk and the same settings.
+    WipedDisk,
+    /// A node restarts with an earlier state of its disk, as from a backup.
+    RolledBackDisk,
+    /// A node's writes stop completing, for a while or for ever, while it goes on running.
+    /// [`Out::keep`](crate::Out::keep) is not affected.
+    HungDisk,
+    /// A node restarts with a flipped bit in one record. [`Disk::damaged`](crate::Disk::damaged)
+    /// stands for the checksum that would show it.
+    DamagedRecord,
+    /// A second process runs under a node's id, from a blank disk or from a copy. Packets reach
+    /// one of the two. One of them is removed when the faults stop.
+    DuplicateId,
+    /// A node gets packets of another cluster; see [`Process::foreign_plan`].
+    ForeignCluster,
+    /// One reading of a node's clock is a day or a year ahead.
+    ClockJump,
+    /// Nothing fails, but [`Judge::wish`] is asked 256 times per timeout, for 100 timeouts. By
+    /// [`Judge::answered`], every client must get an answer, and none more than twice as many as
+    /// another. [`Process::plan_for`] should draw more clients than the cluster has room for.
+    Overload,
+}
+
+impl Hazard {
+    /// Every hazard.
+    pub const ALL: &'static [Hazard] = &[
+        Hazard::WipedDisk,
+        Hazard::RolledBackDisk,
+        Hazard::HungDisk,
+        Hazard::DamagedRecord,
+        Hazard::DuplicateId,
+        Hazard::ForeignCluster,
+        Hazard::ClockJump,
+        Hazard::Overload,
+    ];
+
+    /// Its name in reports, and after `world` in a trace.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Hazard::WipedDisk => "wiped-disk",
+            Hazard::RolledBackDisk => "rolled-back-disk",
+            Hazard::HungDisk => "hung-disk",
+            Hazard::DamagedRecord => "damaged-record",
+            Hazard::DuplicateId => "duplicate-id",
+            Hazard::ForeignCluster => "foreign-cluster",
+            Hazard::ClockJump => "clock-jump",
+            Hazard::Overload => "overload",
+        }
+    }
+
+    /// The hazard with this name.
+    pub(crate) fn named(name: &str) -> Option<Hazard> {
+        let mut all = Hazard::ALL.iter().copied();
+        all.find(|hazard| hazard.name().eq_ignore_ascii_case(name))
+    }
+}
+
+/// What a protocol does about a [`Hazard`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Response {
+    /// Every invariant holds, no node halts, and the cluster makes progress.
+    Survives,
+    /// The node that is struck may notice it and [halt](Process::has_halted), and in some run it
+    /// does. Every invariant holds, and the other nodes make progress.
+    Stops,
+    /// The state machine cannot know, so its caller must prevent it; the text says how. Some run
+    /// must violate an invariant, which shows that the duty is real and that the checker sees it.
+    CallersDuty(&'static str),
+}
+
+/// What the simulation of one hazard showed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Verdict {
+    /// The hazard.
+    pub hazard: Hazard,
+    /// The declaration, which held.
+    pub response: Response,
+    /// Runs in which the hazard struck. It is 0 if the protocol has no disk, packets or clients.
+    pub struck: u64,
+    /// Runs in which a node halted.
+    pub halted: u64,
+    /// For a duty of the caller: the first seed that violates an invariant, and the violation.
+    pub violation: Option<(u64, Breach)>,
+}
+
+impl Verdict {
+    /// The response in a word or two, for tables.
+    pub fn summary(&self) -> &'static str {
+        match self.response {
+            _ if self.struck == 0 => "n/a",
+            Response::Survives => "survives",
+            Response::Stops => "stops",
+            Response::CallersDuty(_) => "caller's duty",
+        }
+    }
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.hazard.name(), self.summary())?;
+        match &self.violation {
+            Some((seed, breach)) => write!(f, " (seed {seed} violates {})", breach.law),
+            None => write!(f, " (struck {} runs, {} halted)", self.struck, self.halted),
+        }
+    }
+}
+
+/// Simulates one seed with this hazard, whatever the protocol declares.
+pub fn run<P: Process, J: Judge<P>>(
+    hazard: Hazard,
+    seed: u64,
+    options: Options,
+) -> History<P::Wish> {
+    storm::run_with::<P, J>(Schedule::Hazard(hazard), seed, options)
+}
+
+/// Verifies the declared response to every hazard, with the seeds `1..=seeds`.
+///
+/// # Errors
+///
+/// As [`check_one`], for the first hazard that fails.
+pub fn check<P: Process, J: Judge<P>>(seeds: u64) -> Result<Vec<Verdict>, String> {
+    let seeds = Seeds::first(seeds);
+    let all = Hazard::ALL.iter();
+    all.map(|hazard| check_one::<P, J>(*hazard, &seeds))
+        .collect()
+}
+
+/// Verifies the declared response to one hazard. By default it takes 1,000 seeds. An overload run
+/// is long and has little chance in it, so it takes one seed in 50.
+///
+/// # Errors
+///
+/// Nothing is declared, or the declaration does not hold. A violation comes with its shrunk trace.
+pub fn check_one<P: Process, J: Judge<P>>(
+    hazard: Hazard,
+    seeds: &Seeds,
+) -> Result<Verdict, String> {
+    let failed = |what: &str| format!("FAILED {}: {what}", hazard.name());
+    let response = P::response(hazard);
+    let response = response.ok_or_else(|| failed("`Process::response` declares nothing for it"))?;
+    let is_duty = matches!(response, Response::CallersDuty(_));
+    let count = seeds.seeds.unwrap_or(1_000);
+    let count = match hazard {
+        Hazard::Overload => count.div_ceil(50),
+        _ if is_duty => count.max(DUTY_SEEDS),
+        _ => count,
+    };
+    let mut verdict = Verdict {
+        hazard,
+        response,
+        struck: 0,
+        halted: 0,
+        violation: None,
+    };
+    for seed in seeds.take(count) {
+        let history = run::<P, J>(hazard, seed, Options::default());
+        let has_met = |case: &str| history.court.met().iter().any(|(met, _)| *met == case);
+        verdict.struck += u64::from(has_met(STRUCK));
+        verdict.halted += u64::from(has_met(HALTED));
+        match history.breach {
+            Some(breach) if is_duty && has_met(STRUCK) => {
+                verdict.violation = Some((seed, breach));
+                return Ok(verdict);
+            }
+            // The counts of an unfair run mean nothing once lines are removed from its trace.
+            Some(breach) if breach.law == FAIR.name => {
+                return Err(failed(&format!("seed {seed}: {breach}")));
+            }
+            Some(breach) => return Err(failure::<P, J>(Schedule::Hazard(hazard), seed, breach)),
+            None => {}
+        }
+    }
+    match response {
+        Response::Stops if verdict.halted == 0 => Err(failed(
+            "no node halted; declare `Survives`, or implement `Process::has_halted`",
+        )),
+        Response::CallersDuty(_) => Err(failed(
+            "it violated no invariant; declare `Survives`, or add the invariant that it breaks",
+        )),
+        Response::Survives | Response::Stops => Ok(verdict),
+    }
+}
+
+/// The verdicts of one protocol as Markdown table rows. The first row has a cell for each hazard,
+/// and each further one names a hazard and the caller's duty.
+pub fn rows(name: &str, verdicts: &[Verdict]) -> Vec<String> {
+    let cells: Vec<&str> = verdicts.iter().map(Verdict::summary).collect();
+    let mut rows = vec![format!("| {name} | {} |", cells.join(" | "))];
+    for verdict in verdicts {
+        if let Response::CallersDuty(duty) = verdict.response {
+            let duty = duty.replace('|', "\\|");
+            rows.push(format!("| {name} | {} | {duty} |", verdict.hazard.name()));
+        }
+    }
+    rows
+}

@@ -1,0 +1,90 @@
+//! The events of a simulation that [`Decision`] has no variant for.
+//!
+//! `Decision` is exhaustive, so it cannot grow. An injection travels in it as a
+//! [`Decision::Lie`] from a sender that no cluster has. Traces can therefore hold injections, and
+//! are shrunk, printed and drawn as before.
+
+use serde::{Deserialize, Serialize};
+
+use crate::decision::Decision;
+
+/// The sender that marks a [`Decision::Lie`] as an injection.
+const NO_SENDER: usize = usize::MAX;
+
+/// Something that is done to one node. In a trace it is a line such as `wipe 2`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Injection {
+    /// `start-late`: the node starts, and a timer that is due at once does not fire yet.
+    StartLate,
+    /// `wipe`: the disk of a node that is down is replaced with a blank one.
+    Wipe,
+    /// `back-up`: the disk is copied.
+    BackUp,
+    /// `restore`: the disk of a node that is down is replaced with its backup.
+    Restore,
+    /// `hang`: no write ends any more.
+    HangDisk,
+    /// `resume`: writes end again.
+    ResumeDisk,
+    /// `damage`: a bit flips in this record, counted over all files, of a node that is down.
+    Damage(usize),
+    /// `duplicate`: the node is set aside, and a copy of its disk can be started under its id.
+    Duplicate,
+    /// `swap`: the node and its duplicate change places. Only one of them runs at a time.
+    Swap,
+    /// `foreign`: these bytes arrive from the node with this id in another cluster.
+    Foreign(usize, Vec<u8>),
+    /// `clock-jump`: one reading of the clock is so many seconds ahead, and the next one is right.
+    ClockJump(u32),
+    /// `overload`: clients ask as fast as they can until `calm`, when fairness is checked.
+    Overload,
+}
+
+impl Injection {
+    /// The injections that take no argument, with their verbs.
+    pub(crate) const PLAIN: [(&'static str, Injection); 9] = [
+        ("start-late", Injection::StartLate),
+        ("wipe", Injection::Wipe),
+        ("back-up", Injection::BackUp),
+        ("restore", Injection::Restore),
+        ("hang", Injection::HangDisk),
+        ("resume", Injection::ResumeDisk),
+        ("duplicate", Injection::Duplicate),
+        ("swap", Injection::Swap),
+        ("overload", Injection::Overload),
+    ];
+
+    /// The decision that does this to `node`.
+    pub fn at<W>(&self, node: usize) -> Decision<W> {
+        Decision::Lie(NO_SENDER, node, crate::write(self))
+    }
+
+    /// Its line in a trace.
+    pub(crate) fn line(&self, node: usize) -> String {
+        match self {
+            Injection::Damage(record) => format!("damage {node} {record}"),
+            Injection::ClockJump(seconds) => format!("clock-jump {node} {seconds}"),
+            Injection::Foreign(from, bytes) => format!("foreign {from}>{node} {}", hex(bytes)),
+            plain => {
+                let known = Self::PLAIN.iter().find(|(_, known)| known == plain);
+                format!("{} {node}", known.map_or("", |(verb, _)| verb))
+            }
+        }
+    }
+}
+
+impl<W> Decision<W> {
+    /// The node and what is done to it, if this decision was made by [`Injection::at`].
+    pub fn injection(&self) -> Option<(usize, Injection)> {
+        match self {
+            Decision::Lie(NO_SENDER, node, bytes) => Some((*node, crate::read(bytes)?)),
+            _ => None,
+        }
+    }
+}
+
+/// Two hexadecimal digits for each byte.
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}

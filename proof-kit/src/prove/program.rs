@@ -1,0 +1,138 @@
+//! The command line that [`prove`] gives a protocol.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::process::ExitCode;
+use std::time::Instant;
+
+use clap::{Parser, Subcommand};
+
+use super::{Seeds, SmallWorld, Word, run};
+use crate::hazard::{self, Hazard};
+use crate::law::Judge;
+use crate::process::Process;
+use crate::{determinism, panics, restarts};
+
+#[derive(Parser)]
+struct Command {
+    /// Without a subcommand, every check runs for some seconds.
+    #[command(subcommand)]
+    check: Option<Check>,
+}
+
+/// [`Word`] is exhaustive, so the other subcommands stand beside it.
+#[derive(Subcommand)]
+enum Check {
+    #[command(flatten)]
+    Word(Word),
+    /// Simulates immediate restarts, pauses, crashes of all nodes and partitions.
+    Restarts(Seeds),
+    /// Verifies what the protocol declares about lost disks, duplicate ids, overload and the like.
+    Hazards {
+        /// Only this hazard.
+        #[arg(long, value_parser = hazard)]
+        hazard: Option<Hazard>,
+        #[command(flatten)]
+        seeds: Seeds,
+    },
+    /// Runs each seed twice, and compares the runs.
+    Determinism(Seeds),
+}
+
+fn hazard(name: &str) -> Result<Hazard, String> {
+    let names: Vec<&str> = Hazard::ALL.iter().map(|hazard| hazard.name()).collect();
+    Hazard::named(name).ok_or_else(|| format!("the hazards are {}", names.join(", ")))
+}
+
+/// The `main` of a program for one protocol.
+pub fn prove<P: Process, J: Judge<P>>(small: Vec<SmallWorld<P>>) -> ExitCode {
+    let seeds = Seeds {
+        seeds: None,
+        first: 1,
+        seconds: None,
+    };
+    let checks = match Command::parse().check {
+        Some(Check::Word(Word::Storms(seeds))) => {
+            // The two schedules share the time.
+            let seconds = seeds.seconds.map(|seconds| seconds.div_ceil(2));
+            let seeds = Seeds { seconds, ..seeds };
+            vec![Check::Word(Word::Storms(seeds)), Check::Restarts(seeds)]
+        }
+        Some(check) => vec![check],
+        None => vec![
+            Check::Determinism(seeds),
+            Check::Word(Word::Storms(seeds)),
+            Check::Restarts(seeds),
+            Check::Word(Word::Faults),
+            Check::Word(Word::Forks { events: 1_000_000 }),
+            Check::Word(Word::Search { world: None }),
+            Check::Word(Word::CrashPoints(seeds)),
+            Check::Word(Word::Hostile(seeds)),
+            Check::Word(Word::Graphs(seeds)),
+            Check::Hazards {
+                hazard: None,
+                seeds,
+            },
+        ],
+    };
+    panics::record_locations();
+    for check in checks {
+        let result = panics::catch(|| check.run::<P, J>(&small));
+        match result.unwrap_or_else(|panic| Err(format!("FAILED: {panic}"))) {
+            Ok(report) => println!("{}", report.trim_end()),
+            Err(report) => {
+                println!("{}", report.trim_end());
+                save(&report);
+                return ExitCode::FAILURE;
+            }
+        }
+    }
+    ExitCode::SUCCESS
+}
+
+impl Check {
+    fn run<P: Process, J: Judge<P>>(&self, small: &[SmallWorld<P>]) -> Result<String, String> {
+        let began = Instant::now();
+        let report = match self {
+            Check::Word(word) => return run::<P, J>(word, small),
+            Check::Restarts(seeds) => restarts::check::<P, J>(seeds)?,
+            Check::Determinism(seeds) => determinism::check::<P, J>(seeds)?,
+            Check::Hazards { hazard, seeds } => hazards::<P, J>(*hazard, seeds)?,
+        };
+        Ok(format!("{report}, {} ms", began.elapsed().as_millis()))
+    }
+}
+
+fn hazards<P: Process, J: Judge<P>>(only: Option<Hazard>, seeds: &Seeds) -> Result<String, String> {
+    let (mut report, mut checked) = (String::new(), 0);
+    for &hazard in Hazard::ALL {
+        if only.map_or(P::response(hazard).is_some(), |only| only == hazard) {
+            let verdict = hazard::check_one::<P, J>(hazard, seeds);
+            report += &format!("{}\n", verdict.map_err(|error| report.clone() + &error)?);
+            checked += 1;
+        }
+    }
+    let all = Hazard::ALL.len();
+    Ok(format!(
+        "{report}{checked} of {all} hazards checked against `Process::response`"
+    ))
+}
+
+/// Writes the trace of a failure to a new temporary file, and says how to draw it.
+fn save(report: &str) {
+    let Some(start) = report.find("\n\nseed ") else {
+        return;
+    };
+    let path = std::env::temp_dir().join(format!("proof-kit-{}.txt", std::process::id()));
+    let trace = report[start..].trim_start().as_bytes();
+    let program = std::env::args().next().unwrap_or_default();
+    match File::create_new(&path).and_then(|mut file| file.write_all(trace)) {
+        Ok(()) => eprintln!("\nTo see it: {program} draw {}", path.display()),
+        Err(error) => eprintln!("\nThe trace was not saved to {}: {error}", path.display()),
+    }
+}
+
+#[test]
+fn command_line_is_as_promised() {
+    command_lines::check::<Command>("proof-kit");
+}

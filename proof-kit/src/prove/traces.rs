@@ -1,0 +1,135 @@
+//! The subcommands that print, read and replay traces.
+
+use std::fs;
+use std::path::Path;
+
+use super::SmallWorld;
+use crate::hazard::Hazard;
+use crate::law::{Breach, Judge};
+use crate::panics;
+use crate::process::Process;
+use crate::storm::{self, Options, Schedule};
+use crate::story::{self, Story};
+
+/// A trace and its cluster.
+type Told<P> = (Story<<P as Process>::Wish>, (usize, <P as Process>::Plan));
+
+/// Skipped lines that `replay` quotes.
+const QUOTED_MAX: usize = 3;
+
+pub(super) fn read<P: Process>(file: &Path, small: &[SmallWorld<P>]) -> Result<Told<P>, String> {
+    let wrong = |error: String| format!("{}: {error}", file.display());
+    let text = fs::read_to_string(file).map_err(|error| wrong(error.to_string()))?;
+    if text.trim_start_matches('\u{feff}').trim().is_empty() {
+        return Err(wrong("it is empty; a trace has one event per line".into()));
+    }
+    let story: Story<P::Wish> = text.parse().map_err(wrong)?;
+    let name = story.world.as_deref();
+    let group = match small.iter().find(|(known, ..)| Some(*known) == name) {
+        Some((_, group, _)) => group.clone(),
+        None if name.is_none_or(|name| Hazard::named(name).is_some()) => story.group::<P>(),
+        None => {
+            return Err(wrong(
+                "there is no small world or hazard of that name".into(),
+            ));
+        }
+    };
+    let mut lines = story.lines.iter().map(|(_, line)| line);
+    match lines.find(|line| line.highest_node() >= Some(group.0)) {
+        Some(line) => Err(wrong(format!(
+            "`{line}`: this cluster has the nodes 0 to {}",
+            group.0.saturating_sub(1)
+        ))),
+        None => Ok((story, group)),
+    }
+}
+
+/// The report of a seed that violates an invariant, with its shrunk trace.
+pub(crate) fn failure<P: Process, J: Judge<P>>(
+    schedule: Schedule,
+    seed: u64,
+    breach: Breach,
+) -> String {
+    let whole = whole::<P, J>(schedule, seed, Options::default());
+    let group = whole.group::<P>();
+    let story = whole.shrink::<P, J>(&group).unwrap_or(whole);
+    // The shrunk trace may violate the invariant with other numbers.
+    let replayed = story.play::<P, J>(group).ok().flatten();
+    let breach = replayed.filter(|it| it.law == breach.law).unwrap_or(breach);
+    let under = match schedule {
+        Schedule::Usual => String::new(),
+        Schedule::Restarts => " with restarts".into(),
+        Schedule::Hazard(hazard) => format!(" with {}", hazard.name()),
+    };
+    format!("FAILED seed {seed}{under}: {breach}\n\n{story}")
+}
+
+fn whole<P: Process, J: Judge<P>>(
+    schedule: Schedule,
+    seed: u64,
+    options: Options,
+) -> Story<P::Wish> {
+    let options = Options {
+        keeps_story: true,
+        ..options
+    };
+    let history = storm::run_with::<P, J>(schedule, seed, options);
+    history.story.unwrap_or_else(|| Story::new(seed))
+}
+
+pub(super) fn tell<P: Process, J: Judge<P>>(
+    seed: u64,
+    fault: &str,
+    is_whole: bool,
+) -> Result<String, String> {
+    let options = Options {
+        fault: story::fault::<P, J>(fault)?,
+        ..Options::default()
+    };
+    let story = whole::<P, J>(Schedule::Usual, seed, options);
+    if is_whole || story.expect.is_none() {
+        return Ok(story.to_string());
+    }
+    Ok(story.shrink::<P, J>(&story.group::<P>())?.to_string())
+}
+
+pub(super) fn replay<P: Process, J: Judge<P>>((story, group): Told<P>) -> Result<String, String> {
+    let breach = story.play::<P, J>(group.clone())?;
+    let found = breach.as_ref().map(|breach| breach.law);
+    let said = breach.map_or("no law is broken".into(), |breach| breach.to_string());
+    let skipped = skipped::<P, J>(&story, group);
+    match story.expected::<P, J>()? {
+        expected if found == expected => Ok(format!("{said}{skipped}")),
+        None => Err(format!("FAILED: {said}{skipped}")),
+        Some(law) => Err(format!(
+            "FAILED: {said}, but the story expects {law}{skipped}"
+        )),
+    }
+}
+
+/// A further line of output that counts the events that did not apply, if there were any.
+fn skipped<P: Process, J: Judge<P>>(story: &Story<P::Wish>, group: (usize, P::Plan)) -> String {
+    let mut skipped = Vec::new();
+    // `Story::play` reports a panic or an unknown fault.
+    _ = panics::catch(|| {
+        let mut world = story.begin::<P, J>(group).ok()?;
+        for (at, line) in &story.lines {
+            world.pass(*at);
+            if world.court.breach.is_none() && !world.perform(line.clone()) {
+                skipped.push(format!("`{line}`"));
+            }
+        }
+        Some(())
+    });
+    let (count, all) = (skipped.len(), story.lines.len());
+    if count > QUOTED_MAX {
+        skipped.splice(QUOTED_MAX.., ["...".into()]);
+    }
+    match count {
+        0 => String::new(),
+        _ => format!(
+            "\n{count} of {all} events did not apply: {}",
+            skipped.join(", ")
+        ),
+    }
+}

@@ -1,0 +1,140 @@
+//! Carries out an [`Injection`], and checks the invariants that come with hazards.
+
+use core::mem::{replace, swap};
+
+use super::World;
+use crate::hazard::{HALTED, Hazard, Response, STRUCK};
+use crate::host::{Host, Watch};
+use crate::injection::Injection;
+use crate::law::{ENDS, FAIR, Judge};
+use crate::process::{Input, Process};
+
+impl<P: Process, J: Judge<P>> World<P, J> {
+    /// Returns false if the injection does not apply, and then nothing has changed.
+    pub(super) fn inject(&mut self, me: usize, injection: Injection) -> bool {
+        let Some(host) = self.hosts.get_mut(me) else {
+            return false;
+        };
+        let is_down = host.process.is_none();
+        let hazard = match injection {
+            Injection::StartLate => return self.start(me, Timers::Late),
+            Injection::BackUp => {
+                host.backup = Some(host.disk.clone());
+                return true;
+            }
+            Injection::ResumeDisk => {
+                self.stirred.0 |= 1 << me;
+                return replace(&mut host.is_hung, false);
+            }
+            Injection::Swap => {
+                self.stirred.0 |= 1 << me;
+                return host.swap();
+            }
+            Injection::Wipe if is_down && !host.disk.is_blank() => {
+                host.disk.wipe();
+                Hazard::WipedDisk
+            }
+            Injection::Restore if is_down => match &host.backup {
+                Some(backup) if *backup != host.disk => {
+                    host.disk = backup.clone();
+                    Hazard::RolledBackDisk
+                }
+                _ => return false,
+            },
+            Injection::HangDisk if !host.is_hung => {
+                host.is_hung = true;
+                Hazard::HungDisk
+            }
+            Injection::Damage(record) if is_down && host.disk.damage(record) => {
+                Hazard::DamagedRecord
+            }
+            Injection::Duplicate if host.twin.is_none() => {
+                let mut twin = Host::new(host.watch.clone());
+                twin.disk = host.disk.clone();
+                host.twin = Some(Box::new(twin));
+                host.swap();
+                Hazard::DuplicateId
+            }
+            Injection::Foreign(..) if !is_down => Hazard::ForeignCluster,
+            Injection::ClockJump(_) if !is_down => Hazard::ClockJump,
+            Injection::Overload if !self.is_calm => Hazard::Overload,
+            _ => return false,
+        };
+        // A duplicate whose disk is wiped is still a duplicate.
+        self.hosts[me].hazard.get_or_insert(hazard);
+        // These two count once there is a write that hangs, or a client.
+        if !matches!(hazard, Hazard::HungDisk | Hazard::Overload) {
+            self.court.meet(STRUCK, 1);
+        }
+        match injection {
+            Injection::Foreign(from, bytes) => _ = self.tend(me, Some(Input::Packet(from, &bytes))),
+            Injection::ClockJump(seconds) => {
+                // A driver reads its clock again to know how long it may sleep.
+                let micros = i64::from(seconds) * 1_000_000;
+                for step in [micros, -micros] {
+                    if let Watch::Runs(clock) = &mut self.hosts[me].watch {
+                        clock.step(step);
+                    }
+                    self.tend(me, Some(Input::Time));
+                }
+            }
+            _ => {}
+        }
+        true
+    }
+
+    /// Looks at a node after its step. It may halt only where the protocol declares so.
+    #[inline]
+    pub(super) fn check_hazard(&mut self, me: usize) {
+        let host = &self.hosts[me];
+        if host.is_hung && !host.writing.is_empty() {
+            self.court.meet(STRUCK, 1);
+        }
+        if host.has_halted() {
+            self.court.meet(HALTED, 1);
+            let may_halt = host.hazard.and_then(P::response) == Some(Response::Stops);
+            self.court.must(ENDS.name, may_halt, || {
+                format!("node {me} halted, but no hazard that is declared as `Stops` struck it")
+            });
+        }
+    }
+
+    /// Checks fairness at the end of an overload.
+    pub(super) fn check_fairness(&mut self) {
+        if !matches!(self.group().struck(), Some((Hazard::Overload, _))) {
+            return;
+        }
+        let answered = self.judge.answered(&self.group());
+        let clients = || answered.iter().copied().zip(0_usize..);
+        let (Some((least, last)), Some((most, first))) = (clients().min(), clients().max()) else {
+            return;
+        };
+        self.court.meet(STRUCK, 1);
+        self.court
+            .must(FAIR.name, least > 0 && most <= 2 * least, || {
+                format!("client {last} got {least} answers, and client {first} got {most}")
+            });
+    }
+}
+
+/// When a starting node first hears the time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Timers {
+    /// Before anything else.
+    Prompt,
+    /// When its timer fires, if that is due at once.
+    Late,
+}
+
+impl<P> Host<P> {
+    /// The duplicate runs in place of this node. They share the id, the clock and the links.
+    fn swap(&mut self) -> bool {
+        let Some(twin) = &mut self.twin else {
+            return false;
+        };
+        swap(&mut self.process, &mut twin.process);
+        swap(&mut self.disk, &mut twin.disk);
+        swap(&mut self.writing, &mut twin.writing);
+        true
+    }
+}
