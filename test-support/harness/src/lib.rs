@@ -11,6 +11,8 @@ pub mod async_flash;
 pub mod bytes;
 #[cfg(feature = "driver-letters")]
 pub mod driver_letters;
+#[cfg(feature = "fault-table")]
+pub mod fault_table;
 #[cfg(feature = "network")]
 pub mod network;
 #[cfg(feature = "pbft-keys")]
