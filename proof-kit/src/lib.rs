@@ -61,7 +61,9 @@
 //! | [`World`] | a simulated cluster, which carries out one [`Decision`] at a time |
 //! | [`Story`] | a trace that can be replayed, shrunk and drawn |
 //! | [`prove()`], [`run()`] | all checks as a command line; one check, named by a [`Word`] |
-//! | [`storm`] | simulation with fault injection |
+//! | [`storm`], [`restarts`] | simulation with fault injection; with immediate restarts, pauses and partitions |
+//! | [`hazard`] | lost and hung disks, duplicate ids, clock jumps, overload: what a protocol declares |
+//! | [`determinism`] | checks that a seed gives the same run twice |
 //! | [`search`] | bounded model checking, within [`Bounds`](search::small::Bounds) |
 //! | [`linear`], [`clients`] | a linearizability checker, and a workload that uses it |
 //!
@@ -69,8 +71,8 @@
 //!
 //! The crate needs `std` and has no features. A simulation has up to 64 nodes; the model checker
 //! has up to 5, and 1,024 distinct packets. It treats nodes with the same [`Process::print`] as
-//! equal. Records are written atomically, and nodes are not asked to survive corrupt, wiped or hung
-//! disks, or clock jumps. A check that passes is evidence, not proof. The README lists more limits.
+//! equal. Records are written atomically, and a run has at most one hazard.
+//! A check that passes is evidence, not proof. The README lists more limits.
 
 mod calm;
 pub mod clients;

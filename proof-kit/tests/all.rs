@@ -9,6 +9,7 @@ mod locks;
 mod pictures;
 #[allow(dead_code)]
 mod readme;
+mod reports;
 mod search_textbook;
 mod small;
 mod stories;

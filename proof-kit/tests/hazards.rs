@@ -1,5 +1,6 @@
 //! A small id service that declares a response to every hazard, and planted bugs that refute them.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 
 use proof_kit::clocks::{Latest, Reading};
@@ -16,6 +17,11 @@ const IGNORES_CLUSTER_ID: u8 = 6;
 const KEEPS_HIGHEST_TIME: u8 = 7;
 const SERVES_LOWEST_CLIENT: u8 = 8;
 
+thread_local! {
+    /// The planted bug. As a const parameter, it would compile the whole kit once for each bug.
+    static BUG: Cell<u8> = const { Cell::new(SOUND) };
+}
+
 /// Nodes 0 and 1 hand out even and odd ids. This node asks them on behalf of the clients.
 const GATEWAY: usize = 2;
 const CLIENTS: usize = 24;
@@ -27,7 +33,7 @@ enum Message {
 }
 
 #[derive(Clone)]
-struct Ids<const BUG: u8> {
+struct Ids {
     me: usize,
     cluster: u8,
     is_damaged: bool,
@@ -42,7 +48,7 @@ struct Ids<const BUG: u8> {
     time: Latest,
 }
 
-impl<const BUG: u8> Ids<BUG> {
+impl Ids {
     fn enqueue(&mut self, client: u8) -> bool {
         let is_new = !self.waiting.contains(&client);
         self.waiting.extend(is_new.then_some(client));
@@ -57,7 +63,7 @@ impl<const BUG: u8> Ids<BUG> {
     fn receive(&mut self, message: Message, out: &mut Out<(u8, u32)>) {
         let (Message::Want { cluster, .. } | Message::Id { cluster, .. }) = message;
         match message {
-            _ if cluster != self.cluster && BUG != IGNORES_CLUSTER_ID => {}
+            _ if cluster != self.cluster && BUG.get() != IGNORES_CLUSTER_ID => {}
             Message::Want { client, .. } => _ = self.enqueue(client),
             Message::Id { client, id, .. } => {
                 self.waiting.retain(|waiting| *waiting != client);
@@ -67,7 +73,7 @@ impl<const BUG: u8> Ids<BUG> {
     }
 }
 
-impl<const BUG: u8> Process for Ids<BUG> {
+impl Process for Ids {
     type Plan = u8; // the cluster id
     type Wish = u8; // a client
     type Fact = (u8, u32); // a client and its id
@@ -82,9 +88,9 @@ impl<const BUG: u8> Process for Ids<BUG> {
 
     fn response(hazard: Hazard) -> Option<Response> {
         Some(match hazard {
-            _ if BUG == CLAIMS_TO_SURVIVE => Response::Survives,
-            _ if BUG == CLAIMS_TO_STOP => Response::Stops,
-            _ if BUG == BLAMES_THE_CALLER => Response::CallersDuty("Avoid it."),
+            _ if BUG.get() == CLAIMS_TO_SURVIVE => Response::Survives,
+            _ if BUG.get() == CLAIMS_TO_STOP => Response::Stops,
+            _ if BUG.get() == BLAMES_THE_CALLER => Response::CallersDuty("Avoid it."),
             Hazard::WipedDisk | Hazard::RolledBackDisk => Response::CallersDuty("Keep the disk."),
             Hazard::DuplicateId => Response::CallersDuty("Run one process per id."),
             Hazard::DamagedRecord => Response::Stops,
@@ -100,7 +106,7 @@ impl<const BUG: u8> Process for Ids<BUG> {
         Ids {
             me: seat.me,
             cluster: *seat.plan,
-            is_damaged: seat.disk.damaged(0).is_some() && BUG != SKIPS_CHECKSUMS,
+            is_damaged: seat.disk.damaged(0).is_some() && BUG.get() != SKIPS_CHECKSUMS,
             waiting: VecDeque::new(),
             count: seat.disk.last(0).unwrap_or(0),
             storing: None,
@@ -111,7 +117,8 @@ impl<const BUG: u8> Process for Ids<BUG> {
     }
 
     fn handle(&mut self, now: Instant, input: Input<'_, u8>, out: &mut Out<(u8, u32)>) {
-        if matches!(self.time.observe(now), Reading::Corrected { .. }) && BUG != KEEPS_HIGHEST_TIME
+        if matches!(self.time.observe(now), Reading::Corrected { .. })
+            && BUG.get() != KEEPS_HIGHEST_TIME
         {
             self.retry = now;
         }
@@ -122,7 +129,7 @@ impl<const BUG: u8> Process for Ids<BUG> {
                 .for_each(|it| self.receive(it, out)),
             Input::Time if self.me == GATEWAY && now >= self.retry => {
                 self.retry = now.saturating_add(Duration::from_millis(200));
-                self.server ^= usize::from(BUG != NEVER_FAILS_OVER);
+                self.server ^= usize::from(BUG.get() != NEVER_FAILS_OVER);
                 self.waiting
                     .iter()
                     .for_each(|client| self.ask(*client, out));
@@ -143,7 +150,7 @@ impl<const BUG: u8> Process for Ids<BUG> {
             _ => {}
         }
         if self.me != GATEWAY && self.storing.is_none() && !self.waiting.is_empty() {
-            if BUG == SERVES_LOWEST_CLIENT {
+            if BUG.get() == SERVES_LOWEST_CLIENT {
                 self.waiting.make_contiguous().sort_unstable();
             }
             self.storing = self.waiting.pop_front();
@@ -173,12 +180,12 @@ struct Unique {
     answered: [u64; CLIENTS],
 }
 
-impl<const BUG: u8> Judge<Ids<BUG>> for Unique {
+impl Judge<Ids> for Unique {
     fn laws() -> Vec<Law> {
         vec![law("unique", "An id has one owner", Fault::Forgets)]
     }
 
-    fn look(&mut self, _: &Group<'_, Ids<BUG>>, event: &Event<'_, Ids<BUG>>, court: &mut Court) {
+    fn look(&mut self, _: &Group<'_, Ids>, event: &Event<'_, Ids>, court: &mut Court) {
         if let Event::Told(_, (client, id)) = event {
             self.answered[usize::from(*client)] += 1;
             let owner = *self.owners.entry(*id).or_insert(*client);
@@ -187,17 +194,17 @@ impl<const BUG: u8> Judge<Ids<BUG>> for Unique {
         }
     }
 
-    fn wish(&self, group: &Group<'_, Ids<BUG>>, chance: &mut Random) -> Option<(usize, u8)> {
+    fn wish(&self, group: &Group<'_, Ids>, chance: &mut Random) -> Option<(usize, u8)> {
         let is_overload = matches!(group.struck(), Some((Hazard::Overload, _)));
         let clients = if is_overload { CLIENTS } else { 3 };
         (!group.is_calm()).then(|| (GATEWAY, chance.index(clients) as u8))
     }
 
-    fn answered(&self, _: &Group<'_, Ids<BUG>>) -> Vec<u64> {
+    fn answered(&self, _: &Group<'_, Ids>) -> Vec<u64> {
         self.answered.to_vec()
     }
 
-    fn is_well(&self, group: &Group<'_, Ids<BUG>>) -> bool {
+    fn is_well(&self, group: &Group<'_, Ids>) -> bool {
         let gateway = group.member(GATEWAY).filter(|_| !group.is_faulty(GATEWAY));
         gateway.is_none_or(|gateway| gateway.waiting.is_empty())
     }
@@ -209,8 +216,8 @@ impl<const BUG: u8> Judge<Ids<BUG>> for Unique {
 
 #[test]
 fn true_declarations_pass_and_become_rows_of_a_table() {
-    restarts::check::<Ids<SOUND>, Unique>(&Seeds::first(200)).unwrap_or_else(|it| panic!("{it}"));
-    let verdicts = hazard::check::<Ids<SOUND>, Unique>(100).unwrap_or_else(|it| panic!("{it}"));
+    restarts::check::<Ids, Unique>(&Seeds::first(200)).unwrap_or_else(|it| panic!("{it}"));
+    let verdicts = hazard::check::<Ids, Unique>(100).unwrap_or_else(|it| panic!("{it}"));
     let rows = [
         "| ids | caller's duty | caller's duty | survives | stops | caller's duty | survives | survives | survives |",
         "| ids | wiped-disk | Keep the disk. |",
@@ -220,62 +227,83 @@ fn true_declarations_pass_and_become_rows_of_a_table() {
     assert_eq!(hazard::rows("ids", &verdicts), rows);
 }
 
-fn refutation<const BUG: u8>(hazard: Hazard) -> String {
-    hazard::check_one::<Ids<BUG>, Unique>(hazard, &Seeds::first(300)).unwrap_err()
+fn refutation(bug: u8, hazard: Hazard) -> String {
+    BUG.set(bug);
+    hazard::check_one::<Ids, Unique>(hazard, &Seeds::first(300)).unwrap_err()
 }
 
 /// The report is a trace with the hazard's event, which replays and can be drawn.
-fn assert_refuted<const BUG: u8>(hazard: Hazard, invariant: &str, event: &str) {
-    let report = refutation::<BUG>(hazard);
+fn assert_refuted(bug: u8, hazard: Hazard, invariant: &str, event: &str) {
+    let report = refutation(bug, hazard);
     assert!(report.contains(event), "{report}");
     let trace: Story<u8> = report.parse().unwrap();
     assert_eq!(trace.to_string().parse(), Ok(trace.clone()));
-    let group = trace.group::<Ids<BUG>>();
-    let breach = trace.play::<Ids<BUG>, Unique>(group).unwrap();
+    let group = trace.group::<Ids>();
+    let breach = trace.play::<Ids, Unique>(group).unwrap();
     assert_eq!(breach.map(|it| it.law), Some(invariant), "{report}");
-    let picture = trace.draw::<Ids<BUG>, Unique>("", group).unwrap().text();
+    let picture = trace.draw::<Ids, Unique>("", group).unwrap().text();
     assert!(picture.contains(invariant), "{picture}");
 }
 
 #[test]
 fn lost_storage_and_a_duplicate_id_refute_a_claim_to_survive() {
-    assert_refuted::<CLAIMS_TO_SURVIVE>(Hazard::WipedDisk, "unique", "wipe ");
-    assert_refuted::<CLAIMS_TO_SURVIVE>(Hazard::RolledBackDisk, "unique", "restore ");
-    assert_refuted::<CLAIMS_TO_SURVIVE>(Hazard::DuplicateId, "unique", "duplicate ");
+    assert_refuted(CLAIMS_TO_SURVIVE, Hazard::WipedDisk, "unique", "wipe ");
+    assert_refuted(
+        CLAIMS_TO_SURVIVE,
+        Hazard::RolledBackDisk,
+        "unique",
+        "restore ",
+    );
+    assert_refuted(
+        CLAIMS_TO_SURVIVE,
+        Hazard::DuplicateId,
+        "unique",
+        "duplicate ",
+    );
 }
 
 #[test]
 fn waiting_for_a_hung_disk_is_found() {
-    assert_refuted::<NEVER_FAILS_OVER>(Hazard::HungDisk, "ends", "hang 0");
+    assert_refuted(NEVER_FAILS_OVER, Hazard::HungDisk, "ends", "hang 0");
 }
 
 #[test]
 fn trusting_a_damaged_record_is_found() {
-    assert_refuted::<SKIPS_CHECKSUMS>(Hazard::DamagedRecord, "unique", "damage ");
+    assert_refuted(SKIPS_CHECKSUMS, Hazard::DamagedRecord, "unique", "damage ");
 }
 
 #[test]
 fn accepting_a_foreign_packet_is_found() {
-    assert_refuted::<IGNORES_CLUSTER_ID>(Hazard::ForeignCluster, "unique", "foreign ");
+    assert_refuted(
+        IGNORES_CLUSTER_ID,
+        Hazard::ForeignCluster,
+        "unique",
+        "foreign ",
+    );
 }
 
 #[test]
 fn a_timer_left_in_the_wrong_future_is_found() {
-    assert_refuted::<KEEPS_HIGHEST_TIME>(Hazard::ClockJump, "ends", "clock-jump 2");
+    assert_refuted(
+        KEEPS_HIGHEST_TIME,
+        Hazard::ClockJump,
+        "ends",
+        "clock-jump 2",
+    );
 }
 
 #[test]
 fn a_starved_client_is_found() {
-    let report = refutation::<SERVES_LOWEST_CLIENT>(Hazard::Overload);
+    let report = refutation(SERVES_LOWEST_CLIENT, Hazard::Overload);
     assert!(report.contains("fair: client"), "{report}");
 }
 
 #[test]
 fn a_declaration_must_be_as_strong_as_the_protocol_and_no_stronger() {
-    assert_refuted::<CLAIMS_TO_SURVIVE>(Hazard::DamagedRecord, "ends", "halted");
-    let report = refutation::<CLAIMS_TO_STOP>(Hazard::ClockJump);
+    assert_refuted(CLAIMS_TO_SURVIVE, Hazard::DamagedRecord, "ends", "halted");
+    let report = refutation(CLAIMS_TO_STOP, Hazard::ClockJump);
     assert!(report.contains("no node halted"), "{report}");
-    let report = refutation::<BLAMES_THE_CALLER>(Hazard::Overload);
+    let report = refutation(BLAMES_THE_CALLER, Hazard::Overload);
     assert!(report.contains("violated no invariant"), "{report}");
     let report = hazard::check::<crate::lock::Lock, crate::lock::Laws>(1).unwrap_err();
     assert!(report.contains("declares nothing"), "{report}");

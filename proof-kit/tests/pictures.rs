@@ -8,6 +8,7 @@ use proof_kit::draw::{Cause, Diagram, PENS};
 
 use crate::flawed::{DOES_NOT_WAIT, Flawed};
 use crate::lock::Laws;
+use crate::synod::{Agreement, Synod};
 
 /// The lender forgets whom it lent the lock to, and lends it again. Packets that change nothing come and go.
 const STORY: &str = "
@@ -40,6 +41,7 @@ fn a_story_is_drawn_with_what_matters() {
             │ writes                      │                             │
      3.000  ▪ stored                      │                             │
      5.000  ○──────── Lend(1, 1) ────────►●                             │
+            │                             ║ reports 1                   │
             │                             ║ HOLDER of token 1           │
     15.000  ✖ CRASH                       ║                             │
     22.000  ↻ restart                     ║                             │
@@ -47,6 +49,7 @@ fn a_story_is_drawn_with_what_matters() {
             │ writes                      ║                             │
     26.000  ▪ stored                      ║                             │
     28.000  ○─────────────────────────────┼──────── Lend(1, 2) ────────►●
+            │                             ║                             ║ reports 2
             │                             ║                             ║ HOLDER of token 2
             │                             ║                             ║
 ✖ one-holder: two have it
@@ -101,4 +104,26 @@ fn a_diagram_takes_whatever_it_is_given() {
     assert!(diagram.text().contains("note from itself"));
     assert!(diagram.svg().contains("&lt;odd&gt; &amp; \"odd\""));
     assert!(diagram.shiviz().contains("receives note"));
+}
+
+#[test]
+fn facts_were_left_out_labels_were_cut_and_each_write_had_a_row() {
+    let trace = "written 0\nwritten 0\nwritten 0\ndeliver 0>0 Prepare\ndeliver 0>1 Prepare\nwritten 0\n\
+                 written 1\nwritten 1\nwritten 1\nwritten 1\ndeliver 0>0 Promise\ndeliver 1>0 Promise\n\
+                 deliver 1>0 Prepare\nwritten 0\ndeliver 0>1 Promise\n";
+    let trace: Story<()> = trace.parse().unwrap();
+    let diagram = trace.draw::<Synod, Agreement>("", (3, ())).unwrap();
+    let text = diagram.text();
+    for words in ["(3 writes)", "Promise(3, None) from", "itself"] {
+        assert!(text.contains(words), "{words}\n{text}");
+    }
+    assert!(diagram.svg().contains("C64 "), "a loop to oneself");
+    assert!(self::diagram(STORY).text().contains("reports 2"));
+
+    let mut diagram = Diagram::new("", ["a", "b"]);
+    diagram.step(0, 0, Cause::Timeout);
+    let label = "Append(first entry, second entry, third entry, fourth entry)";
+    let message = diagram.send(1, PENS[0], label);
+    diagram.step(1, 1, Cause::Receives(message));
+    assert!(diagram.text().contains("fourth entry)") && diagram.svg().contains("fourth entry)"));
 }

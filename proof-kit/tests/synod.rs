@@ -1,11 +1,12 @@
 //! The power of the simulation: single-decree Paxos with six planted bugs, each of which it finds.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use proof_kit::*;
 use serde::{Deserialize, Serialize};
 
-pub(crate) const SOUND: u8 = 0;
+const SOUND: u8 = 0;
 /// A packet leaves before its write has ended.
 pub(crate) const ANSWERS_EARLY: u8 = 1;
 /// A promise for an earlier ballot counts.
@@ -22,6 +23,11 @@ const REUSES_BALLOT: u8 = 6;
 pub(crate) const PANICS: u8 = 7;
 /// The timer is never moved.
 pub(crate) const SPINS: u8 = 8;
+
+thread_local! {
+    /// The planted bug. As a const parameter, it would compile the whole kit once for each bug.
+    pub(crate) static BUG: Cell<u8> = const { Cell::new(SOUND) };
+}
 
 type Vote = (u64, u8);
 
@@ -42,7 +48,7 @@ struct Stored {
 
 /// Three acceptors, of which 0 and 1 propose their own id.
 #[derive(Clone)]
-pub(crate) struct Synod<const BUG: u8> {
+pub(crate) struct Synod {
     me: usize,
     stored: Stored,
     /// The promises for the ballot, while they are being collected.
@@ -53,10 +59,10 @@ pub(crate) struct Synod<const BUG: u8> {
     held: VecDeque<(usize, Message)>,
 }
 
-impl<const BUG: u8> Synod<BUG> {
+impl Synod {
     fn store_and_send(&mut self, to: usize, message: Message, out: &mut Out<u8>) {
         out.store(0, &self.stored);
-        match BUG {
+        match BUG.get() {
             ANSWERS_EARLY => out.say(to, &message),
             _ => self.held.push_back((to, message)),
         }
@@ -71,7 +77,7 @@ impl<const BUG: u8> Synod<BUG> {
                 self.stored.promised = asked;
                 self.store_and_send(from, Message::Promise(asked, self.stored.accepted), out);
             }
-            Message::Promise(of, vote) if of == ballot || BUG == COUNTS_OLD_PROMISES => {
+            Message::Promise(of, vote) if of == ballot || BUG.get() == COUNTS_OLD_PROMISES => {
                 if let Some(promises) = &mut self.promises {
                     promises.insert(from, vote);
                 }
@@ -82,7 +88,7 @@ impl<const BUG: u8> Synod<BUG> {
                 }
             }
             Message::Accept(vote) if vote.0 >= promised => {
-                if BUG != KEEPS_LOW_PROMISE {
+                if BUG.get() != KEEPS_LOW_PROMISE {
                     self.stored.promised = vote.0;
                 }
                 self.stored.accepted = Some(vote);
@@ -94,13 +100,13 @@ impl<const BUG: u8> Synod<BUG> {
                     out.tell(value);
                 }
             }
-            Message::Accepted(_) => assert!(BUG != PANICS, "accepted for another ballot"),
+            Message::Accepted(_) => assert!(BUG.get() != PANICS, "accepted for another ballot"),
             _ => {}
         }
     }
 }
 
-impl<const BUG: u8> Process for Synod<BUG> {
+impl Process for Synod {
     type Plan = ();
     type Wish = ();
     type Fact = u8;
@@ -111,13 +117,13 @@ impl<const BUG: u8> Process for Synod<BUG> {
 
     fn start(seat: Seat<'_, ()>) -> Self {
         let mut stored: Stored = seat.disk.last(0).unwrap_or_default();
-        if BUG == FORGETS_PROMISE {
+        if BUG.get() == FORGETS_PROMISE {
             stored.promised = stored.accepted.map_or(0, |(ballot, _)| ballot);
         }
         Synod {
             me: seat.me,
             stored,
-            promises: (BUG == REUSES_BALLOT).then(BTreeMap::new),
+            promises: (BUG.get() == REUSES_BALLOT).then(BTreeMap::new),
             acceptors: BTreeSet::new(),
             retry: (seat.me < 2).then_some(seat.now),
             held: VecDeque::new(),
@@ -127,7 +133,7 @@ impl<const BUG: u8> Process for Synod<BUG> {
     fn handle(&mut self, now: Instant, input: Input<'_, ()>, out: &mut Out<u8>) {
         match input {
             Input::Time if self.retry.is_some_and(|retry| retry <= now) => {
-                if BUG != SPINS {
+                if BUG.get() != SPINS {
                     let wait = Duration::from_millis(100 + 70 * self.me as u64);
                     self.retry = Some(now.saturating_add(wait));
                 }
@@ -142,7 +148,7 @@ impl<const BUG: u8> Process for Synod<BUG> {
             Input::Written(_, is_stored) => {
                 let held = self.held.pop_front();
                 if let Some((to, message)) =
-                    held.filter(|_| is_stored || BUG == ANSWERS_FAILED_WRITE)
+                    held.filter(|_| is_stored || BUG.get() == ANSWERS_FAILED_WRITE)
                 {
                     out.say(to, &message);
                 }
@@ -178,17 +184,12 @@ pub(crate) struct Agreement {
     is_learned: bool,
 }
 
-impl<const BUG: u8> Judge<Synod<BUG>> for Agreement {
+impl Judge<Synod> for Agreement {
     fn laws() -> Vec<Law> {
         vec![law("agreement", "One value is chosen", Fault::Forgets)]
     }
 
-    fn look(
-        &mut self,
-        _: &Group<'_, Synod<BUG>>,
-        event: &Event<'_, Synod<BUG>>,
-        court: &mut Court,
-    ) {
+    fn look(&mut self, _: &Group<'_, Synod>, event: &Event<'_, Synod>, court: &mut Court) {
         match event {
             Event::Sent(me, _, packet) => {
                 if let Some(Message::Accepted(vote)) = read(packet) {
@@ -207,7 +208,7 @@ impl<const BUG: u8> Judge<Synod<BUG>> for Agreement {
         court.must("agreement", self.chosen.len() < 2, what);
     }
 
-    fn is_well(&self, _: &Group<'_, Synod<BUG>>) -> bool {
+    fn is_well(&self, _: &Group<'_, Synod>) -> bool {
         self.is_learned
     }
 
@@ -224,54 +225,54 @@ pub(crate) const DEFAULT: Seeds = Seeds {
 };
 
 /// The default run finds the bug, and its output is a trace that the sound protocol passes.
-fn assert_found<const BUG: u8>() {
-    let report = restarts::check::<Synod<BUG>, Agreement>(&DEFAULT).unwrap_err();
-    println!("{report}");
+fn assert_found(bug: u8) {
+    BUG.set(bug);
+    let report = restarts::check::<Synod, Agreement>(&DEFAULT).unwrap_err();
     let trace: Story<()> = report.parse().unwrap();
-    let breach = trace.play::<Synod<BUG>, Agreement>((3, ())).unwrap();
+    let breach = trace.play::<Synod, Agreement>((3, ())).unwrap();
     assert_eq!(breach.map(|breach| breach.law), Some("agreement"));
-    assert_eq!(trace.play::<Synod<SOUND>, Agreement>((3, ())), Ok(None));
+    BUG.set(SOUND);
+    assert_eq!(trace.play::<Synod, Agreement>((3, ())), Ok(None));
 }
 
 #[test]
 fn sound_paxos_passes() {
-    restarts::check::<Synod<SOUND>, Agreement>(&Seeds::first(3_000)).unwrap();
+    restarts::check::<Synod, Agreement>(&Seeds::first(3_000)).unwrap();
 }
 
 #[test]
 fn an_answer_before_its_write_is_found() {
-    assert_found::<ANSWERS_EARLY>();
+    assert_found(ANSWERS_EARLY);
 }
 
 #[test]
 fn counting_old_promises_is_found() {
-    assert_found::<COUNTS_OLD_PROMISES>();
+    assert_found(COUNTS_OLD_PROMISES);
 }
 
 #[test]
 fn an_accept_that_does_not_raise_the_promise_is_found() {
-    assert_found::<KEEPS_LOW_PROMISE>();
+    assert_found(KEEPS_LOW_PROMISE);
 }
 
 #[test]
 fn a_promise_forgotten_in_a_restart_is_found() {
-    assert_found::<FORGETS_PROMISE>();
+    assert_found(FORGETS_PROMISE);
 }
 
 #[test]
 fn an_answer_after_a_failed_write_is_found() {
-    assert_found::<ANSWERS_FAILED_WRITE>();
+    assert_found(ANSWERS_FAILED_WRITE);
 }
 
 #[test]
 fn a_ballot_reused_after_a_restart_is_found() {
-    assert_found::<REUSES_BALLOT>();
+    assert_found(REUSES_BALLOT);
 }
 
 #[test]
 fn the_restart_schedule_injects_each_of_its_faults() {
-    let runs =
-        (1..=200).map(|seed| restarts::run::<Synod<SOUND>, Agreement>(seed, Default::default()));
+    let runs = (1..=200).map(|seed| restarts::run::<Synod, Agreement>(seed, Default::default()));
     let met: BTreeSet<&str> = runs
         .flat_map(|run| run.court.met().to_vec())
         .map(|(case, _)| case)

@@ -2,7 +2,7 @@
 
 use super::svg::{LEGEND_WIDTH, LOG_MAX, colours, standing};
 use super::text::said;
-use super::{Cause, Diagram, Log, Pen, Rank, Row, State};
+use super::{Cause, Diagram, Log, Pen, Rank, Row, State, wrap};
 
 /// An area in pixels: its left side, its top, its width and its height.
 pub(super) type Area = [i32; 4];
@@ -69,6 +69,8 @@ const LINE: i32 = 15;
 const LETTER: i32 = 7;
 /// Pixels of a letter of the title, about.
 const TITLE_LETTER: i32 = 10;
+/// Characters in a line of a label or a note.
+const LETTERS: usize = 36;
 /// Pixels left of the first lane.
 const LEFT: i32 = 100;
 
@@ -126,7 +128,14 @@ impl Layout {
     fn news(diagram: &Diagram) -> Vec<(Vec<String>, bool, bool)> {
         let mut states = diagram.begins.clone();
         let news = diagram.rows.iter().map(|row| {
-            let (mut words, mut stands, mut has_log) = (said(row), false, false);
+            let (mut words, mut stands, mut has_log) = (
+                said(row)
+                    .iter()
+                    .flat_map(|words| wrap(words, LETTERS))
+                    .collect::<Vec<_>>(),
+                false,
+                false,
+            );
             if let Some(after) = &row.state {
                 let before = std::mem::replace(&mut states[row.lane], after.clone());
                 // What came back is worth seeing even if it is what was there.
@@ -291,8 +300,11 @@ impl Layout {
 
     /// Puts words where they cover the least of what stands there already.
     fn put_label(&mut self, words: String, places: &[(i32, i32)]) {
-        let width = label_width(&words);
-        let areas = places.iter().map(|(x, y)| [*x, y - 10, width, 13]);
+        let (width, lines) = (label_width(&words), wrap(&words, LETTERS));
+        let height = 13 * lines.len() as i32;
+        let areas = places
+            .iter()
+            .map(|(x, y)| [*x, y + 3 - height, width, height]);
         let cost = |area: &Area| -> i32 {
             let [x, y, width, height] = *area;
             let lanes = self.lanes.iter().map(|lane| [lane - 6, y, 12, height]);
@@ -304,14 +316,15 @@ impl Layout {
             return;
         };
         self.taken.push(area);
-        self.lines.push(Line {
-            x: area[0] + width / 2,
-            y: area[1] + 10,
-            words,
-            colour: "#333333",
-            is_bold: false,
-            is_centred: true,
-        });
+        self.lines
+            .extend((0..).zip(lines).map(|(line, words)| Line {
+                x: area[0] + width / 2,
+                y: area[1] + 10 + 13 * line,
+                words,
+                colour: "#333333",
+                is_bold: false,
+                is_centred: true,
+            }));
     }
 
     /// Each label stands on its arrow where it covers the least.
@@ -370,22 +383,5 @@ impl Layout {
 
 /// Pixels of the words at an arrow, about.
 fn label_width(words: &str) -> i32 {
-    words.chars().count() as i32 * 65 / 10
-}
-
-fn wrap(words: &str, room: usize) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    for word in words.split_whitespace() {
-        let last = lines.last().map_or(0, |line| line.chars().count());
-        if last > 0 && last + 1 + word.chars().count() > room {
-            lines.push(String::new());
-        }
-        if let Some(line) = lines.last_mut() {
-            if !line.is_empty() {
-                line.push(' ');
-            }
-            line.push_str(word);
-        }
-    }
-    lines
+    words.chars().count().min(LETTERS) as i32 * 65 / 10
 }

@@ -16,8 +16,8 @@ use crate::process::Process;
 use crate::story::Story;
 use crate::world::World;
 
-/// Letters at an arrow or beside a lane, at most.
-const LETTERS_MAX: usize = 26;
+/// Characters at an arrow or beside a lane, at most. Long ones take several lines.
+const LETTERS_MAX: usize = 70;
 
 impl<W: Clone> Story<W> {
     /// Plays it and draws what happens. What changes nothing is left out, and so are packets that are still on their way at the end.
@@ -87,6 +87,8 @@ struct Reel<P: Process, J> {
     /// What was last shown of each member.
     states: Vec<State>,
     rates: Vec<i64>,
+    /// Writes that ended in the latest row of that kind.
+    writes: usize,
 }
 
 impl<P: Process, J: Judge<P>> Reel<P, J> {
@@ -103,6 +105,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
             kinds: Vec::new(),
             states: vec![State::default(); members],
             rates: vec![0; members],
+            writes: 0,
         };
         for me in 0..members {
             reel.step(me, Cause::Other(String::new()), false);
@@ -118,6 +121,23 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         let now = self.world.now.as_micros();
         self.diagram.step(me, now, cause);
         self.matters.push(matters);
+    }
+
+    /// A write ends. Writes that end in a row at one node share a row, unless more is said there.
+    fn end_write(&mut self, me: usize, matters: bool) {
+        let note = |writes: usize| (writes > 1).then(|| format!("({writes} writes)"));
+        let row = self.diagram.rows.last_mut().filter(|row| {
+            let is_bare = row.state.is_none() && row.notes == note(self.writes).as_slice();
+            row.lane == me && row.cause == Cause::Disk && is_bare
+        });
+        let (Some(row), Some(row_matters)) = (row, self.matters.last_mut()) else {
+            self.writes = 1;
+            return self.step(me, Cause::Disk, matters);
+        };
+        self.writes += 1;
+        row.micros = self.world.now.as_micros();
+        row.notes = note(self.writes).into_iter().collect();
+        *row_matters |= matters;
     }
 
     /// What was sent in the latest step. What goes into a cut link is lost, all else has a place in the world.
@@ -180,15 +200,21 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         let came_back = cause == Cause::Restart;
         let Scribe { facts, sent } = take(&mut self.world.judge.1);
         let matters = !follows || !facts.is_empty() || before != self.print(me);
-        self.step(me, cause, did && matters);
+        if cause == Cause::Disk && did {
+            self.end_write(me, matters);
+        } else {
+            self.step(me, cause, did && matters);
+        }
         if self.world.hosts[me].writing.len() > writes {
             self.diagram.note("writes");
         }
-        // A bare number says nothing to somebody who looks at a picture.
-        let facts = facts
-            .iter()
-            .filter(|fact| fact.contains(char::is_alphabetic));
-        facts.for_each(|fact| self.diagram.note(fact));
+        for fact in facts {
+            // A bare number needs a word.
+            match fact.contains(char::is_alphabetic) {
+                true => self.diagram.note(&fact),
+                false => self.diagram.note(&format!("reports {fact}")),
+            }
+        }
         self.send(sent);
         self.see(me, came_back);
         true

@@ -236,7 +236,15 @@ impl Sheet {
 
     fn arrow(&mut self, from: (i32, i32), to: (i32, i32), pen: Pen) {
         let head = format!("{} marker-end='url(#{})'", stroke(pen), pen.name);
-        self.line(from, to, &head);
+        if (to.0 - from.0).abs() > 7 {
+            return self.line(from, to, &head);
+        }
+        // A packet to oneself is a loop on the left of the lane, where no words stand.
+        let ((x, start), end) = (from, to.1);
+        let (far, near) = (x - 36, x - 7);
+        self.put(&format!(
+            "<path d='M{x} {start}C{far} {start} {far} {end} {near} {end}' fill='none' {head}/>"
+        ));
     }
 
     fn headers(&mut self, diagram: &Diagram, layout: &Layout) {

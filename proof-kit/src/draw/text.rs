@@ -1,6 +1,6 @@
 //! A diagram for the terminal: a column for each member, time downwards.
 
-use super::{Cause, Diagram, Log, Rank, Row, State};
+use super::{Cause, Diagram, Log, Rank, Row, State, wrap};
 
 impl Diagram {
     /// The diagram as text.
@@ -110,8 +110,11 @@ impl<'d> Sheet<'d> {
         }
         let mut line = self.lanes();
         let mut mark = mark(&row.cause);
+        let room = self.width - 3;
+        let mut words: Vec<String> = words.iter().flat_map(|words| wrap(words, room)).collect();
         if let Cause::Receives(message) = row.cause {
-            self.arrow(&mut line, message, row.lane);
+            let rest = self.arrow(&mut line, message, row.lane);
+            words.splice(..0, rest);
         } else if let Cause::World(what) = &row.cause {
             line = vec!['╌'; line.len()];
             write(&mut line, 2, &format!(" {what} "));
@@ -142,18 +145,23 @@ impl<'d> Sheet<'d> {
             if message.arrivals.is_empty() {
                 let lane = diagram.rows[row].lane;
                 let to = diagram.lanes.get(message.to).map_or("?", String::as_str);
-                let mut line = self.lanes();
-                self.beside(&mut line, lane, &format!("╌✗ {} to {to}", message.label));
-                self.line("", &line);
+                for words in wrap(&format!("╌✗ {} to {to}", message.label), self.width - 3) {
+                    let mut line = self.lanes();
+                    self.beside(&mut line, lane, &words);
+                    self.line("", &line);
+                }
             }
         }
     }
 
-    fn arrow(&self, line: &mut [char], message: usize, to: usize) {
+    /// Draws a packet that arrives, and returns the lines of its label that did not fit.
+    fn arrow(&self, line: &mut [char], message: usize, to: usize) -> Vec<String> {
         let message = &self.diagram.messages[message];
         let from = self.diagram.rows[message.row].lane;
         if from == to {
-            return self.beside(line, to, &format!("{} from itself", message.label));
+            let mut lines = wrap(&format!("{} from itself", message.label), self.width - 3);
+            self.beside(line, to, &lines.remove(0));
+            return lines;
         }
         let (start, end) = (self.at(from), self.at(to));
         let (low, high) = (start.min(end), start.max(end));
@@ -164,7 +172,8 @@ impl<'d> Sheet<'d> {
         // The label stands in the gap beside the receiver.
         let gap = if to > from { end - self.width } else { end };
         let room = self.width.saturating_sub(5);
-        let label: String = message.label.chars().take(room).collect();
+        let mut lines = wrap(&message.label, room);
+        let label = lines.remove(0);
         let len = label.chars().count() + 2;
         write(
             line,
@@ -176,6 +185,7 @@ impl<'d> Sheet<'d> {
         } else {
             line[end + 1] = '◄';
         }
+        lines
     }
 
     fn ending(&mut self) {

@@ -1,0 +1,153 @@
+//! What the checks say when a protocol is wrong in a beginner's way, and what can be done with it.
+
+use std::collections::HashSet;
+use std::fs;
+
+use proof_kit::*;
+
+use crate::lock::{Laws, Lock};
+use crate::synod::{ANSWERS_EARLY, Agreement, BUG, DEFAULT, PANICS, SPINS, Synod};
+
+fn check(word: Word) -> Result<String, String> {
+    run::<Synod, Agreement>(&word, &[])
+}
+
+/// Saves a text, and runs a subcommand on the file.
+fn with_file(text: &str, word: fn(std::path::PathBuf) -> Word) -> Result<String, String> {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("trace.txt");
+    fs::write(&file, text).unwrap();
+    check(word(file))
+}
+
+fn replay(text: &str) -> Result<String, String> {
+    with_file(text, |file| Word::Replay { file })
+}
+
+#[test]
+fn a_panic_lost_its_trace() {
+    BUG.set(PANICS);
+    let report = check(Word::Storms(DEFAULT)).unwrap_err();
+    assert!(
+        report.contains("deliver ") && report.lines().count() < 40,
+        "{report}"
+    );
+    assert!(replay(&report).unwrap().starts_with("no-panic: "));
+}
+
+#[test]
+fn a_timer_that_did_not_advance_stalled_the_simulation() {
+    BUG.set(SPINS);
+    let report = check(Word::Storms(Seeds::first(1))).unwrap_err();
+    assert!(
+        report.contains("woken 1000 times at one moment"),
+        "{report}"
+    );
+    assert!(report.lines().count() < 10, "{report}");
+}
+
+#[test]
+fn graphs_demanded_progress_without_links_from_a_checker_that_ignores_links() {
+    let report = check(Word::Graphs(DEFAULT)).unwrap();
+    assert!(report.contains("`Group::is_linked`"), "{report}");
+    let report = run::<Lock, Laws>(&Word::Graphs(Seeds::first(1)), &[]).unwrap();
+    assert!(report.starts_with("64 link graphs"), "{report}");
+}
+
+#[test]
+fn the_report_of_a_failure_was_refused_as_a_trace() {
+    BUG.set(ANSWERS_EARLY);
+    let report = check(Word::Storms(DEFAULT)).unwrap_err();
+    let output = format!("20 seeds gave the same run twice\n{report}").replace('\n', "\r\n");
+    let format = |file| Word::Draw {
+        file,
+        format: Format::Text,
+    };
+    let picture = with_file(&output, format).unwrap();
+    assert!(picture.contains("✖ agreement"), "{picture}");
+}
+
+#[test]
+fn events_that_did_not_apply_were_skipped_in_silence() {
+    let said = replay("deliver 1>0 Prepair(4)\ncrash 2\n").unwrap();
+    assert!(
+        said.ends_with("1 of 2 events did not apply: `deliver 1>0 Prepair(4)`"),
+        "{said}"
+    );
+    for line in ["crash 7", "cut 0>3", "wipe 3", "deliver 3>0 Prepare"] {
+        assert!(replay(line).unwrap_err().contains("the nodes 0 to 2"));
+    }
+    assert!(replay("\u{feff}\r\n").unwrap_err().contains("empty"));
+}
+
+/// It reports the first element of a `HashSet`, and then it is silent for ever.
+#[derive(Clone)]
+struct Unordered(HashSet<u32>);
+
+impl Process for Unordered {
+    type Plan = ();
+    type Wish = ();
+    type Fact = u32;
+
+    fn plan(_: &mut Random) -> (usize, ()) {
+        (1, ())
+    }
+    fn start(_: Seat<'_, ()>) -> Self {
+        Unordered((0..1_000).collect())
+    }
+    fn handle(&mut self, _: Instant, _: Input<'_, ()>, out: &mut Out<u32>) {
+        self.0.drain().take(1).for_each(|first| out.tell(first));
+    }
+    fn poll_timeout(&self) -> Option<Instant> {
+        None
+    }
+    fn print(&self, _: &mut Print<'_>) {}
+    fn words(_: &[u8]) -> String {
+        String::new()
+    }
+}
+
+#[derive(Clone, Default)]
+struct NeverContent;
+
+impl Judge<Unordered> for NeverContent {
+    fn laws() -> Vec<Law> {
+        Vec::new()
+    }
+    fn look(&mut self, _: &Group<'_, Unordered>, _: &Event<'_, Unordered>, _: &mut Court) {}
+    fn is_well(&self, _: &Group<'_, Unordered>) -> bool {
+        false
+    }
+    fn print(&self, _: &mut Print<'_>) {}
+}
+
+#[test]
+fn iterating_over_a_hash_set_is_found() {
+    let report = determinism::check::<Unordered, NeverContent>(&DEFAULT).unwrap_err();
+    assert!(
+        report.contains("two runs differ") && report.contains("0 reports"),
+        "{report}"
+    );
+    determinism::check::<Synod, Agreement>(&DEFAULT).unwrap();
+}
+
+#[test]
+fn a_stuck_cluster_without_timers_ran_for_ever() {
+    let history = storm::run::<Unordered, NeverContent>(1, Default::default());
+    assert_eq!(history.breach.map(|breach| breach.law), Some("ends"));
+}
+
+/// The figure is that of commit a278bbd8.
+#[test]
+fn seeds_keep_their_histories() {
+    let options = storm::Options {
+        keeps_story: true,
+        ..Default::default()
+    };
+    let traces = (1..=200).map(|seed| storm::run::<Lock, Laws>(seed, options).story.unwrap());
+    let text: String = traces.map(|trace| trace.to_string()).collect();
+    let hash = text.bytes().fold(0_u64, |hash, byte| {
+        hash.wrapping_mul(31).wrapping_add(byte.into())
+    });
+    assert_eq!((text.len(), hash), (2042714, 18254050846196532827));
+}
