@@ -3,7 +3,7 @@
 use core::fmt;
 use core::hash::{Hash, Hasher};
 
-use clocks::{Duration, Instant, Jitter};
+use clocks::{Duration, Instant, Jitter, Latest};
 use quorum::systems::ReadWrite;
 use quorum::{Member, MemberSet, System};
 
@@ -134,6 +134,15 @@ impl<P: System, A: System> Config<P, A> {
     }
 }
 
+/// Whether a timer that was set for at most `longest` was set from a wrong reading of the clock.
+///
+/// This is the threshold of [`Latest`] for machines that keep no time but one timer. They need not
+/// wait for a second reading, because an early timer only repeats a request.
+#[inline]
+pub(crate) fn is_far_ahead(timer: Instant, now: Instant, longest: Duration) -> bool {
+    timer.saturating_since(now) > longest.saturating_add(Latest::FAR)
+}
+
 /// When to repeat a request, and how long to leave the others alone.
 ///
 /// Two who always come back at once would cut each other short for ever. So each waits for a random time, the longer the more
@@ -182,6 +191,23 @@ impl Pace {
         self.timer.is_some_and(|timer| timer <= now)
     }
 
+    /// Restarts a timer that was set from a reading far in the future.
+    #[inline]
+    pub(crate) fn correct(&mut self, now: Instant, patience: Duration) {
+        // The first comparison spares nearly all calls the multiplication.
+        if let Some(timer) = self.timer
+            && is_far_ahead(timer, now, Duration::ZERO)
+            && is_far_ahead(timer, now, self.longest(patience))
+        {
+            self.repeat(now, patience);
+        }
+    }
+
+    /// The upper bound of the next random wait, and of the current one.
+    fn longest(&self, patience: Duration) -> Duration {
+        patience.saturating_mul(2 << self.defeats.min(DOUBLINGS_MAX))
+    }
+
     pub(crate) const fn stop(&mut self) {
         self.timer = None;
     }
@@ -205,7 +231,7 @@ impl Pace {
 
     /// Leaves the others alone for a random time.
     pub(crate) fn wait(&mut self, now: Instant, patience: Duration) {
-        let longest = patience.saturating_mul(2 << self.defeats.min(DOUBLINGS_MAX));
+        let longest = self.longest(patience);
         self.timer = Some(now.saturating_add(self.jitter.between(patience, longest)));
     }
 }

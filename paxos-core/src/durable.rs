@@ -170,6 +170,13 @@ impl<F> Vault<F> {
         Ok(())
     }
 
+    /// The outstanding write, if there is one, will never be reported. It counts as failed.
+    pub(crate) const fn persist_abandoned(&mut self) {
+        if matches!(self.medium, Medium::Writing | Medium::WritingEarlier) {
+            self.medium = Medium::Behind;
+        }
+    }
+
     /// Whether the ticket is that of the outstanding write; an earlier one of this life is not.
     fn is_outstanding(&self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
         if ticket.start != self.start {

@@ -86,7 +86,7 @@ impl fmt::Display for RestoreError {
             Self::MembersOutOfRange => f.write_str("a member's index is not below N"),
             Self::StateTooOld { base } => write!(
                 f,
-                "the state ends before slot {}, where the window begins",
+                "the state ends before slot {}, where the window begins, or is of an earlier epoch",
                 base.number()
             ),
         }

@@ -96,9 +96,10 @@
 //! - There is no ready-made driver: storage, transport and state transfer are yours to write. For a
 //!   replicated log with all of that included, use the `raft-driver` crate.
 //! - Paxos tolerates crashes, not Byzantine members. A member that restarts with empty or older
-//!   storage can break agreement, and the library does not detect that.
+//!   storage, such as a backup, can break agreement, and the library does not detect that.
 //! - Frames carry no cluster id. The transport must authenticate senders and keep other groups out.
-//! - A Multi-Paxos leader whose disk stalls does not step down.
+//! - A Multi-Paxos leader whose disk stalls pauses its group for the
+//!   [persist timeout](multi::Multi::with_persist_timeout), and then steps down.
 //! - A group has at most 64 members, which change only from one epoch to the next.
 
 mod ballot;

@@ -47,6 +47,7 @@
 
 mod canonical;
 mod chain;
+mod clock;
 mod error;
 mod frame;
 mod lead;
@@ -58,6 +59,7 @@ mod poll;
 mod prepare;
 mod read;
 mod stop;
+mod storage;
 mod survey;
 
 pub use crate::durable::log::{Recovered, Write};

@@ -40,6 +40,7 @@ mod learner;
 mod message;
 mod node;
 mod proposer;
+mod storage;
 mod witness;
 
 pub use acceptor::{Acceptor, Memory};

@@ -3,6 +3,7 @@
 //! Slots are accepted in any order and written in batches, so each record says for itself how far the medium is behind. The
 //! spans that a write covers bound the search: a call looks at what changed, not at the window.
 
+mod stall;
 mod write;
 
 use core::hash::{Hash, Hasher};
@@ -95,6 +96,10 @@ pub(crate) struct Log<V, const W: usize> {
     behind: Span,
     writing: Span,
     is_writing: bool,
+    /// The election rounds that have ended with something unstored since a write last succeeded,
+    /// and how many of them are tolerated.
+    waited: u16,
+    waited_max: u16,
     start: u32,
     writes: u32,
 }
@@ -118,6 +123,8 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             behind: Span(0, 0),
             writing: Span(0, 0),
             is_writing: false,
+            waited: 0,
+            waited_max: u16::MAX,
             start,
             writes: 0,
         }
@@ -156,10 +163,12 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             behind,
             writing: _,
             is_writing,
+            waited,
+            waited_max: _,
             start: _,
             writes: _,
         } = self;
-        (promised, promise, is_writing, behind.is_empty()).hash(form);
+        (promised, promise, is_writing, waited, behind.is_empty()).hash(form);
         // What is chosen, but not here, counts when it is.
         (base, chosen, told.max(chosen), stored, end).hash(form);
         (*base..*end).for_each(|slot| self.record(slot).hash(form));
@@ -366,6 +375,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             return Ok(false);
         }
         self.settle(Medium::Current);
+        self.waited = 0;
         let votes = core::mem::take(&mut self.writing);
         self.advance();
         Ok(!votes.is_empty())
@@ -386,12 +396,28 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         Ok(())
     }
 
+    /// The outstanding write, if there is one, will never be reported. It counts as failed.
+    pub(crate) fn persist_abandoned(&mut self) {
+        let (start, write) = (self.start, self.writes);
+        // Its own ticket is never foreign.
+        let _ = self.persist_failed(&Ticket { start, write });
+    }
+
     /// Restart only: the window began here, or further on.
     fn move_to(&mut self, base: Slot) {
         let base = base.number();
         self.forget(base);
         self.chosen = self.chosen.max(base);
         self.end = self.end.max(base);
+    }
+
+    /// Restart only: the promise and the votes belong to an epoch that is over. Slots after its stop
+    /// are decided again in the next one, even those that were chosen.
+    pub(crate) fn forget_epoch(&mut self) {
+        let base = self.base;
+        self.forget(self.end);
+        (self.promised, self.base, self.end) = (None, base, base);
+        (self.chosen, self.stored) = (base, base);
     }
 
     /// Restart only: this was accepted. A later record of the same slot takes the place of an earlier one. The window has room

@@ -1,6 +1,6 @@
 //! What a member knows of its leader, without its configuration: machines that have one already lend it.
 
-use clocks::{Duration, Instant, Jitter};
+use clocks::{Duration, Instant, Jitter, Latest};
 use quorum::{Member, MemberSet, System};
 
 use super::round::Round;
@@ -143,6 +143,26 @@ impl<const N: usize> Elector<N> {
             self.end_round(config, can_lead);
             self.begin_round(config, now);
         }
+    }
+
+    /// The clock was corrected to `now`: the round ends after one more timeout at the latest.
+    pub(crate) fn correct(&mut self, now: Instant, patience: Duration) {
+        self.timer = self.timer.min(now.saturating_add(patience));
+    }
+
+    /// When the round ends, or when `clock` wants another reading if that is earlier.
+    #[inline]
+    pub(crate) const fn wake_up(&self, clock: &Latest) -> Instant {
+        match clock.poll_timeout() {
+            Some(recheck) if recheck.as_micros() < self.timer.as_micros() => recheck,
+            Some(_) | None => self.timer,
+        }
+    }
+
+    /// Drops the questions that have not been answered yet.
+    #[inline]
+    pub(crate) const fn ignore_questions(&mut self) {
+        self.unanswered = MemberSet::EMPTY;
     }
 
     #[inline]

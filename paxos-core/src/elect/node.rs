@@ -1,6 +1,6 @@
 //! A member that elects.
 
-use clocks::Instant;
+use clocks::{Instant, Latest, Reading};
 use quorum::{Member, MemberSet, System};
 
 use super::elector::Elector;
@@ -51,6 +51,7 @@ use crate::synod::Dropped;
 pub struct Election<P, A, const N: usize> {
     config: Config<P, A>,
     elector: Elector<N>,
+    clock: Latest,
 }
 
 impl<P: System, A: System, const N: usize> Election<P, A, N> {
@@ -75,7 +76,11 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
         }
         let config = config.patient();
         let elector = Elector::new(&config, above, reluctance, seed, now);
-        Ok(Self { config, elector })
+        Ok(Self {
+            config,
+            elector,
+            clock: Latest::new(now),
+        })
     }
 
     /// As [`restore`](Self::restore), with an `N` that is said to be large enough. A member whose index is not below `N` gets no
@@ -94,7 +99,11 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
     ) -> Self {
         let config = config.patient();
         let elector = Elector::new(&config, above, reluctance, seed, now);
-        Self { config, elector }
+        Self {
+            config,
+            elector,
+            clock: Latest::new(now),
+        }
     }
 
     /// The latest leader that this member knows of: whose ballot it is leads.
@@ -133,7 +142,16 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
     }
 
     /// Time has passed. Too early is a no-op.
+    ///
+    /// This is the only call that tells an election the time. Make it at every wake-up, due or not,
+    /// so that the election recovers from a reading far in the future, as [`Latest`] describes.
     pub fn handle_timeout(&mut self, now: Instant) {
+        if (self.clock.now()..self.poll_timeout()).contains(&now) {
+            return;
+        }
+        if let Reading::Corrected { .. } = self.clock.observe(now) {
+            self.elector.correct(now, self.config.patience);
+        }
         self.elector.handle_timeout(&self.config, now, true);
     }
 
@@ -141,7 +159,7 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Instant {
-        self.elector.poll_timeout()
+        self.elector.wake_up(&self.clock)
     }
 
     /// The next message.

@@ -37,13 +37,15 @@ impl<V: Canonical + Clone + Eq + Hash, P: System, A: System, const N: usize, con
             turn: _,
             survey,
             lease,
+            clock: _,
         } = self;
         log.canonical(form);
         (phase, owed, gap, applied, is_over).hash(form);
         (round, is_round_open).hash(form);
         (elector, unserved, survey, lease).hash(form);
-        if !matches!(phase, Phase::Following) {
-            peers.hash(form);
+        match phase {
+            Phase::Following => self.first_owed_vote().hash(form),
+            Phase::Preparing { .. } | Phase::Leading { .. } => peers.hash(form),
         }
     }
 }

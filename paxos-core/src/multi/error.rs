@@ -13,6 +13,9 @@ pub enum RestoreError {
     MembersOutOfRange,
     /// The state of the application ends before the window begins: what is between is gone. Restore the application from a later
     /// state, or get one from another member.
+    ///
+    /// The configuration counts as part of that state: this is also the error if the journal holds
+    /// a promise of a later epoch than the configuration's.
     StateTooOld {
         /// The first slot of the window.
         base: Slot,

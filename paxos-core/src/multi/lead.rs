@@ -15,14 +15,21 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     Multi<V, P, A, N, W>
 {
     /// Time has passed. Too early is a no-op.
+    ///
+    /// After a reading far in the future, timers resume with the second correct reading that any
+    /// call is given, as [`clocks::Latest`] describes.
     pub fn handle_timeout(&mut self, now: Instant) {
+        if (self.clock.now()..self.poll_timeout()).contains(&now) {
+            return;
+        }
+        self.read_clock(now);
         if self.elector.poll_timeout() <= now {
             // Who said so may be gone, or may have lied: another attempt tells.
             self.gap = self.gap.and_then(|gap| {
                 let rounds = NonZeroU8::new(gap.rounds.get() - 1)?;
                 Some(Gap { rounds, ..gap })
             });
-            let can_lead = !self.is_behind() && !self.is_bound(now);
+            let can_lead = self.check_storage() && !self.is_behind() && !self.is_bound(now);
             self.elector.handle_timeout(&self.config, now, can_lead);
             self.obey(now);
         }
@@ -48,7 +55,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     #[inline]
     #[must_use]
     pub fn poll_timeout(&self) -> Instant {
-        let election = self.elector.poll_timeout();
+        let election = self.elector.wake_up(&self.clock);
         match self.phase {
             Phase::Following => election,
             Phase::Preparing { .. } | Phase::Leading { .. } => election.min(self.beat),
@@ -82,12 +89,13 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// has to compact.
     #[inline]
     pub(super) fn is_behind(&self) -> bool {
-        self.gap
-            .is_some_and(|gap| self.log.chosen() < gap.chosen || self.log.limit() < gap.end)
+        self.gap.is_some_and(|gap| {
+            self.log.chosen() < gap.chosen || self.log.limit() < gap.chosen.plus(gap.len.into())
+        })
     }
 
     /// The application has taken over a state that contains everything before `slot`. If that state contains an
-    /// [`Entry::Stop`](super::Entry::Stop), this epoch is over: begin the next one with [`Recovered::enter`](super::Recovered::enter) instead.
+    /// [`Entry::Stop`](super::Entry::Stop), this epoch is over: begin the next one with [`enter`](Self::enter) instead.
     pub fn install(&mut self, slot: Slot) {
         self.log.install(slot);
         self.applied = self.applied.max(slot);

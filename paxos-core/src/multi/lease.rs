@@ -53,6 +53,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     pub fn with_lease(mut self, now: Instant, length: Duration, drift_ppm: u32) -> Self {
         const HOUR: u32 = 3_600_000_000;
         let length = u32::try_from(length.as_micros()).unwrap_or(HOUR).min(HOUR);
+        self.read_clock(now);
         self.lease = Lease {
             length,
             drift: drift_ppm,
@@ -72,10 +73,12 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// any time.
     ///
     /// Never where no leases are [lent](Self::with_lease), nor whenever there is something to wait for: use [`read`](Self::read) then.
+    /// The answer is also `false` if `now` is before a time that this member was given already.
     #[doc(alias = "lease_read")]
     #[must_use]
     pub fn is_fresh(&self, now: Instant) -> bool {
-        self.lease_end().is_some_and(|end| now < end)
+        self.lease_end()
+            .is_some_and(|end| (self.clock.now()..end).contains(&now))
     }
 
     /// Until when this member [is fresh](Self::is_fresh), unless its office ends before, which the time does not tell: it must be asked
@@ -102,13 +105,17 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
 
     /// Gives up the office, so that somebody else may [campaign](Self::campaign) at once: for an operator, and before a leader shuts
     /// down. If nobody does, the election finds somebody within a few rounds, and this member once more only if nobody else can.
+    /// A candidate gives up its campaign.
     pub fn resign(&mut self) {
-        if matches!(self.phase, Phase::Leading { .. }) {
-            self.become_following();
-            self.elector.resign();
-            if self.lease.length > 0 {
-                self.unserved = self.others;
-            }
+        let has_lease = match self.phase {
+            Phase::Following => return,
+            Phase::Preparing { .. } => false,
+            Phase::Leading { .. } => self.lease.length > 0,
+        };
+        self.become_following();
+        self.elector.resign();
+        if has_lease {
+            self.unserved = self.others;
         }
     }
 
@@ -124,7 +131,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     pub(super) fn lend(&mut self, now: Instant) {
         if self.lease.length > 0 && !self.lease.is_returned {
             let length = Duration::from_micros(u64::from(self.lease.length));
-            self.lease.until = now.saturating_add(length);
+            self.lease.until = now.max(self.clock.now()).saturating_add(length);
         }
     }
 

@@ -2,18 +2,18 @@
 
 use core::ops::Range;
 
-use clocks::{Canonical, Instant};
+use clocks::{Canonical, Instant, Latest};
 use quorum::{Member, MemberSet, System};
 
 use super::error::{ProposeError, RestoreError};
 use super::frame::{FrameError, Head, Refused, is_whole};
 use super::peer::Peer;
 use super::phase::{Asked, Gap, Lease, Owed, Phase};
+use super::storage::PERSIST_TIMEOUT;
 use super::{Entry, Slot};
 use crate::Ballot;
 use crate::config::Config;
-use crate::durable::log::{Log, Recovered, Write};
-use crate::durable::{ForeignTicket, Ticket};
+use crate::durable::log::{Log, Recovered};
 use crate::elect::{self, Elector};
 
 /// What a member is doing.
@@ -44,13 +44,14 @@ pub struct Chosen<'a, V> {
 /// of the window, a power of two.
 ///
 /// - *Something happened*: [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout),
-///   [`handle_persisted`](Self::handle_persisted), [`handle_persist_failed`](Self::handle_persist_failed).
+///   [`handle_persisted`](Self::handle_persisted), [`handle_persist_failed`](Self::handle_persist_failed),
+///   [`handle_persist_abandoned`](Self::handle_persist_abandoned).
 /// - *The application wants*: [`propose`](Self::propose), [`read`](Self::read), [`compact`](Self::compact),
 ///   [`install`](Self::install), [`stop`](Self::stop), [`campaign`](Self::campaign).
 /// - *The machine wants, once*: [`poll_frame`](Self::poll_frame), [`poll_chosen`](Self::poll_chosen).
 /// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
 /// - *Questions*: [`role`](Self::role), [`leader`](Self::leader), [`chosen`](Self::chosen), [`read_state`](Self::read_state),
-///   [`lagging`](Self::lagging), [`ahead`](Self::ahead).
+///   [`lagging`](Self::lagging), [`ahead`](Self::ahead), [`is_stalled`](Self::is_stalled).
 ///
 /// ```
 /// use paxos_core::multi::{Entry, Multi, Recovered, Slot};
@@ -112,13 +113,17 @@ pub struct Multi<V, P, A, const N: usize, const W: usize> {
     pub(super) turn: Member,
     pub(super) survey: Asked<N>,
     pub(super) lease: Lease,
+    pub(super) clock: Latest,
 }
 
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
-    /// A member with what its medium holds. A state that contains an [`Entry::Stop`] belongs to the next epoch: whoever has it begins
-    /// there, with [`Recovered::enter`].
+    /// A member with what its storage holds.
+    ///
+    /// A state that contains an [`Entry::Stop`] belongs to the next epoch, so `config` must be that
+    /// epoch's. If the journal is still that of an earlier epoch, as after a crash during the change,
+    /// the member enters the epoch of `config` at `applied`.
     ///
     /// `applied` is the first slot that the state of the application does not contain,
     /// `seed` must differ at every start. `reluctance` is how many rounds of an election this member leaves to others, 0 for those
@@ -145,9 +150,14 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         if !everybody.is_subset(MemberSet::first(N)) {
             return Err(RestoreError::MembersOutOfRange);
         }
-        if applied < log.base() {
+        let epoch = log.promised().map_or(config.epoch, Ballot::epoch);
+        if applied < log.base() || config.epoch < epoch {
             return Err(RestoreError::StateTooOld { base: log.base() });
         }
+        if epoch < config.epoch {
+            log.forget_epoch();
+        }
+        log.set_timeout(PERSIST_TIMEOUT, config.patience);
         log.begin(seed as u32);
         let kept = log.kept(applied);
         let is_over = kept < applied && applied <= log.chosen();
@@ -172,6 +182,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             turn: config.me,
             survey: Asked::NOBODY,
             lease: Lease::default(),
+            clock: Latest::new(now),
             config,
         })
     }
@@ -287,44 +298,6 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.log.compact(slot.min(self.log.kept(self.applied)))
     }
 
-    /// What the medium has to hold before promises and votes leave.
-    #[inline]
-    pub fn poll_persist(&mut self) -> Option<Write<'_, V, W>> {
-        self.log.poll_persist()
-    }
-
-    /// The write of this ticket is on the medium.
-    ///
-    /// # Errors
-    ///
-    /// [`ForeignTicket`].
-    #[cfg_attr(
-        all(target_pointer_width = "64", not(debug_assertions)),
-        inline(always)
-    )]
-    pub fn handle_persisted(&mut self, now: Instant, ticket: &Ticket) -> Result<(), ForeignTicket> {
-        let has_votes = self.log.persisted(ticket)?;
-        match self.phase {
-            Phase::Following => {
-                // What was answered before the write ended did not speak of them, and what was said to be chosen may be here now.
-                self.owed.accepted |= has_votes;
-                self.log.learn(Slot::ZERO);
-            }
-            Phase::Preparing { .. } => self.hear_own_promise(now),
-            Phase::Leading { .. } => self.on_own_votes_stored(),
-        }
-        Ok(())
-    }
-
-    /// The write of this ticket failed: it is offered again, and what rests on it waits.
-    ///
-    /// # Errors
-    ///
-    /// [`ForeignTicket`].
-    pub fn handle_persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
-        self.log.persist_failed(ticket)
-    }
-
     /// A frame has arrived. A late or repeated one is `Ok` and does no harm.
     ///
     /// # Errors
@@ -336,6 +309,13 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         from: Member,
         frame: &[u8],
     ) -> Result<(), FrameError> {
+        self.on_frame(now, from, frame)?;
+        self.read_clock(now);
+        Ok(())
+    }
+
+    #[inline]
+    fn on_frame(&mut self, now: Instant, from: Member, frame: &[u8]) -> Result<(), FrameError> {
         if !self.others.contains(from) {
             // Who is new in the next epoch is a stranger in this one.
             let is_later =
@@ -354,6 +334,9 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
                 return Err(FrameError::Refused(Refused::LaterEpoch));
             }
             let heard = self.elector.handle_message(&self.config, from, message);
+            if heard.is_ok() && self.is_stalled() {
+                self.elector.ignore_questions();
+            }
             return heard.map_err(|_| FrameError::Refused(Refused::ForeignBallot));
         }
         let (head, ballot, rest) = Head::take(frame)?;
@@ -372,7 +355,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
                 // Who has the word of this member is not replaced yet. The other one will ask again.
                 let is_bound = self.is_bound(now) && self.log.promised() < Some(ballot);
                 if !is_bound && self.follow(from, ballot) {
-                    (self.owed.votes, self.owed.first) = (true, first);
+                    self.owed.votes = true;
+                    self.set_first_owed_vote(first);
                 }
             }
             Head::Accept {
@@ -472,7 +456,21 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             refusals: self.owed.refusals,
             ..Owed::default()
         };
+        self.set_first_owed_vote(Slot::ZERO);
         self.unserved = MemberSet::EMPTY;
+    }
+
+    /// The slot from which a candidate has asked for votes. A follower keeps it in its own entry of
+    /// `peers`, which is otherwise unused.
+    pub(super) fn first_owed_vote(&self) -> Slot {
+        let own = self.peers.get(self.config.me.index());
+        own.map_or(Slot::ZERO, |own| own.next)
+    }
+
+    fn set_first_owed_vote(&mut self, first: Slot) {
+        if let Some(own) = self.peer(self.config.me) {
+            own.next = first;
+        }
     }
 
     #[inline]

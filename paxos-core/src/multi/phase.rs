@@ -31,9 +31,8 @@ pub(super) enum Phase {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Owed {
-    /// To the owner of the promised ballot: votes, and from which slot on.
+    /// To the owner of the promised ballot: votes.
     pub(super) votes: bool,
-    pub(super) first: Slot,
     /// To the same: what is held.
     pub(super) accepted: bool,
     /// The latest round of the leader.
@@ -50,8 +49,8 @@ pub(super) struct Gap {
     pub(super) member: Member,
     /// Everything before this slot is chosen, and forgotten there.
     pub(super) chosen: Slot,
-    /// The window has to reach up to here.
-    pub(super) end: Slot,
+    /// The window has to reach this many slots beyond `chosen`.
+    pub(super) len: u32,
     /// So many rounds of the election this is believed without being told again.
     pub(super) rounds: NonZeroU8,
 }

@@ -132,7 +132,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             return Ok(None);
         }
         if core::mem::take(&mut self.owed.votes) {
-            let left = self.tell_votes(ballot, self.owed.first, buffer)?;
+            let left = self.tell_votes(ballot, self.first_owed_vote(), buffer)?;
             return Ok(Some((ballot.member(), left)));
         }
         self.owed.accepted = false;

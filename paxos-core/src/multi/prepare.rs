@@ -22,12 +22,14 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     Multi<V, P, A, N, W>
 {
     /// Tries to become the leader, whoever leads: for an operator. The election does it where it is needed. Says whether it may: it
-    /// is a member, a ballot is left for it, and it has not [lent](Self::with_lease) the leader time that goes on.
+    /// is a member, a ballot is left for it, its storage is not [stalled](Self::is_stalled), and it has not
+    /// [lent](Self::with_lease) the leader time that goes on.
     pub fn campaign(&mut self, now: Instant) -> bool {
         let is_member = self.config.everybody().contains(self.config.me);
-        if !is_member || self.is_bound(now) {
+        if !is_member || self.is_bound(now) || self.is_stalled() {
             return false;
         }
+        self.read_clock(now);
         let has_ballot = self.elector.campaign(&self.config);
         self.obey(now);
         has_ballot
@@ -37,10 +39,11 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     pub(super) fn obey(&mut self, now: Instant) {
         let elected = self.elector.leader();
         let is_mine = elected.is_some_and(|elected| elected.member() == self.config.me);
+        let is_able = !self.is_behind() && !self.is_bound(now) && !self.is_stalled();
         match (self.phase, elected) {
             (Phase::Preparing { ballot, .. } | Phase::Leading { ballot, .. }, Some(elected))
                 if ballot == elected => {}
-            (_, Some(elected)) if is_mine && !self.is_behind() && !self.is_bound(now) => {
+            (_, Some(elected)) if is_mine && is_able => {
                 // A ballot is good for one attempt. If somebody else has come after it, the election says whether that one leads.
                 if self.log.promised() < Some(elected) {
                     self.prepare(now, elected);
@@ -106,7 +109,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             self.gap = Some(Gap {
                 member: from,
                 chosen: base,
-                end,
+                len: u32::try_from(end.since(base)).unwrap_or(u32::MAX),
                 rounds: GAP_ROUNDS,
             });
             return Ok(());

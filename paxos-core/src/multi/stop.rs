@@ -12,13 +12,14 @@ use quorum::System;
 
 use super::node::Multi;
 use super::phase::Phase;
-use super::{Entry, ProposeError, Slot};
+use super::{Entry, ProposeError, Recovered, Slot};
+use crate::{EnterError, Epoch};
 
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
     /// Proposes that this epoch ends, for a change of members. Once the [`Entry::Stop`] is chosen nothing comes after it; the
-    /// members that its value names begin with [`Recovered::enter`](super::Recovered::enter), in the next epoch.
+    /// members that its value names begin with [`enter`](Self::enter), in the next epoch.
     ///
     /// Others hear of it when everything before it is chosen: until then it is lost with the office of this leader, and the epoch
     /// goes on.
@@ -44,6 +45,23 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.log.hold_back(Entry::Stop(next));
         self.maybe_stop();
         Ok(slot)
+    }
+
+    /// What this running member begins `epoch` with. `stop` is the slot that ended the epoch before,
+    /// and the application must have durably stored a state that contains it. Pass the result to
+    /// [`restore`](Self::restore) with the new configuration and a new seed, and drop this machine.
+    ///
+    /// A node that has no machine, because it was no member, calls [`Recovered::enter`].
+    ///
+    /// # Errors
+    ///
+    /// [`EnterError::Entered`] if this member is in `epoch` or a later one already. Keep this
+    /// machine then: a new one would forget its promises and votes.
+    pub fn enter(&self, epoch: Epoch, stop: Slot) -> Result<Recovered<V, W>, EnterError> {
+        if self.config.epoch >= epoch {
+            return Err(EnterError::Entered);
+        }
+        Ok(Recovered::starting_at(stop.plus(1)))
     }
 
     /// Proposes the end of the epoch once everything before it is chosen. So whoever finds it finds that too, and it counts.

@@ -16,7 +16,7 @@
 //! The leader gives one answer for all reads that come within a round trip together, and members that are near each other need
 //! not wait for one that is far away. A read takes about as long as the writes that are under way.
 
-use clocks::{BufferTooSmall, Canonical, Instant};
+use clocks::{BufferTooSmall, Canonical, Duration, Instant};
 use quorum::{Member, MemberSet, System};
 
 use super::frame::{HEAD_BYTES_MAX, Head};
@@ -24,6 +24,7 @@ use super::node::Multi;
 use super::phase::Phase;
 use super::{Entry, Frame, ReadState, Slot};
 use crate::Ballot;
+use crate::config::is_far_ahead;
 
 /// A read that waits: first for answers to a question, then for a slot.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -169,6 +170,7 @@ impl Survey {
         frame: &[u8],
         node: &Multi<V, P, A, N, W>,
     ) {
+        self.correct(now, node.config.patience);
         if let Ok((Head::Held { round, end }, ballot, _)) = Head::take(frame)
             && self.stage == Stage::Asking
             && (round, ballot) == (self.round, Ballot::first(node.config.epoch, from))
@@ -192,6 +194,7 @@ impl Survey {
         now: Instant,
         node: &mut Multi<V, P, A, N, W>,
     ) {
+        self.correct(now, node.config.patience);
         if self.poll_timeout().is_none_or(|timer| now < timer) {
             return;
         }
@@ -207,6 +210,14 @@ impl Survey {
         }
         self.unasked = node.others;
         self.timer = now.saturating_add(node.config.patience);
+    }
+
+    /// Ends a wait that began at a reading far in the future.
+    #[inline(never)]
+    fn correct(&mut self, now: Instant, patience: Duration) {
+        if is_far_ahead(self.timer, now, patience) {
+            self.timer = now;
+        }
     }
 
     /// Up to where anybody was, as far as this question and the one before it have shown.

@@ -5,8 +5,8 @@ use quorum::{Member, MemberSet, System};
 
 use super::node::{End, Phase, Register, Sent};
 use super::turn::{Kind, State};
-use crate::Ballot;
-use crate::synod::{Dropped, Learner, Permit, Vote};
+use crate::synod::{Dropped, Learner, Permit, Preparation, Vote};
+use crate::{Ballot, Epoch};
 
 impl Sent {
     /// Whether a state was made by this change of `me`.
@@ -81,6 +81,10 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
                 return;
             }
         };
+        if self.may_miss_first_value(&preparation) {
+            self.phase = Phase::Preparing(preparation);
+            return;
+        }
         let is_chosen = preparation.chosen(self.config.rule.write()).is_some();
         let permit = match preparation.permit(self.config.rule.read()) {
             Ok(permit) => permit,
@@ -115,6 +119,15 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             // What nobody is known to have chosen may never be: the caller must not be told of it before.
             self.become_writing(now, permit.replace(state), end);
         }
+    }
+
+    /// Whether the promises so far can all have missed the value that the epoch began with. Only
+    /// voters that keep values are sure to enter with it, and witnesses alone can be a quorum.
+    fn may_miss_first_value(&self, preparation: &Preparation<State<V>>) -> bool {
+        let keepers = || self.config.voters().difference(self.witnesses);
+        self.config.epoch > Epoch::FIRST
+            && !preparation.has_found()
+            && preparation.promised().intersection(keepers()).is_empty()
     }
 
     /// Whether what this member has accepted says anything of the value. That of a learner decides nothing, and it may have missed

@@ -79,7 +79,8 @@ pub(super) struct Sent {
 /// ```
 ///
 /// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
-///   [`handle_persisted`](Self::handle_persisted), [`handle_persist_failed`](Self::handle_persist_failed).
+///   [`handle_persisted`](Self::handle_persisted), [`handle_persist_failed`](Self::handle_persist_failed),
+///   [`handle_persist_abandoned`](Self::handle_persist_abandoned).
 /// - *The application wants*: [`request`](Self::request).
 /// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit), [`poll_outcome`](Self::poll_outcome).
 /// - *The machine needs, until met*: [`poll_turn`](Self::poll_turn), [`poll_persist`](Self::poll_persist),
@@ -141,6 +142,8 @@ pub struct Register<V, P, A> {
 
 impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     /// A member with the memory that its medium holds, [`Memory::BLANK`] only if it never took part.
+    /// If the register existed in the epoch before, every voter that keeps values must start from
+    /// [`Memory::enter`], also a new one. Only a learner may start blank there.
     ///
     /// `seed` must differ at every start of every member.
     #[must_use]
@@ -327,11 +330,13 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             }
             Message::Chosen { .. } | Message::AcceptUnseen { .. } => {}
         }
+        self.pace.correct(now, self.config.patience);
         Ok(())
     }
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
+        self.pace.correct(now, self.config.patience);
         if !self.pace.is_due(now) {
             return;
         }
@@ -371,6 +376,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     pub fn handle_persisted(&mut self, now: Instant, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.acceptor.handle_persisted(ticket)?;
         self.hear_myself(now);
+        self.pace.correct(now, self.config.patience);
         Ok(())
     }
 
@@ -381,6 +387,12 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     /// [`ForeignTicket`].
     pub fn handle_persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.acceptor.handle_persist_failed(ticket)
+    }
+
+    /// The ticket of the outstanding write was dropped, and the write is offered again. Read
+    /// [`Acceptor::handle_persist_abandoned`] first.
+    pub const fn handle_persist_abandoned(&mut self) {
+        self.acceptor.handle_persist_abandoned();
     }
 
     /// The next message. Who asks in an earlier epoch is answered too, member or not.

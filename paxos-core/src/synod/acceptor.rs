@@ -220,6 +220,16 @@ impl<V: Clone + Eq> Acceptor<V> {
         self.vault.persist_failed(ticket)
     }
 
+    /// The ticket of the outstanding write was dropped, for example with a cancelled future.
+    /// [`poll_persist`](Self::poll_persist) offers the write again. Without an outstanding write
+    /// nothing changes, and returning the dropped ticket later changes nothing either.
+    ///
+    /// First make sure that the dropped write can no longer reach storage: if it landed after a
+    /// later write, it would bring back an earlier promise.
+    pub const fn handle_persist_abandoned(&mut self) {
+        self.vault.persist_abandoned();
+    }
+
     /// The next answer, and whom it is for.
     pub fn poll_transmit(&mut self) -> Option<(Member, Message<V>)> {
         let promised = self.memory().promised?;

@@ -15,7 +15,6 @@ use super::proposer::{Preparation, Proposer};
 use super::witness::check_witnesses;
 use crate::Ballot;
 use crate::config::{Config, Pace};
-use crate::durable::{ForeignTicket, Ticket, Write};
 
 /// What a process is doing about the choice.
 #[derive(PartialEq, Eq, Hash, Debug)]
@@ -31,7 +30,8 @@ pub(super) enum Phase<V> {
 /// One node of single-decree Paxos, in which several processes agree on one value.
 ///
 /// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
-///   [`handle_persisted`](Self::handle_persisted), [`handle_persist_failed`](Self::handle_persist_failed).
+///   [`handle_persisted`](Self::handle_persisted), [`handle_persist_failed`](Self::handle_persist_failed),
+///   [`handle_persist_abandoned`](Self::handle_persist_abandoned).
 /// - *The application wants*: [`propose`](Self::propose), [`ask`](Self::ask).
 /// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
 /// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
@@ -185,11 +185,14 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
             }
             // This process is no witness.
             Message::AcceptUnseen { .. } => Err(Dropped::Stranger),
-        }
+        }?;
+        self.pace.correct(now, self.config.patience);
+        Ok(())
     }
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
+        self.pace.correct(now, self.config.patience);
         if !self.pace.is_due(now) {
             return;
         }
@@ -211,32 +214,6 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
         self.pace.timer()
-    }
-
-    /// What the medium has to hold before the next promise or vote leaves.
-    #[inline]
-    pub const fn poll_persist(&mut self) -> Option<Write<'_, Memory<V>>> {
-        self.acceptor.poll_persist()
-    }
-
-    /// The write of this ticket is on the medium.
-    ///
-    /// # Errors
-    ///
-    /// [`ForeignTicket`].
-    pub fn handle_persisted(&mut self, now: Instant, ticket: &Ticket) -> Result<(), ForeignTicket> {
-        self.acceptor.handle_persisted(ticket)?;
-        self.hear_myself(now);
-        Ok(())
-    }
-
-    /// The write of this ticket failed: it is offered again, and what rests on it waits.
-    ///
-    /// # Errors
-    ///
-    /// [`ForeignTicket`].
-    pub fn handle_persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
-        self.acceptor.handle_persist_failed(ticket)
     }
 
     /// The next message.
@@ -366,7 +343,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
     }
 
     /// The acceptor in this process answers without a message, but not before its answer is stored.
-    fn hear_myself(&mut self, now: Instant) {
+    pub(super) fn hear_myself(&mut self, now: Instant) {
         let Some(stored) = self.acceptor.stored() else {
             return;
         };

@@ -189,6 +189,12 @@ impl<V: Clone + Eq> Preparation<V> {
         Ok(())
     }
 
+    /// Whether a promise has reported a value.
+    #[inline]
+    pub(crate) const fn has_found(&self) -> bool {
+        self.found.is_some()
+    }
+
     /// A vote without a value hides nothing any more once a value of its ballot or a later one is known.
     fn count_witnesses(&mut self) {
         let known = self.found.as_ref().map(|found| found.ballot);

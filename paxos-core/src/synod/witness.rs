@@ -55,6 +55,9 @@ use crate::durable::{ForeignTicket, Ticket, Write};
 /// value then needs the vote of a witness, so nothing is decided while the witnesses are away, although all members with values are
 /// there. Choose a rule in which the members with values are enough for both phases.
 ///
+/// Witnesses do not know the value that a register enters an epoch with. So after the first epoch, a
+/// first phase that has found no value also waits for the promise of one voter that keeps values.
+///
 /// # How to drive it
 ///
 /// After each [`handle_message`](Self::handle_message), store what [`poll_persist`](Self::poll_persist) offers, hand back the
@@ -184,6 +187,12 @@ impl<P: System, A: System> Witness<P, A> {
     /// [`ForeignTicket`].
     pub fn handle_persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.acceptor.handle_persist_failed(ticket)
+    }
+
+    /// The ticket of the outstanding write was dropped, and the write is offered again. Read
+    /// [`Acceptor::handle_persist_abandoned`] first.
+    pub const fn handle_persist_abandoned(&mut self) {
+        self.acceptor.handle_persist_abandoned();
     }
 
     /// The next answer. It has no value, whatever the type of the others' values is.

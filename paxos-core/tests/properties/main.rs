@@ -1,11 +1,13 @@
 //! The machines against the papers, and against bad luck.
 
+mod abandoned;
 mod calm;
 mod causes;
 mod chain;
 mod deaf;
 mod deletion;
 mod elect;
+mod entering;
 mod epochs;
 mod found;
 mod group;
@@ -22,6 +24,7 @@ mod register;
 mod resting;
 #[cfg(feature = "serde")]
 mod serde_checks;
+mod stalled;
 mod stored;
 mod synod;
 mod table;
@@ -29,3 +32,4 @@ mod traps;
 mod users;
 mod wire;
 mod witness;
+mod wrong_clock;

@@ -1,7 +1,7 @@
 //! A log of a few members at one table: every step of the driver is the test's own.
 
 use clocks::{Duration, Instant};
-use paxos_core::multi::{Entry, Multi, Recovered, Slot};
+use paxos_core::multi::{Entry, Multi, Recovered, Role, Slot};
 use paxos_core::{Config, Epoch};
 use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
@@ -39,6 +39,9 @@ pub(crate) struct Table {
     pub(crate) away: MemberSet,
     /// Links that carry nothing: from whom, and to whom.
     pub(crate) cut: Vec<(Member, Member)>,
+    /// The members whose writes never end, and those whose writes fail.
+    pub(crate) hung: MemberSet,
+    pub(crate) full: MemberSet,
     /// So many of the last ones decide nothing.
     learners: usize,
     seed: u64,
@@ -58,6 +61,8 @@ impl Table {
             epoch: Epoch::FIRST,
             away: MemberSet::EMPTY,
             cut: Vec::new(),
+            hung: MemberSet::EMPTY,
+            full: MemberSet::EMPTY,
             learners,
             seed: 0,
         };
@@ -125,6 +130,13 @@ impl Table {
     pub(crate) fn persist(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         while let Some(write) = node.poll_persist() {
+            if self.hung.contains(member(index)) {
+                return drop(write.into_ticket());
+            }
+            if self.full.contains(member(index)) {
+                let ticket = write.into_ticket();
+                return node.handle_persist_failed(&ticket).expect("its own ticket");
+            }
             let mut buffer = [0; Recovered::<u32, WINDOW>::RECORD_BYTES_MAX];
             self.journals[index].push(write.record(&mut buffer).expect("room").to_vec());
             let ticket = write.into_ticket();
@@ -191,6 +203,25 @@ impl Table {
         }
     }
 
+    /// Offers a command to every member that is present, and says whether it is chosen in a second.
+    pub(crate) fn chooses(&mut self, command: u32) -> bool {
+        for index in 0..self.nodes.len() {
+            if !self.away.contains(member(index)) && self.nodes[index].role() == Role::Leader {
+                self.nodes[index].propose(command).expect("there is room");
+            }
+        }
+        self.pass(1_000);
+        let mut applied = self.applied.iter().flatten();
+        applied.any(|entry| *entry == Entry::Command(command))
+    }
+
+    /// Every member lends its leader this much time.
+    pub(crate) fn with_leases(mut self, length: Duration) -> Self {
+        let leased = |node: Node| node.with_lease(self.now, length, 100);
+        self.nodes = self.nodes.into_iter().map(leased).collect();
+        self
+    }
+
     /// A group that `index` leads.
     pub(crate) fn led_by(count: usize, index: usize) -> Self {
         let mut table = Self::new(count);
@@ -201,6 +232,6 @@ impl Table {
     pub(crate) fn lead(&mut self, index: usize) {
         assert!(self.nodes[index].campaign(self.now));
         self.settle();
-        assert_eq!(self.nodes[index].role(), paxos_core::multi::Role::Leader);
+        assert_eq!(self.nodes[index].role(), Role::Leader);
     }
 }

@@ -1,5 +1,7 @@
 //! What the driver stores, and what it reads back.
 
+use core::cmp::Ordering;
+
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 
 use super::{Log, Medium, Span};
@@ -128,16 +130,22 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
     /// What a member with this memory begins `epoch` with, which follows the one that `stop` has ended: everything up to and including
     /// `stop` is decided, and its application has the state that led there. The journal begins anew with it.
     ///
-    /// A member that never took part has a [blank](Self::blank) memory.
+    /// A member that never took part has a [blank](Self::blank) memory. A running member calls
+    /// [`Multi::enter`](crate::multi::Multi::enter) instead.
     ///
     /// # Errors
     ///
     /// [`EnterError::Entered`] if it has begun that epoch already: what it has is newer.
     pub fn enter(&self, epoch: Epoch, stop: Slot) -> Result<Self, EnterError> {
         enter::check(self.log.promised(), epoch)?;
+        Ok(Self::starting_at(stop.plus(1)))
+    }
+
+    /// No promise and no vote, with everything before `first` decided.
+    pub(crate) fn starting_at(first: Slot) -> Self {
         let mut log = Log::blank(0);
-        log.install(stop.plus(1));
-        Ok(Self { log })
+        log.install(first);
+        Self { log }
     }
 
     /// As [`enter`](Self::enter), for a member that has not begun the next epoch. **Never** give it to one that has: it would forget
@@ -148,12 +156,11 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
     )]
     #[must_use]
     pub fn after(stop: Slot) -> Self {
-        let mut log = Log::blank(0);
-        log.install(stop.plus(1));
-        Self { log }
+        Self::starting_at(stop.plus(1))
     }
 
     /// Adds the next record, as [`Write::record`] gave it. Replaying one twice, or all of them again, changes nothing.
+    /// If the journal holds records of several epochs, only those of the latest one count.
     ///
     /// # Errors
     ///
@@ -180,6 +187,13 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
             unread = rest;
         }
         let log = &mut self.log;
+        if let (Some(known), Some(promised)) = (log.promised, promised) {
+            match promised.epoch().cmp(&known.epoch()) {
+                Ordering::Less => return Ok(()),
+                Ordering::Equal => {}
+                Ordering::Greater => log.forget_epoch(),
+            }
+        }
         log.promised = log.promised.max(promised);
         log.move_to(base);
         while !slots.is_empty() {

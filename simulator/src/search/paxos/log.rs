@@ -2,7 +2,7 @@
 
 use std::hash::{Hash, Hasher};
 
-use clocks::{Canonical, Duration, Instant};
+use clocks::{Canonical, Duration, Instant, Latest};
 use paxos_core::multi::{Entry, Multi, Recovered, Slot};
 use paxos_core::{Ballot, Config, ForeignTicket, Ticket};
 use proof_kit::{Disk, Out, Seat};
@@ -15,9 +15,10 @@ use super::node::{JOURNAL, KEPT, Want};
 use super::votes::Value;
 use super::worlds::World;
 
-/// Members live now, and their elections later: only the application makes somebody a leader.
+/// Members live now, and their elections later: only the application makes somebody a leader. A longer distance
+/// would make them correct their clocks.
 const NOW: Instant = Instant::ZERO;
-const LATER: Instant = Instant::from_micros(1 << 60);
+const LATER: Instant = NOW.saturating_add(Latest::FAR);
 
 /// Slots of the window.
 const WINDOW: usize = 2;

@@ -1,0 +1,43 @@
+//! Recovery from a wrong reading of the clock, by the rule of [`clocks::Latest`].
+//!
+//! Timers are set from the reading of each call, because an early timer only repeats a request.
+//! Leases need more care: a follower counts its lease from the latest reading, and a leader gives
+//! up its lease at any earlier one.
+
+use clocks::{Canonical, Duration, Instant, Reading};
+use quorum::System;
+
+use super::node::Multi;
+use super::phase::Phase;
+
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
+    Multi<V, P, A, N, W>
+{
+    /// Takes note of a reading. Every call that can set a timer or a lease does so.
+    #[inline]
+    pub(super) fn read_clock(&mut self, now: Instant) {
+        match self.clock.observe(now) {
+            Reading::Current => {}
+            Reading::Behind => self.distrust_lease(),
+            Reading::Corrected { .. } => self.correct_clock(now),
+        }
+    }
+
+    /// The lease of a leader may have been counted from a reading that was too high.
+    #[cold]
+    fn distrust_lease(&mut self) {
+        if matches!(self.phase, Phase::Leading { .. }) {
+            (self.lease.until, self.lease.is_open) = (Instant::ZERO, false);
+        }
+    }
+
+    /// No wait lasts longer than if it had begun at `now`.
+    #[cold]
+    fn correct_clock(&mut self, now: Instant) {
+        self.distrust_lease();
+        let length = Duration::from_micros(u64::from(self.lease.length));
+        self.lease.until = self.lease.until.min(now.saturating_add(length));
+        self.beat = self.beat.min(now.saturating_add(self.config.patience));
+        self.elector.correct(now, self.config.patience);
+    }
+}

@@ -1,0 +1,103 @@
+//! The writes of a log, and storage that stalls.
+//!
+//! A leader learns only what it has stored itself, and a candidate sends nothing before its ballot
+//! is stored. Either would still answer the election, so no other member would take over. A member
+//! whose storage has stalled therefore steps down, and looks to the election as if it had crashed:
+//! a leader that counted on its answers would wait for votes that never come.
+
+use clocks::{Canonical, Duration, Instant};
+use quorum::System;
+
+use super::Slot;
+use super::node::Multi;
+use super::phase::Phase;
+use crate::durable::log::Write;
+use crate::durable::{ForeignTicket, Ticket};
+
+/// The default of [`Multi::with_persist_timeout`].
+pub(super) const PERSIST_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
+    Multi<V, P, A, N, W>
+{
+    /// What the medium has to hold before promises and votes leave.
+    #[inline]
+    pub fn poll_persist(&mut self) -> Option<Write<'_, V, W>> {
+        self.log.poll_persist()
+    }
+
+    /// The write of this ticket is on the medium.
+    ///
+    /// # Errors
+    ///
+    /// [`ForeignTicket`].
+    #[cfg_attr(
+        all(target_pointer_width = "64", not(debug_assertions)),
+        inline(always)
+    )]
+    pub fn handle_persisted(&mut self, now: Instant, ticket: &Ticket) -> Result<(), ForeignTicket> {
+        let has_votes = self.log.persisted(ticket)?;
+        self.read_clock(now);
+        match self.phase {
+            Phase::Following => {
+                // What was answered before the write ended did not speak of them, and what was said to be chosen may be here now.
+                self.owed.accepted |= has_votes;
+                self.log.learn(Slot::ZERO);
+            }
+            Phase::Preparing { .. } => self.hear_own_promise(now),
+            Phase::Leading { .. } => self.on_own_votes_stored(),
+        }
+        Ok(())
+    }
+
+    /// The write of this ticket failed: it is offered again, and what rests on it waits.
+    ///
+    /// # Errors
+    ///
+    /// [`ForeignTicket`].
+    pub fn handle_persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
+        self.log.persist_failed(ticket)
+    }
+
+    /// The ticket of the outstanding write was dropped, for example with a cancelled future.
+    /// [`poll_persist`](Self::poll_persist) offers the write again, with what is new. Without an
+    /// outstanding write nothing changes, and returning the dropped ticket later changes nothing
+    /// either.
+    ///
+    /// First make sure that no byte of the dropped write can still reach storage. The journal may
+    /// keep that record if it is whole; remove a torn one before you append the next.
+    pub fn handle_persist_abandoned(&mut self) {
+        self.log.persist_abandoned();
+    }
+
+    /// Sets how long the slowest healthy write may take. The default is 10 seconds. After that time
+    /// without a successful write the member [is stalled](Self::is_stalled).
+    ///
+    /// The time is counted in election rounds, from 4 to 65,534 of them. A round takes between one
+    /// and 1.25 times [`Config::patience`](crate::Config::patience), so a stall is noticed up to a
+    /// quarter later. A member whose writes always take longer than this cannot lead.
+    #[must_use]
+    pub fn with_persist_timeout(mut self, timeout: Duration) -> Self {
+        self.log.set_timeout(timeout, self.config.patience);
+        self
+    }
+
+    /// Whether writes have hung or failed for longer than the
+    /// [persist timeout](Self::with_persist_timeout). Such a member steps down and takes no part in
+    /// elections until a write succeeds. Report it to the operator.
+    #[inline]
+    #[must_use]
+    pub const fn is_stalled(&self) -> bool {
+        self.log.is_stalled()
+    }
+
+    /// Ends a round of the wait for storage, and says whether storage allows this member to lead.
+    pub(super) fn check_storage(&mut self) -> bool {
+        self.log.count_round();
+        if self.is_stalled() {
+            self.resign();
+        }
+        // A campaign would only add a write to the one that is late already.
+        !(matches!(self.phase, Phase::Following) && self.log.is_slow())
+    }
+}

@@ -1,0 +1,191 @@
+//! Members that enter an epoch with the wrong storage, or twice.
+
+use clocks::Instant;
+use paxos_core::multi::{Entry, Recovered, RestoreError, Slot};
+use paxos_core::register::{Outcome, Register, State, Turn};
+use paxos_core::synod::{Memory, Witness};
+use paxos_core::{Config, EnterError, Epoch};
+use quorum::MemberSet;
+use quorum::systems::{Sizes, Threshold};
+
+use crate::table::{Node, PATIENCE, Table, WINDOW, config, member};
+
+const NOW: Instant = Instant::ZERO;
+
+fn second() -> Epoch {
+    Epoch::FIRST.next().expect("a second epoch")
+}
+
+fn replayed(journal: &[Vec<u8>]) -> Recovered<u32, WINDOW> {
+    let mut recovered = Recovered::blank();
+    for record in journal {
+        recovered.replay(record).expect("its own records");
+    }
+    recovered
+}
+
+/// A group whose first epoch has ended in slot 1.
+fn stopped() -> Table {
+    let mut table = Table::led_by(3, 0);
+    table.nodes[0].propose(7).expect("it leads");
+    table.nodes[0].stop(9).expect("it leads");
+    table.settle();
+    assert!(table.nodes.iter().all(Node::is_over));
+    table
+}
+
+#[test]
+fn the_journal_of_the_epoch_before_does_not_stop_the_next_one() {
+    let mut table = stopped();
+    table.epoch = second();
+    // The journals never begin anew, so from the second start on they hold records of both epochs.
+    for command in 1..4 {
+        (0..3).for_each(|index| table.restart(index));
+        table.lead(1);
+        assert!(table.chooses(command));
+    }
+    let commands = [1, 2, 3].map(Entry::Command);
+    assert!(table.applied.iter().all(|applied| applied[2..] == commands));
+}
+
+#[test]
+fn a_vote_after_the_stop_is_not_replayed_into_the_next_epoch() {
+    let mut table = Table::led_by(3, 0);
+    for command in 1..4 {
+        table.nodes[0].propose(command).expect("it leads");
+    }
+    table.persist(0);
+    table.letters(0);
+    table.away.insert(member(0));
+    table.lead(1);
+    table.nodes[1].stop(9).expect("it leads");
+    table.settle();
+    table.applied[0] = vec![Entry::Stop(9)];
+    (table.epoch, table.away) = (second(), MemberSet::EMPTY);
+    for _ in 0..2 {
+        (0..3).for_each(|index| table.restart(index));
+        table.lead(0);
+        assert_eq!(table.applied, [[Entry::Stop(9)]; 3]);
+        // Replaying all records again changes nothing.
+        table.journals[0].extend_from_within(..);
+    }
+    assert_eq!(table.nodes[0].propose(4), Ok(Slot::new(1)));
+}
+
+#[test]
+fn the_journal_of_a_later_epoch_is_refused() {
+    let mut table = stopped();
+    table.begin_next_epoch(3);
+    table.lead(0);
+    let (old, base) = (config(0, 3, Epoch::FIRST), Slot::new(2));
+    let restored = Node::restore(old, replayed(&table.journals[0]), base, 0, 9, NOW);
+    assert_eq!(restored.err(), Some(RestoreError::StateTooOld { base }));
+}
+
+#[test]
+fn a_running_log_enters_an_epoch_once() {
+    let (table, stop) = (stopped(), Slot::new(1));
+    let entered = table.nodes[0].enter(second(), stop).expect("a new epoch");
+    let restore =
+        |applied| Node::restore(config(0, 3, second()), entered.clone(), applied, 0, 9, NOW);
+    assert!(restore(stop).is_err(), "the state must contain the stop");
+    let node = restore(stop.plus(1)).expect("a sound state");
+    assert_eq!(node.window(), stop.plus(1)..stop.plus(1));
+    for epoch in [Epoch::FIRST, second()] {
+        assert_eq!(node.enter(epoch, stop).err(), Some(EnterError::Entered));
+    }
+}
+
+type Shared = Register<u32, Threshold, Threshold>;
+
+/// Stores what is pending and hands the turn to `decide`.
+fn serve(node: &mut Shared, decide: fn(Turn<'_, u32, Threshold, Threshold>)) {
+    if let Some(turn) = node.poll_turn(NOW) {
+        decide(turn);
+    }
+    if let Some(write) = node.poll_persist() {
+        let ticket = write.into_ticket();
+        node.handle_persisted(NOW, &ticket).expect("its own");
+    }
+}
+
+/// The state with which a group of one ends the first epoch.
+fn last_state() -> State<u32> {
+    let mut node = Shared::restore(config(0, 1, Epoch::FIRST), Memory::BLANK, 1);
+    node.request(NOW).expect("it is idle");
+    loop {
+        serve(&mut node, |turn| turn.stop(77));
+        if let Some(Outcome::Stopped(last)) = node.poll_outcome() {
+            return *last;
+        }
+    }
+}
+
+/// What learner 5 reads in `epoch`. Members 2 to 4 are witnesses and a quorum of the first phase.
+/// Member 0 takes part if it has a memory, and member 1 is away.
+fn read(epoch: Epoch, keeper: Option<Memory<State<u32>>>) -> Option<Option<u32>> {
+    let rule = Sizes { read: 2, write: 4 }.among(MemberSet::first(5));
+    let (rule, learners) = (rule.expect("they meet"), MemberSet::single(member(5)));
+    let config = |me| Config::new(member(me), epoch, rule, learners, PATIENCE).expect("a member");
+    let start = |me, memory| {
+        let node = Shared::restore(config(me), memory, me as u64);
+        node.with_witnesses(MemberSet::from_bits(0b11100))
+            .expect("allowed")
+    };
+    let (mut learner, mut keeper) = (
+        start(5, Memory::BLANK),
+        keeper.map(|memory| start(0, memory)),
+    );
+    let mut witnesses = [2, 3, 4].map(|me| Witness::restore(config(me), Memory::BLANK, 1));
+    learner.request(NOW).expect("it is idle");
+    for _ in 0..10 {
+        serve(&mut learner, |turn| turn.keep());
+        let mut answers = Vec::new();
+        while let Some(sent) = learner.poll_transmit() {
+            match (sent.to.index(), &mut keeper) {
+                (0, Some(keeper)) => {
+                    keeper
+                        .handle_message(NOW, member(5), sent.message)
+                        .expect("honest");
+                    serve(keeper, |turn| turn.keep());
+                    answers.extend(keeper.poll_transmit().map(|answer| (sent.to, answer)));
+                }
+                (index @ 2..=4, _) => {
+                    let witness = &mut witnesses[index - 2];
+                    witness
+                        .handle_message(member(5), &sent.message)
+                        .expect("honest");
+                    let ticket = witness.poll_persist().expect("news").into_ticket();
+                    witness.handle_persisted(&ticket).expect("its own");
+                    answers.extend(witness.poll_transmit().map(|answer| (sent.to, answer)));
+                }
+                _ => {}
+            }
+        }
+        // The witnesses answer first.
+        for (from, answer) in answers.into_iter().rev() {
+            learner
+                .handle_message(NOW, from, answer.message)
+                .expect("honest");
+        }
+        if let Some(Outcome::Kept(state)) = learner.poll_outcome() {
+            return Some(state.map(|state| *state.value()));
+        }
+    }
+    None
+}
+
+#[test]
+fn witnesses_alone_do_not_hide_the_value_that_an_epoch_began_with() {
+    let last = last_state();
+    let entered = Memory::BLANK.enter(&last).expect("the last state");
+    assert_eq!(
+        read(second(), None),
+        None,
+        "it waits for a voter with values"
+    );
+    assert_eq!(read(second(), Some(entered)), Some(Some(77)));
+    // A register that never had a value.
+    assert_eq!(read(second(), Some(Memory::BLANK)), Some(None));
+    assert_eq!(read(Epoch::FIRST, None), Some(None));
+}
