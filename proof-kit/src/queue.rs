@@ -27,6 +27,10 @@ impl Queue {
         self.entries.insert(place, (key, due));
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
     #[inline]
     pub(crate) fn pop(&mut self) -> Option<(Moment, u32)> {
         let (key, due) = self.entries.pop()?;

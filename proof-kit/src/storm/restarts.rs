@@ -7,10 +7,17 @@ use crate::injection::Injection;
 use crate::law::Judge;
 use crate::process::Process;
 
+/// Pending events above which no node restarts at once. Where each start sends packets, and each
+/// packet may cause a restart, they would otherwise multiply without end.
+const PENDING_MAX: usize = 1_000;
+
 impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// Sometimes restarts a node at once, most often the one that has just done something.
     pub(super) fn maybe_bounce(&mut self) {
         if self.world.is_calm || !self.chance.chance(self.weather.bounces) {
+            return;
+        }
+        if self.queue.len() > PENDING_MAX {
             return;
         }
         let members = self.world.hosts.len();
