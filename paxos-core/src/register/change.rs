@@ -8,6 +8,9 @@ use super::turn::{Kind, State};
 use crate::synod::{Dropped, Learner, Permit, Preparation, Vote};
 use crate::{Ballot, Epoch};
 
+/// Rounds that a repeated attempt skips: more than a busy writer uses during one round trip.
+const HEAD_START: u64 = 8;
+
 impl Sent {
     /// Whether a state was made by this change of `me`.
     fn made<V>(&self, me: Member, state: &State<V>) -> bool {
@@ -207,6 +210,22 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             }
             Phase::Idle(_) | Phase::Waiting | Phase::Deciding(..) => {}
         }
+    }
+
+    /// Tries again after another member was in the way.
+    ///
+    /// A member that writes without a pause uses a new round for each write. It would have passed the
+    /// next round before a request for it arrived, and keep the register for ever. So the attempt
+    /// skips some rounds, unless the epoch has seen too few for such a writer.
+    pub(super) fn retry(&mut self, now: Instant) {
+        let latest = self.proposer.latest();
+        let busy = latest.filter(|latest| latest.round() > HEAD_START);
+        let skip =
+            |latest| (0..HEAD_START).try_fold(latest, |it: Ballot, _| it.next(self.config.me));
+        if let Some(skipped) = busy.and_then(skip) {
+            self.proposer.observe(skipped);
+        }
+        self.become_preparing(now);
     }
 
     pub(super) fn become_preparing(&mut self, now: Instant) {

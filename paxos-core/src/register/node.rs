@@ -341,7 +341,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             return;
         }
         let answered = match &self.phase {
-            Phase::Waiting => return self.become_preparing(now),
+            Phase::Waiting => return self.retry(now),
             Phase::Preparing(preparation) => preparation.promised(),
             Phase::Writing(learner, _) => learner.accepted(),
             // Who has not accepted a deletion may be away for long.

@@ -4,6 +4,7 @@ mod abandoned;
 mod calm;
 mod causes;
 mod chain;
+mod contention;
 mod deaf;
 mod deletion;
 mod elect;
