@@ -76,6 +76,9 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// The time is counted in election rounds, from 4 to 65,534 of them. A round takes between one
     /// and 1.25 times [`Config::patience`](crate::Config::patience), so a stall is noticed up to a
     /// quarter later. A member whose writes always take longer than this cannot lead.
+    ///
+    /// A leader also steps down if its window stays full of chosen slots for this long, as it does
+    /// when the snapshot that precedes [`compact`](Self::compact) hangs. It does not count as stalled.
     #[must_use]
     pub fn with_persist_timeout(mut self, timeout: Duration) -> Self {
         self.log.set_timeout(timeout, self.config.patience);
@@ -83,18 +86,25 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     }
 
     /// Whether writes have hung or failed for longer than the
-    /// [persist timeout](Self::with_persist_timeout). Such a member steps down and takes no part in
-    /// elections until a write succeeds. Report it to the operator.
+    /// [persist timeout](Self::with_persist_timeout). Such a member takes no part in elections until
+    /// a write succeeds, and steps down if the others can decide without it. Report it to the
+    /// operator.
     #[inline]
     #[must_use]
     pub const fn is_stalled(&self) -> bool {
         self.log.is_stalled()
     }
 
+    /// Whether the others are quorums of both phases. If not, a stalled leader stays, because it can
+    /// still serve reads.
+    fn is_replaceable(&self) -> bool {
+        let rule = &self.config.rule;
+        rule.read().is_quorum(self.others) && rule.write().is_quorum(self.others)
+    }
+
     /// Ends a round of the wait for storage, and says whether storage allows this member to lead.
     pub(super) fn check_storage(&mut self) -> bool {
-        self.log.count_round();
-        if self.is_stalled() {
+        if self.log.count_round(self.role()) && self.is_replaceable() {
             self.resign();
         }
         // A campaign would only add a write to the one that is late already.

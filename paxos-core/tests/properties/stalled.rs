@@ -1,10 +1,10 @@
 //! Members of a log whose storage hangs or fails.
 
 use clocks::Duration;
-use paxos_core::multi::Role;
+use paxos_core::multi::{ReadState, Role, Slot};
 use quorum::MemberSet;
 
-use crate::table::{Table, member};
+use crate::table::{Table, WINDOW, member};
 
 /// The default persist timeout, a quarter more, and a few rounds for the election.
 const TAKEOVER_MS: u64 = 14_000;
@@ -67,6 +67,39 @@ fn a_follower_whose_write_is_late_does_not_campaign() {
         assert_eq!(table.nodes[1].role(), Role::Follower);
     }
     assert!(!table.nodes[1].is_stalled());
+}
+
+#[test]
+fn a_stalled_leader_that_no_other_member_can_replace_still_serves_reads() {
+    for count in [1, 2] {
+        let mut table = with_timeout(Table::led_by(count, 0), Duration::ZERO);
+        table.full.insert(member(0));
+        assert!(!table.chooses(1));
+        assert!(table.nodes[0].is_stalled());
+        let ticket = table.nodes[0].read().expect("it leads");
+        table.settle();
+        assert_eq!(table.nodes[0].read_state(&ticket), ReadState::Ready);
+    }
+}
+
+#[test]
+fn a_leader_that_cannot_compact_its_full_window_steps_down() {
+    let mut table = with_timeout(Table::led_by(3, 0), Duration::from_secs(1));
+    for command in 0..WINDOW as u32 {
+        table.pass(1_500);
+        table.nodes[0].propose(command).expect("it still leads");
+    }
+    table.pass(900);
+    assert_eq!(table.nodes[0].role(), Role::Leader);
+    for index in [1, 2] {
+        table.nodes[index].compact(Slot::new(WINDOW as u64));
+    }
+    for _ in 0..1_500 {
+        table.pass(1);
+        assert!(!table.nodes[0].is_stalled());
+    }
+    assert_eq!(table.nodes[0].role(), Role::Follower);
+    assert!(table.chooses(100));
 }
 
 #[test]

@@ -6,6 +6,7 @@
 use clocks::Duration;
 
 use super::{Log, Medium};
+use crate::multi::Role;
 
 /// The shortest persist timeout, in rounds. A round is meant to have room for a write.
 const ROUNDS_MIN: u16 = 4;
@@ -18,11 +19,20 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         self.waited_max = rounds.clamp(ROUNDS_MIN, u16::MAX - 1);
     }
 
-    /// An election round has ended.
-    pub(crate) fn count_round(&mut self) {
-        if self.promise != Medium::Current || self.has_unstored() {
-            self.waited = self.waited.saturating_add(1);
+    /// An election round has ended. Says whether the wait has reached the persist timeout.
+    ///
+    /// A leader whose window is full of chosen slots waits for storage too: for the snapshot that
+    /// lets it compact. That wait begins again each time that it is reported, because the member
+    /// can still vote.
+    pub(crate) fn count_round(&mut self, role: Role) -> bool {
+        let is_writing = self.promise != Medium::Current || self.has_unstored();
+        let is_full = role == Role::Leader && self.chosen() >= self.limit();
+        self.waited = self.waited.saturating_add(1);
+        let is_over = self.is_stalled();
+        if !is_writing && (is_over || !is_full) {
+            self.waited = 0;
         }
+        is_over && (is_writing || is_full)
     }
 
     /// Whether no write has succeeded for a whole round, although one was needed.
