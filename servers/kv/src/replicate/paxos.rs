@@ -38,7 +38,7 @@ use paxos_core::multi::{ReadTicket, Role, Slot};
 use paxos_core::{Ballot, Ticket};
 use quorum::NodeId;
 use raft_core::{EntryId, GroupId, Identity, Term};
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::base::watch::Watch;
 use crate::io::settings::Settings;
@@ -250,6 +250,7 @@ impl Engine {
         }
         match office {
             Some(ballot) => info!("now the leader, with ballot {ballot:?}"),
+            None if self.machine.is_stalled() => warn!("stepped down: the disk has stalled"),
             None => info!("not the leader any more"),
         }
         self.metrics.leader_changes.inc();

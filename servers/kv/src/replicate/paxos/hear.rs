@@ -181,7 +181,7 @@ impl Engine {
         self.is_removed |= self.is_seated(&self.state.seats) && !self.is_seated(&state.seats);
         self.withdraw();
         let now = self.now();
-        self.machine = machine::begin(&state, self.own.node, now, self.drift)?;
+        self.machine = machine::begin(&self.machine, &state, self.own.node, now, self.drift)?;
         let members: Vec<String> = state
             .seats
             .iter()

@@ -64,11 +64,12 @@ pub(super) fn restore(
     )))
 }
 
-/// The machine with which a node begins an epoch.
+/// The machine that takes the place of `old` when a node begins an epoch.
 ///
 /// # Errors
-/// As for [`restore`].
+/// The node is in that epoch already; otherwise as for [`restore`].
 pub(super) fn begin(
+    old: &Machine,
     state: &State,
     node: NodeId,
     now: Instant,
@@ -78,7 +79,7 @@ pub(super) fn begin(
         let memory = match state.slot().number().checked_sub(1) {
             Some(stop) => {
                 let epoch = Epoch::new(state.seats.epoch()).context("the epochs are used up")?;
-                let entered = Memory::blank().enter(epoch, Slot::new(stop));
+                let entered = old.enter(epoch, Slot::new(stop));
                 entered.map_err(|error| anyhow!(error))?
             }
             None => Memory::blank(),

@@ -104,14 +104,18 @@ impl Replica for Engine {
         if self.is_vacant() {
             return self.stall();
         }
+        // A stalled node has stepped down. If no other node has taken over, clients are told why.
+        let is_last_resort = self.machine.is_stalled() && self.leader().is_none();
+        if let Some(trouble) = self.trouble.text()
+            && (self.office.is_some() || is_last_resort)
+        {
+            refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
+            return Taken::Yes;
+        }
         let Some(office) = self.office else {
             outbox.reply(|out| self.redirect(write.first_key(), out, protocol));
             return Taken::Yes;
         };
-        if let Some(trouble) = self.trouble.text() {
-            refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
-            return Taken::Yes;
-        }
         let operation = write.operation(reply.time().unwrap_or_else(|| self.time()));
         if let Some(objection) = self.objection(operation.change.version()) {
             refuse(&objection);
