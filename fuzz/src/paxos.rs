@@ -1,7 +1,7 @@
 //! Members of paxos-core that hear anything, and journals that nobody wrote.
 
 use clocks::{Canonical, Duration, Instant};
-use paxos_core::multi::{Entry, Multi, Recovered, Slot};
+use paxos_core::multi::{Entry, Multi, Recovered, Slot, Write};
 use paxos_core::register::{Register, State};
 use paxos_core::synod::{Memory, Message, Synod};
 use paxos_core::{Config, Epoch, elect};
@@ -77,7 +77,9 @@ impl Group {
             recovered.replay(record).expect("its own records");
         }
         let applied = Slot::new(applied as u64);
-        Node::restore(config(me), recovered, applied, 0, self.starts, self.now).expect("its own")
+        let node = Node::restore(config(me), recovered, applied, 0, self.starts, self.now);
+        // The shortest timeout, so that storage stalls within an input.
+        node.expect("its own").with_persist_timeout(Duration::ZERO)
     }
 
     fn persist(&mut self, me: usize, is_stored: bool) {
@@ -164,6 +166,17 @@ impl Group {
                 let frame = bytes.take(len).to_vec();
                 self.deliver((member(me + 1), member(me), frame));
             }
+            // One reading is a day ahead.
+            6 if operation >> 4 == 15 => {
+                let wrong = self.now.saturating_add(Duration::from_secs(86_400));
+                self.hosts[me].node.handle_timeout(wrong);
+            }
+            9 if operation >> 4 == 15 => {
+                let node = &mut self.hosts[me].node;
+                let _dropped = node.poll_persist().map(Write::into_ticket);
+                node.handle_persist_abandoned();
+            }
+            12 if operation >> 4 == 15 => self.hosts[me].node.resign(),
             6 | 7 => {
                 let passed = Duration::from_millis(u64::from(bytes.u8() % 32));
                 self.now = self.now.saturating_add(passed);
@@ -257,6 +270,17 @@ pub fn paxos_messages(data: &[u8]) {
         match operation % 4 {
             0 => _ = (synod.propose(now, 7), register.request(now)),
             1 => synod.ask(now),
+            2 if operation >> 4 == 15 => {
+                let _dropped = synod.poll_persist().map(paxos_core::Write::into_ticket);
+                let _dropped = register.poll_persist().map(paxos_core::Write::into_ticket);
+                synod.handle_persist_abandoned();
+                register.handle_persist_abandoned();
+            }
+            3 if operation >> 4 == 15 => {
+                let wrong = now.saturating_add(Duration::from_secs(86_400));
+                synod.handle_timeout(wrong);
+                register.handle_timeout(wrong);
+            }
             _ => {}
         }
         synod.handle_timeout(now);
