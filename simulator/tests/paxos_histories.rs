@@ -2,8 +2,9 @@
 
 use proof_kit::linear::{Verdict, search, text};
 use proof_kit::storm::Options;
-use proof_kit::{Court, Fault, Word};
+use proof_kit::{Court, Fault, Hazard, Word, hazard};
 use simulator::paxos::PROTOCOLS;
+use simulator::paxos::hazards::MACHINES;
 
 #[test]
 fn sound_members_are_not_accused_and_all_that_can_happen_does() {
@@ -17,6 +18,19 @@ fn sound_members_are_not_accused_and_all_that_can_happen_does() {
         }
         let amiss = protocol.amiss(&seen);
         assert!(amiss.is_empty(), "{}: {amiss:?}", protocol.name);
+    }
+}
+
+#[test]
+fn each_machine_meets_each_hazard_as_it_declares() {
+    for (name, check) in MACHINES {
+        let verdicts = check(100).unwrap_or_else(|report| panic!("{name}: {report}"));
+        // Unequal shares are the only harm that an overload may do.
+        let overload = verdicts.iter().find(|it| it.hazard == Hazard::Overload);
+        if let Some((seed, breach)) = overload.and_then(|it| it.violation.as_ref()) {
+            assert_eq!(breach.law, "fair", "{name} seed {seed}");
+        }
+        harness::fault_table::check(&hazard::rows(name, &verdicts));
     }
 }
 

@@ -37,6 +37,12 @@ impl Group {
         Self::of(MemberSet::first(count), chance)
     }
 
+    /// Majorities of three to five members, which can do without any one of them.
+    pub(super) fn draw_majority(chance: &mut Random) -> Self {
+        let count = chance.between(3, 5) as u32;
+        Group(((1 << count) - 1) * 16 + count / 2 + 1)
+    }
+
     /// Another group, by a number that says which. It has some member of this one: somebody must tell the others of it.
     pub(super) fn next(self, which: u64) -> Self {
         let chance = &mut Random::new(which, Stream::Workload);
@@ -68,6 +74,12 @@ impl Group {
         let learner = learner.filter(|_| chance.chance(300));
         let learners: MemberSet = learner.into_iter().collect();
         Group((learners.bits() << HOSTS | voters.bits()) as u32 * 16 + kind)
+    }
+
+    /// The configuration of one of its members in the first epoch.
+    pub(super) fn first_config(self, me: usize, patience: Duration) -> Seat {
+        let config = Member::new(me).and_then(|me| self.config(me, Epoch::FIRST, patience));
+        config.expect("a member of the group")
     }
 
     pub(super) fn voters(self) -> MemberSet {

@@ -5,7 +5,10 @@
 //! takes a window that fills, a state that is copied, a change of members in the middle of a crash, or a packet of last week,
 //! lies beyond it. *Idea.* Groups of any shape work for clients in storms ([`proof_kit::storm`]), and are judged by what they tell.
 
+mod decree;
+mod election;
 mod group;
+pub mod hazards;
 mod log;
 mod operators;
 mod plain;
@@ -14,12 +17,13 @@ mod registers;
 use core::fmt::Debug;
 
 use paxos_core::multi::Chain;
-use proof_kit::clients::{Answer, Asks, Clients, Decisions, Habits, Request, Tells, UNDECIDED};
+use proof_kit::clients::{Answer, Asks, Decisions, Habits, Request, Tells, UNDECIDED};
 use proof_kit::storm::{self, History, Options};
 use proof_kit::{Court, Fault, Judge, Law, Process, Random, Word, law::laws, tell};
 use serde::{Deserialize, Serialize};
 
 use self::group::Group;
+use self::hazards::Users;
 use self::log::{Alone, Log};
 use self::operators::Operators;
 use self::registers::Registers;
@@ -104,6 +108,12 @@ struct Plan {
     frame_room: usize,
     /// Of a thousand times that something may be wanted, so many are an operator's.
     orders: u64,
+    /// Whether operators may change the members.
+    may_regroup: bool,
+    /// Whether a leader answers reads from its lease.
+    has_lease_reads: bool,
+    /// The persist timeout of a log, in patiences, unless it is the default.
+    persist_timeout: Option<u64>,
 }
 
 impl Plan {
@@ -117,6 +127,9 @@ impl Plan {
             surveys: chance.pick(&[0, 1, 2]),
             frame_room: chance.index(100),
             orders: chance.pick(&[0, 10, 30, 100]),
+            may_regroup: true,
+            has_lease_reads: true,
+            persist_timeout: None,
         }
     }
 }
@@ -167,7 +180,7 @@ pub const FAULTS: [Fault; 9] = [
     Fault::MixesUp,
 ];
 
-type Judges<F> = (Clients, (Decisions<F>, Operators));
+type Judges<F> = (Users, (Decisions<F>, Operators));
 
 const fn protocol<P: Process<Wish = Wish, Fact = F>, F>(name: &'static str) -> Protocol
 where

@@ -6,13 +6,16 @@ use proof_kit::{Court, Event, Fault, Group, Judge, Law, Print, Process, Random, 
 
 use super::{Fact, Plan, Wish};
 
+/// No machine refuses a packet or a ticket of an honest member.
+pub(super) const TRUST: Law = law(
+    "trust",
+    "what an honest member says is taken",
+    Fault::MixesUp,
+);
+
 /// The first so many laws hold for a protocol.
 const LAWS: [Law; 3] = [
-    law(
-        "trust",
-        "what an honest member says is taken",
-        Fault::MixesUp,
-    ),
+    TRUST,
     law(
         "same-state",
         "members that know of the same decisions are in the same state",
@@ -70,7 +73,10 @@ where
         let leader = group.members().find(|(_, member, _)| member.is_leader());
         let leader = leader.filter(|_| chance.chance(700));
         let me = leader.map_or_else(|| chance.index(group.len()), |(me, ..)| me);
-        let regroup = Wish::Regroup(chance.next_u64());
+        let regroup = match group.plan.may_regroup {
+            true => Wish::Regroup(chance.next_u64()),
+            false => Wish::Lead,
+        };
         Some((me, chance.pick(&[Wish::Lead, Wish::Resign, regroup])))
     }
 

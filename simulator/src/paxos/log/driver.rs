@@ -1,8 +1,8 @@
 //! What the driver of a log does, one thing at a time: gives decisions to the application, stores, sends.
 
 use clocks::{Canonical, Duration, Instant};
-use paxos_core::Epoch;
 use paxos_core::multi::{Frame, Link, Multi, ReadState, Recovered, Slot, Survey};
+use paxos_core::{EnterError, Epoch};
 use proof_kit::clients::Answer;
 use proof_kit::{Process, Random, random::Stream};
 use quorum::Member;
@@ -17,39 +17,55 @@ const RECORDS_MAX: usize = 12;
 /// No record takes more with its epoch, nor a frame.
 const BUFFER_BYTES: usize = 512;
 
+type Memory<M> = Recovered<<M as Mode>::Value, WINDOW>;
+
 const _: () = assert!(Recovered::<Link<Command>, WINDOW>::RECORD_BYTES_MAX + 4 <= BUFFER_BYTES);
 
 impl<M: Mode> Log<M> {
+    /// Reads the journal. It may still be that of an earlier epoch, which `restore` must notice.
+    pub(super) fn replay<'a>(&mut self, journal: impl Iterator<Item = &'a [u8]>) -> Memory<M> {
+        let mut recovered = Recovered::blank();
+        for record in journal {
+            self.records += 1;
+            let tagged = u32::take(record).ok();
+            let tagged = tagged.filter(|(of, _)| *of <= self.state.epoch);
+            if let Some((_, record)) = tagged {
+                recovered.replay(record).expect("its own record");
+            }
+            if tagged.is_none_or(|(of, _)| of != self.state.epoch) {
+                // What is left of an epoch that is over goes with the next write.
+                self.records = RECORDS_MAX;
+            }
+        }
+        recovered
+    }
+
+    /// What this host begins the epoch of its state with.
+    fn enter(&self) -> Result<Memory<M>, EnterError> {
+        let Some(stop) = self.state.stop.map(Slot::new) else {
+            return Ok(Recovered::blank());
+        };
+        let epoch = Epoch::new(self.state.epoch).ok_or(EnterError::NoEpoch)?;
+        match &self.seat {
+            Some(seat) => seat.node.enter(epoch, stop),
+            None => Recovered::blank().enter(epoch, stop),
+        }
+    }
+
     /// Takes part in the epoch of its state, if it is a member there.
-    pub(super) fn sit_down<'a>(
-        &mut self,
-        now: Instant,
-        journal: impl Iterator<Item = &'a [u8]>,
-    ) -> Option<()> {
-        (self.seat, self.records) = (None, 0);
+    pub(super) fn sit_down(&mut self, now: Instant, recovered: Memory<M>) -> Option<()> {
+        self.seat = None;
         let (state, patience) = (&self.state, Self::patience(&self.plan));
         let epoch = Epoch::new(state.epoch)?;
         let config = state.group.config(self.me, epoch, patience)?;
-        let mut recovered = Recovered::<M::Value, WINDOW>::blank();
-        if let Some(stop) = state.stop {
-            let entered = recovered.enter(epoch, Slot::new(stop));
-            recovered = entered.expect("a member that has promised nothing yet");
-        }
-        for record in journal {
-            self.records += 1;
-            match u32::take(record) {
-                Ok((of, record)) if of == state.epoch => {
-                    recovered.replay(record).expect("its own record");
-                }
-                // What is left of an epoch that is over goes with the next write.
-                _ => self.records = RECORDS_MAX,
-            }
-        }
         let mut random = Random::new(self.seed ^ u64::from(state.epoch), Stream::Hosts);
         let (reluctance, seed) = (random.below(3) as u8, random.next_u64());
         let slot = Slot::new(state.slot);
         let node = Multi::restore(config, recovered, slot, reluctance, seed, now);
-        let node = node.expect("a disk that its driver wrote");
+        let mut node = node.expect("a disk that its driver wrote");
+        if let Some(patiences) = self.plan.persist_timeout {
+            node = node.with_persist_timeout(patience.saturating_mul(patiences));
+        }
         let lease = Duration::from_micros(self.plan.lease * patience.as_micros());
         self.seat = Some(Seat {
             node: match self.plan.lease {
@@ -149,8 +165,10 @@ impl<M: Mode> Log<M> {
         for (request, _) in self.seat.iter().flat_map(|seat| &seat.waiting) {
             out.tell(Fact::Answer(request.number, Answer::Elsewhere));
         }
-        if self.sit_down(now, core::iter::empty()).is_some() {
-            out.tell(Fact::Met("epochs entered"));
+        match self.enter().map(|entered| self.sit_down(now, entered)) {
+            Ok(Some(())) => out.tell(Fact::Met("epochs entered")),
+            Ok(None) => {}
+            Err(refused) => out.tell(Fact::refused(&refused)),
         }
         self.records = RECORDS_MAX;
     }

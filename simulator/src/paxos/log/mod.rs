@@ -14,14 +14,14 @@ use clocks::{Canonical, Instant};
 use paxos_core::multi::{ReadTicket, Role, Survey, SurveyTicket};
 use paxos_core::{Ballot, Ticket};
 use proof_kit::clients::{Answer, Request, Want};
-use proof_kit::{Group, Input, Out, Print, Process, Random, read};
+use proof_kit::{Group, Hazard, Input, Out, Print, Process, Random, Response, read};
 use quorum::Member;
 
 use self::mode::{Command, Mode, Node};
 use self::state::State;
 use super::group::HOSTS;
 use super::operators::Obeys;
-use super::{Fact, Plan, Wish};
+use super::{Fact, Plan, Wish, hazards};
 
 pub(super) use self::mode::Alone;
 
@@ -89,6 +89,24 @@ impl<M: Mode> Process for Log<M> {
         (HOSTS, Plan::draw(chance, true))
     }
 
+    fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, Plan) {
+        (HOSTS, Plan::draw(chance, true).facing(hazard, chance))
+    }
+
+    fn response(hazard: Hazard) -> Option<Response> {
+        match hazard {
+            // The log does not know the clients, and keeps nothing that it refuses.
+            Hazard::Overload => Some(Response::CallersDuty(
+                "Queue the commands that a full window refuses, in order of arrival.",
+            )),
+            _ => hazards::response(hazard),
+        }
+    }
+
+    fn is_exposed(plan: &Plan, _: Hazard, node: usize) -> bool {
+        Member::new(node).is_some_and(|node| plan.group.has(node))
+    }
+
     fn drift(plan: &Plan) -> i64 {
         plan.drift.into()
     }
@@ -110,7 +128,8 @@ impl<M: Mode> Process for Log<M> {
             draft: None,
             strays: 0,
         };
-        log.sit_down(seat.now, seat.disk.records(JOURNAL));
+        let recovered = log.replay(seat.disk.records(JOURNAL));
+        log.sit_down(seat.now, recovered);
         log
     }
 
@@ -245,7 +264,7 @@ impl<M: Mode> Log<M> {
                 None => Err(Answer::Elsewhere),
             };
         }
-        if seat.node.is_fresh(now) {
+        if self.plan.has_lease_reads && seat.node.is_fresh(now) {
             out.tell(Fact::Met("reads under a lease"));
             return Err(Answer::Done(self.state.value(request.key)));
         }
@@ -295,10 +314,11 @@ impl<M: Mode> Log<M> {
     fn handle_timeout(&mut self, now: Instant, out: &mut Outbox<M>) {
         let Some(seat) = &mut self.seat else { return };
         seat.survey.handle_timeout(now, &mut seat.node);
-        if seat.node.poll_timeout() > now {
+        let is_due = seat.node.poll_timeout() <= now;
+        seat.node.handle_timeout(now);
+        if !is_due {
             return;
         }
-        seat.node.handle_timeout(now);
         let (lagging, ahead) = (seat.node.lagging(), seat.node.ahead());
         lagging.iter().for_each(|member| self.offer(member, out));
         if let Some(ahead) = ahead {
@@ -327,7 +347,8 @@ impl<M: Mode> Obeys for Log<M> {
     fn is_settled(group: &Group<'_, Self>) -> bool {
         let states = group.members().map(|(_, member, _)| &member.state);
         let latest = states.max_by_key(|state| state.order());
-        group.members().all(|(_, member, _)| {
+        let mut healthy = group.members().filter(|(me, ..)| !group.is_faulty(*me));
+        healthy.all(|(_, member, _)| {
             let seat = member.seat.as_ref().map(|seat| seat.epoch);
             latest.is_some_and(|latest| {
                 let is_there = (seat, member.state.order()) == (Some(latest.epoch), latest.order());

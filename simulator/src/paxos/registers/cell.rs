@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use clocks::{Duration, Instant};
 use paxos_core::register::{Floor, Outcome, Register, State};
 use paxos_core::synod::Memory;
-use paxos_core::{Epoch, Ticket};
+use paxos_core::{EnterError, Epoch, Ticket};
 use proof_kit::clients::{Answer, Want};
 use quorum::Member;
 use serde::{Deserialize, Serialize};
@@ -233,13 +233,17 @@ impl Cell {
 
     /// This state has ended an epoch: the next one begins when that is stored, unless it has begun here already.
     pub(super) fn turn_to(&mut self, last: &State<Word>, out: &mut Outbox) {
-        if let (Ok(memory), None) = (self.page.memory.0.enter(last), self.next) {
-            let page = Page {
-                group: Group((*last.value() >> 32) as u32),
-                memory: Plain(memory),
-                last: Some(Plain(*last)),
-            };
-            self.turn(page, out);
+        match (self.page.memory.0.enter(last), self.next) {
+            (Ok(memory), None) => {
+                let page = Page {
+                    group: Group((*last.value() >> 32) as u32),
+                    memory: Plain(memory),
+                    last: Some(Plain(*last)),
+                };
+                self.turn(page, out);
+            }
+            (Ok(_), Some(_)) | (Err(EnterError::Entered), _) => {}
+            (Err(refused), _) => out.tell(Fact::refused(&refused)),
         }
     }
 

@@ -8,7 +8,7 @@ mod cell;
 use clocks::Instant;
 use paxos_core::register::{Floor, State};
 use paxos_core::synod::{Dropped, Memory, Message};
-use proof_kit::{Group, Input, Out, Print, Process, Random, Seat, read};
+use proof_kit::{Group, Hazard, Input, Out, Print, Process, Random, Response, Seat, read};
 use quorum::Member;
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +16,7 @@ use self::cell::{Cell, Page, Word};
 use super::group::HOSTS;
 use super::operators::Obeys;
 use super::plain::Plain;
-use super::{Fact, Plan, Wish};
+use super::{Fact, Plan, Wish, hazards};
 
 type Outbox = Out<Fact<u32>>;
 
@@ -52,6 +52,24 @@ impl Process for Registers {
 
     fn plan(chance: &mut Random) -> (usize, Plan) {
         (HOSTS, Plan::draw(chance, false))
+    }
+
+    fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, Plan) {
+        (HOSTS, Plan::draw(chance, false).facing(hazard, chance))
+    }
+
+    fn response(hazard: Hazard) -> Option<Response> {
+        match hazard {
+            // Competing members take turns at random, and cannot know who has how many clients.
+            Hazard::Overload => Some(Response::CallersDuty(
+                "For equal shares, send the changes of a contended register through one member.",
+            )),
+            _ => hazards::response(hazard),
+        }
+    }
+
+    fn is_exposed(plan: &Plan, _: Hazard, node: usize) -> bool {
+        Member::new(node).is_some_and(|node| plan.group.has(node))
     }
 
     fn drift(plan: &Plan) -> i64 {
@@ -201,7 +219,8 @@ impl Obeys for Registers {
     ];
 
     fn is_settled(group: &Group<'_, Self>) -> bool {
-        let mut cells = group.members().flat_map(|(_, member, _)| &member.cells);
+        let healthy = group.members().filter(|(me, ..)| !group.is_faulty(*me));
+        let mut cells = healthy.flat_map(|(_, member, _)| &member.cells);
         cells.all(|cell| cell.current.is_none() && cell.waiting.is_empty())
     }
 
