@@ -59,7 +59,8 @@ fn a_follower_whose_write_is_late_does_not_campaign() {
     table.full.insert(member(1));
     assert!(table.chooses(1));
     table.away.insert(member(0));
-    // The third member never campaigns, because its timers do not run.
+    // The third member knows of no leader, and never campaigns because its timers do not run.
+    table.restart(2);
     for _ in 0..2_000 {
         table.now = table.now.saturating_add(Duration::from_millis(1));
         table.nodes[1].handle_timeout(table.now);
@@ -116,6 +117,7 @@ fn a_candidate_can_resign() {
 fn a_leader_does_not_count_on_a_stalled_follower() {
     let mut table = with_timeout(Table::new(5), Duration::from_secs(1));
     table.lead(0);
+    table.pass(1_000);
     // The leader reaches members 1 and 2 only. Members 2, 3 and 4 are a healthy quorum.
     for other in [3, 4] {
         table.cut.push((member(0), member(other)));
