@@ -84,9 +84,8 @@
 //! # Limits
 //!
 //! Timestamps and NTP packets are not authenticated. A replica that is wiped or restored from a
-//! backup must take a new id. After one clock reading far in the future, [`hybrid::Persisted`],
-//! [`bounded::Clock`] and the NTP client do not recover by themselves; the README says what to do
-//! for each.
+//! backup must take a new id. A time that was issued from a clock reading far in the future cannot
+//! be taken back, so check wall times with a [`hybrid::Watch`]. The README has the details.
 
 #[cfg(all(feature = "serde", any(feature = "vector", feature = "sync")))]
 mod array;

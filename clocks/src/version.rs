@@ -41,12 +41,14 @@
 //!
 //! A replica that comes back, or that lost its memory, must not count from 1 again under its old name: its new changes
 //! would look like old ones that everybody has seen. Use an [`Incarnation`] as the identifier and give it a new epoch.
+//! [`Siblings::sync_checked`] reports a replica that did not, where two sets show it.
 //!
 //! # What this does not do
 //!
 //! Numbers that arrive are believed. A peer or client that invents some can hide changes, use up a counter or take the
 //! places of other replicas, so what comes from strangers needs a signature. That goes for contexts as well.
 
+mod checked;
 mod dot;
 mod dotted;
 mod knowledge;
@@ -54,6 +56,7 @@ mod siblings;
 mod vector;
 
 pub use crate::counters::Full;
+pub use checked::SyncError;
 pub use dot::{Dot, Incarnation};
 pub use dotted::Dotted;
 pub use knowledge::{InsertError, Knowledge};

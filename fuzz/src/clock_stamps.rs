@@ -142,6 +142,8 @@ fn siblings(data: &[u8]) {
     type Set = Siblings<u8, u8, 3, 6>;
     if let Some((mut set, other)) = pair::<Set>(data) {
         let before = set.clone();
+        let mut checked = set.clone();
+        let is_accepted = checked.sync_checked(7, &other).is_ok();
         // A stranger may have written another value under the same dot, so the order can matter here.
         match set.sync(&other) {
             Ok(()) => {
@@ -153,6 +155,7 @@ fn siblings(data: &[u8]) {
             }
             Err(_) => assert_eq!(set, before),
         }
+        assert_eq!(&checked, if is_accepted { &set } else { &before });
         comes_back(&set);
         let before = set.clone();
         match set.event(other.context(), 7, 7) {

@@ -3,7 +3,7 @@
 use core::fmt;
 
 use super::{Drift, Interval};
-use crate::{Duration, Estimate, Instant, WallTime};
+use crate::{Duration, Estimate, Instant, Latest, Reading, WallTime};
 
 /// A TrueTime-style clock. It returns an interval that contains the true time, or the reason why it
 /// has none.
@@ -60,7 +60,7 @@ pub struct Clock {
     drift: Drift,
     validity: Duration,
     /// The latest local instant anybody showed: a clock that runs back has not, as far as `latest` is concerned.
-    seen: Instant,
+    seen: Latest,
     known: Known,
 }
 
@@ -83,7 +83,7 @@ impl Clock {
         Self {
             drift,
             validity,
-            seen: Instant::ZERO,
+            seen: Latest::new(Instant::ZERO),
             known: Known::Nothing {
                 why: Unknown::NeverSynchronised,
                 from: Instant::ZERO,
@@ -94,20 +94,23 @@ impl Clock {
     /// What time it can be, at a moment when the local clock showed `local`.
     ///
     /// Read the local clock after the event that is to be stamped, not before. A `local` below one that it saw before
-    /// makes the interval begin earlier and end no earlier: it never gives up what it already held possible. If the
-    /// local clock was really set back, call [`disrupt`](Clock::disrupt): until then every estimate is too old for it.
+    /// makes the interval begin earlier and end no earlier: it never gives up what it already held possible.
+    ///
+    /// When [`Latest`] finds that the local clock was corrected, as after a reading far in the
+    /// future, the clock is [`Unknown::Disrupted`] until the next estimate. That takes two readings
+    /// and misses small steps, so call [`disrupt`](Clock::disrupt) if you know of one.
     ///
     /// # Errors
     ///
     /// [`Unknown`], until the next synchronisation.
     #[inline]
     pub fn now(&mut self, local: Instant) -> Result<Interval, Unknown> {
-        self.seen = self.seen.max(local);
-        let interval = self
-            .estimate()?
-            .carried_to(self.seen, self.drift)
-            .interval();
-        Ok(interval.begun_earlier(self.seen.saturating_since(local)))
+        if let Reading::Corrected { .. } = self.seen.observe(local) {
+            self.disrupt(local);
+        }
+        let seen = self.seen.now();
+        let interval = self.estimate()?.carried_to(seen, self.drift).interval();
+        Ok(interval.begun_earlier(seen.saturating_since(local)))
     }
 
     /// The local instant until which to wait before `stamp` has certainly passed; `None` if it has `[Corbett12]`.
@@ -138,7 +141,7 @@ impl Clock {
             .filter(|wait| *wait <= self.validity)
             .and_then(|wait| estimate.at.checked_add(wait))
             // A clock that ran back must first come forward again.
-            .map(|until| until.max(self.seen))
+            .map(|until| until.max(self.seen.now()))
             // At the end of time it would never be over.
             .filter(|until| *until > local);
         until.map(Some).ok_or(Unknown::Expired)
@@ -169,7 +172,9 @@ impl Clock {
         } else {
             Known::Estimate(estimate)
         };
-        self.seen = self.seen.max(estimate.at);
+        // Outdated estimates do not get here, so a correction never revives one from before a
+        // disruption. It leaves nothing to undo: this estimate replaces all that was known.
+        let _: Reading = self.seen.observe(estimate.at);
         verdict
     }
 
@@ -181,7 +186,7 @@ impl Clock {
     /// made before: by their numbers they look newer than `local`. An NTP client is to begin anew with each server, because
     /// its estimates build on earlier answers.
     pub const fn disrupt(&mut self, local: Instant) {
-        self.seen = local;
+        self.seen = Latest::new(local);
         self.known = Known::Nothing {
             why: Unknown::Disrupted,
             from: local.saturating_add(Duration::from_micros(1)),
@@ -200,7 +205,7 @@ impl Clock {
     fn estimate(&self) -> Result<Estimate, Unknown> {
         match self.known {
             Known::Estimate(estimate) => {
-                if self.seen.saturating_since(estimate.at) > self.validity {
+                if self.seen.now().saturating_since(estimate.at) > self.validity {
                     return Err(Unknown::Expired);
                 }
                 Ok(estimate)
@@ -226,8 +231,8 @@ pub enum Synchronised {
     Contradicts,
 }
 
-/// Why a [`Clock`] does not know the time. The remedy is a synchronisation, preceded by
-/// [`Clock::disrupt`] if the clock was given a local time far in the future.
+/// Why a [`Clock`] does not know the time. The remedy is a synchronisation; after a local time
+/// far in the future it may take two.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -236,7 +241,7 @@ pub enum Unknown {
     NeverSynchronised,
     /// The last synchronisation is too long ago.
     Expired,
-    /// The local clock was disturbed since.
+    /// The local clock was disturbed or corrected since.
     Disrupted,
     /// The last estimate excluded what was known before.
     Contradicted,

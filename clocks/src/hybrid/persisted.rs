@@ -15,6 +15,10 @@
 //! the reserve is left. Since no time may be further ahead than `mint_ahead`, a burst or a message from a fast clock never
 //! has to wait for the medium, and cannot cause a write either: only the passing of time does.
 //!
+//! A reading far in the future stores a bound far in the future. As long as no time was given from
+//! that reading, the bound comes down again with the next write, which is due as soon as the clock
+//! is given a right reading.
+//!
 //! # Bounds
 //!
 //! 72 bytes, constant time, one write of 8 bytes in half a reserve. After a crash there is a pause, which [`Persisted`]
@@ -24,7 +28,7 @@ use core::fmt;
 use core::num::NonZeroU32;
 
 use super::{Clock, Limits, ObserveError, Run, RunError, TickError, Time};
-use crate::{Duration, WallTime};
+use crate::{Duration, Latest, WallTime};
 
 /// A [`Clock`] with a durable bound that it stays below.
 ///
@@ -49,6 +53,14 @@ use crate::{Duration, WallTime};
 /// - A process that ends on purpose stores its [last time](Persisted::last) in place of the bound.
 /// - A process that stamps rarely takes a reserve of zero, and asks [`poll_persist`](Persisted::poll_persist) before each
 ///   stamp.
+///
+/// # A wrong clock
+///
+/// A time that was given cannot be taken back, and neither can a bound that is read after a crash.
+/// If either comes from a reading far in the future, no time is given until then. The clock cannot
+/// tell such a reading from a long pause, so the caller must check each reading with a
+/// [`Watch`](super::Watch). The caller must also keep the newest bound: after storage was wiped or
+/// restored from a backup, the process needs a new [`Stamp::id`](super::Stamp::id).
 ///
 /// # Example
 ///
@@ -93,8 +105,10 @@ pub struct Persisted<const LOGICAL: u32 = 12> {
     reserve: Duration,
     /// The last time that may be given.
     durable: Time<LOGICAL>,
-    /// The bound that the driver is writing.
-    outstanding: Option<Time<LOGICAL>>,
+    /// Whether the driver has yet to report the latest write.
+    is_writing: bool,
+    /// The last time that was given since that write began, or else the last time there is.
+    minted: Time<LOGICAL>,
     start: u64,
     version: u64,
 }
@@ -127,7 +141,8 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
             clock: Clock::restore(limits, bound),
             reserve,
             durable: bound,
-            outstanding: None,
+            is_writing: false,
+            minted: Time::from_bits(u64::MAX),
             start,
             version: 0,
         }
@@ -174,13 +189,17 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
     /// Lends the bound that is to be stored. `None` if there is enough left, if a write is under way, or if `now` is beyond
     /// [`Time::HORIZON`].
     ///
-    /// Let a [`Watch`](super::Watch) check the physical clock first. After a bound of the next century the next start can only
-    /// wait for that, or [`found`](Persisted::found) a new clock under another [`Stamp::id`](super::Stamp::id).
+    /// The bound is lower than the stored one if the next write would otherwise be due more than the
+    /// reserve and [`Latest::FAR`] from `now`. It is never below a time that was given.
+    ///
+    /// Let a [`Watch`](super::Watch) check the physical clock first. After a crash with a bound of
+    /// the next century the next start can only wait for that, or [`found`](Persisted::found) a new
+    /// clock under another [`Stamp::id`](super::Stamp::id).
     #[inline]
     pub fn poll_persist(&mut self, now: WallTime) -> Option<Write<'_, LOGICAL>> {
         // Beyond the horizon nothing can be minted, and a bound from there would end all later lives.
         let is_sound = now <= Time::<LOGICAL>::HORIZON;
-        if !is_sound || now < self.poll_timeout()? {
+        if !is_sound || now < self.due(now.min(self.minted.wall()))? {
             return None;
         }
         let last = now
@@ -195,29 +214,43 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
     }
 
     /// When the next bound has to be stored, on the physical clock: [`poll_persist`](Persisted::poll_persist) has nothing
-    /// before, whatever is minted and observed. After a crash that is when times can be given again. `None` while a write is under
-    /// way, and once the bound is the last time there is.
+    /// before, unless a reading shows that the stored bound lies far in the future. A time given
+    /// from such a reading makes the write due at once. After a crash the timeout is when times can
+    /// be given again. `None` while a write is in flight, and once the bound is the last time there is.
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<WallTime> {
-        if self.outstanding.is_some() {
+        self.due(self.minted.wall())
+    }
+
+    /// When the next write is due. `reading` is newer than the latest write and at most the horizon.
+    #[inline]
+    const fn due(&self, reading: WallTime) -> Option<WallTime> {
+        if self.is_writing {
             return None;
         }
         let Some(beyond) = self.durable.bits().checked_add(1) else {
             return None;
         };
-        let half = Duration::from_micros(self.reserve.as_micros() / 2);
-        let mint_ahead = self.clock.mint_ahead();
-        let left_at = Time::<LOGICAL>::from_bits(beyond).wall();
-        let due = left_at.saturating_sub(mint_ahead).saturating_sub(half);
-        // A bound that is renewed before would only make the pause after the next crash longer.
-        let next = Time::<LOGICAL>::from_bits(self.clock.last().bits().saturating_add(1));
-        let able = next.wall().saturating_sub(mint_ahead);
-        Some(if due.as_micros() < able.as_micros() {
-            able
+        // Both count without `mint_ahead`. The last time is below `beyond`, so it does not wrap.
+        let (reserve, mint_ahead) = (
+            self.reserve.as_micros(),
+            self.clock.mint_ahead().as_micros(),
+        );
+        let renew_at = (beyond >> LOGICAL).saturating_sub(reserve / 2);
+        let next = self.clock.last().bits().wrapping_add(1) >> LOGICAL;
+        // The horizon has at most 63 bits and `mint_ahead` 48, so this does not wrap either.
+        let near = reading.as_micros().wrapping_add(mint_ahead);
+        let near = near.wrapping_add(Latest::FAR.as_micros());
+        let is_far = renew_at > near && renew_at.wrapping_sub(near) > reserve;
+        // Before `next` no time can be given. A bound from then would only make the pause after the
+        // next crash longer, or lie below a time that was given.
+        let due = if is_far || renew_at < next {
+            next
         } else {
-            due
-        })
+            renew_at
+        };
+        Some(WallTime::from_micros(due.saturating_sub(mint_ahead)))
     }
 
     /// The bound of this ticket is on the medium and survives a crash. A second report changes nothing.
@@ -236,7 +269,8 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         }
     }
 
-    /// The bound of this ticket may or may not be on the medium. It is offered again. A second report changes nothing.
+    /// The bound of this ticket may or may not be on the medium. It is offered again, or if it
+    /// was to lower the stored bound, replaced within half a reserve. A second report changes nothing.
     ///
     /// # Errors
     ///
@@ -246,6 +280,17 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
             Ok(_) => Ok(()),
             Err(error) => Err(error),
         }
+    }
+
+    /// The ticket of the last write was dropped, for example with a future that was cancelled. The
+    /// write counts as [failed](Persisted::handle_persist_failed). If no write is outstanding nothing
+    /// changes, and if the ticket turns up after all, handing it back changes nothing.
+    ///
+    /// First make sure that the dropped write can no longer reach storage, where it would replace a
+    /// later bound.
+    #[inline]
+    pub const fn handle_persist_abandoned(&mut self) {
+        self.is_writing = false;
     }
 
     /// The last time that this clock gave or, after a restart, could have given before.
@@ -263,10 +308,11 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         if ticket.start != self.start || ticket.version > self.version {
             return Err(ForeignTicket);
         }
-        if ticket.version < self.version {
+        if ticket.version < self.version || !self.is_writing {
             return Ok(None);
         }
-        Ok(self.outstanding.take())
+        self.is_writing = false;
+        Ok(Some(Time::from_bits(ticket.bound)))
     }
 
     /// Lets a copy of the clock do something, and keeps it if what it gave is below the bound.
@@ -280,6 +326,7 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         if clock.last() > self.durable {
             return Err(Refused::NotDurable);
         }
+        self.minted = clock.last();
         self.clock = clock;
         Ok(minted)
     }
@@ -288,6 +335,7 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
 /// A bound to be stored. Dropping it without taking the ticket changes nothing: it is offered again.
 ///
 /// Store it so that a torn write is not taken for a sound one, and that no older bound ever replaces it.
+/// A newer bound may be lower; storage that keeps the largest one is safe, but keeps a wrong one too.
 #[derive(Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "store it, then call into_ticket"]
@@ -307,10 +355,16 @@ impl<const LOGICAL: u32> Write<'_, LOGICAL> {
     /// Says that the driver has the bound and will report how the write ended.
     pub const fn into_ticket(self) -> Ticket {
         self.clock.version = self.clock.version.wrapping_add(1);
-        self.clock.outstanding = Some(self.bound);
+        self.clock.is_writing = true;
+        self.clock.minted = Time::from_bits(u64::MAX);
+        // A lower bound may be in storage from now on, whether or not the write is reported.
+        if self.bound.bits() < self.clock.durable.bits() {
+            self.clock.durable = self.bound;
+        }
         Ticket {
             start: self.clock.start,
             version: self.clock.version,
+            bound: self.bound.bits(),
         }
     }
 }
@@ -319,7 +373,7 @@ impl<const LOGICAL: u32> Write<'_, LOGICAL> {
 /// second use changes nothing. It cannot be made by hand:
 ///
 /// ```compile_fail,E0451
-/// let ticket = clocks::hybrid::Ticket { start: 1, version: 1 };
+/// let ticket = clocks::hybrid::Ticket { start: 1, version: 1, bound: 1 };
 /// ```
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -327,6 +381,7 @@ impl<const LOGICAL: u32> Write<'_, LOGICAL> {
 pub struct Ticket {
     start: u64,
     version: u64,
+    bound: u64,
 }
 
 /// The ticket belongs to another clock or an earlier life of this one: a mistake of the driver. Nothing changed.

@@ -2,13 +2,13 @@
 
 use core::fmt;
 
-use crate::{Duration, Instant, WallTime};
+use crate::{Duration, Instant, Latest, WallTime};
 
 /// Detects clock jumps by comparing the wall clock with a monotonic clock.
 ///
 /// All limits of a [`Clock`](super::Clock) are measured against its own physical clock. If that one leaps into the next
 /// year, the clock mints stamps of the next year without a word, and only the others notice. So ask before minting, and
-/// before writing the bound of a [`Persisted`](super::Persisted) clock, which cannot be taken back.
+/// before writing the bound of a [`Persisted`](super::Persisted) clock, which a crash makes final.
 ///
 /// The instants must go on while the machine sleeps, or every sleep looks like a leap ahead. That the physical clock was
 /// wrong from the start cannot be seen here: where it may be, wait until somebody has set it.
@@ -69,14 +69,19 @@ impl Watch {
         if back > self.tolerance {
             return Err(Jump::Back(back));
         }
-        self.trust(now, wall);
+        (self.now, self.wall) = (self.now.max(now), wall);
         Ok(())
     }
 
     /// Believes the physical clock as it is now: somebody who knows the time has set it.
+    ///
+    /// A `now` that is more than [`Latest::FAR`] below the last one seen is believed too, because
+    /// then the monotonic clock was wrong or has started again.
     #[inline]
     pub fn trust(&mut self, now: Instant, wall: WallTime) {
-        self.now = self.now.max(now);
+        if now > self.now || self.now.saturating_since(now) > Latest::FAR {
+            self.now = now;
+        }
         self.wall = wall;
     }
 }

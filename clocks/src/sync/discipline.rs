@@ -32,7 +32,7 @@
 
 use core::cmp::Ordering;
 
-use crate::{Duration, Estimate, Instant, Offset, WallTime};
+use crate::{Duration, Estimate, Instant, Latest, Offset, Reading, WallTime};
 
 /// A little less than a quarter of the speed of time, as a [`Rate`]: the most that either may be, so that the display
 /// still runs when both act against it.
@@ -119,7 +119,9 @@ pub struct Discipline {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Running {
     /// The latest local instant anybody showed.
-    local: Instant,
+    local: Latest,
+    /// The local clock was corrected: a display that is ahead stands still instead of running slow.
+    waits: bool,
     /// When the first estimate held, and when the last one did.
     started: Instant,
     estimated: Instant,
@@ -169,7 +171,8 @@ impl Discipline {
         let Some(running) = &mut self.running else {
             let start = position(estimate.offset.wall(estimate.at));
             self.running = Some(Running {
-                local: estimate.at,
+                local: Latest::new(estimate.at),
+                waits: false,
                 started: estimate.at,
                 estimated: estimate.at,
                 model: start,
@@ -182,10 +185,11 @@ impl Discipline {
         if estimate.at <= running.estimated {
             return Steered::Outdated;
         }
-        running.run_to(estimate.at, self.slew);
+        // An estimate may be old, so its instant says nothing about a correction of the clock.
+        running.run_to(estimate.at.max(running.local.now()), self.slew);
         let step_min = length(self.step_min);
         // The estimate is a little old, and only the later of the two moments can still be changed.
-        let lag = running.local.saturating_since(estimate.at);
+        let lag = running.local.now().saturating_since(estimate.at);
         let found = position(estimate.offset.wall(estimate.at));
         let found = advance(found, lag, running.rate());
 
@@ -200,6 +204,7 @@ impl Discipline {
             running.learn(found, elapsed, self.time_constant, self.drift_max);
         }
         running.estimated = estimate.at;
+        running.waits &= running.shown > running.model;
 
         let behind = running.model.saturating_sub(running.shown);
         if behind <= step_min {
@@ -213,8 +218,11 @@ impl Discipline {
     /// The time to show when the local clock shows `local`: never less than what was shown before, whatever `local` is.
     /// `None` before the first estimate.
     ///
-    /// If the local clock runs back the display stands still until it has come forward again. So do not show it a
-    /// `local` from the far future.
+    /// If the local clock runs back the display stands still until it has come forward again, or
+    /// until [`Latest`] finds that it was corrected. Then the display runs on, and estimates count
+    /// again. A time that was shown cannot be taken back: after a `local` far in the future the
+    /// display waits until the truth has caught up. [`remaining`](Self::remaining) says how long
+    /// after the next estimate, and a caller that prefers a jump back starts a new `Discipline`.
     #[inline]
     pub fn now(&mut self, local: Instant) -> Option<WallTime> {
         let running = self.running.as_mut()?;
@@ -259,17 +267,21 @@ impl Running {
     /// In how many steps makes no difference, because nothing is rounded.
     #[inline]
     fn run_to(&mut self, local: Instant, slew: Rate) {
-        let elapsed = local.saturating_since(self.local);
+        let elapsed = local.saturating_since(self.local.now());
+        if let Reading::Corrected { .. } = self.local.observe(local) {
+            (self.started, self.estimated) = (local, local);
+            (self.waits, self.difference) = (true, None);
+        }
         let rate = self.rate();
         let model = advance(self.model, elapsed, rate);
         // It ends where the two meet. Both sides of the comparison only grow with time, so what is shown does too.
         self.shown = match self.shown.cmp(&self.model) {
             Ordering::Equal => model,
             Ordering::Less => advance(self.shown, elapsed, rate + slew).min(model),
+            Ordering::Greater if self.waits => self.shown.max(model),
             Ordering::Greater => advance(self.shown, elapsed, rate - slew).max(model),
         };
         self.model = model;
-        self.local = self.local.max(local);
     }
 
     /// Corrects the model by a part of its difference to what was found, and its frequency by another.

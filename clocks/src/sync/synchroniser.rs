@@ -23,7 +23,7 @@
 //!
 //! # Bounds
 //!
-//! At most 32 servers; 1,512 bytes for four (a test says so) and 326 for each further one. A call that brings no news is
+//! At most 32 servers; 1,520 bytes for four (a test says so) and 326 for each further one. A call that brings no news is
 //! one comparison; a sample or a due question costs one selection, at most n³ steps for n servers and 64 for each
 //! filter.
 //!
@@ -44,7 +44,7 @@ use core::array;
 
 use crate::sync::ntp::{Assumptions, Kiss, Measure, Nonces, Packet, Refusal};
 use crate::sync::select::{Source, Standing, select};
-use crate::{Canonical, Duration, Estimate, Instant, TimerKey, TimerTable};
+use crate::{Canonical, Duration, Estimate, Instant, Latest, Reading, TimerKey, TimerTable};
 
 pub use event::Event;
 use event::News;
@@ -140,7 +140,8 @@ impl core::error::Error for NoSuchServer {}
 ///   [`poll_event`](Self::poll_event); and until it is met [`poll_timeout`](Self::poll_timeout).
 /// - *Questions*: [`estimate`](Self::estimate), [`status`](Self::status).
 ///
-/// A `now` before the latest one counts as the latest.
+/// A `now` before the latest one counts as the latest. When [`Latest`] finds that the local clock
+/// was corrected, as after a reading far in the future, the client starts again with every server.
 ///
 /// ```
 /// use clocks::sync::ntp::{Header, Leap, Packet, Timestamp};
@@ -187,8 +188,8 @@ pub struct Synchroniser<const SERVERS: usize> {
     /// switched on together do not ask together for ever. One number for all servers, and always the same, so that
     /// they are asked at the same times: answers of unlike age are compared with the clock's drift on top.
     stretch: u64,
-    /// The latest time seen.
-    now: Instant,
+    /// The latest time at which something happened.
+    latest: Latest,
     servers: [Option<Server>; SERVERS],
     standings: [Standing; SERVERS],
     timers: TimerTable<Question<SERVERS>, SERVERS>,
@@ -209,7 +210,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
             config,
             stretch: nonces.draw().to_bits() % 64,
             nonces,
-            now: Instant::ZERO,
+            latest: Latest::default(),
             servers: array::from_fn(|_| None),
             standings: [Standing::Silent; SERVERS],
             timers: TimerTable::new(),
@@ -249,11 +250,11 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
 
     /// Notes which questions are due. Early and late calls do no harm.
     pub fn handle_timeout(&mut self, now: Instant) {
-        let now = now.max(self.now);
+        let now = self.check_clock(now);
         if self.timers.next().is_none_or(|next| now < next) {
             return;
         }
-        self.now = now;
+        self.move_on(now);
         while let Some(Question(index)) = self.timers.pop_expired(now) {
             let Some(Some(server)) = self.servers.get_mut(index) else {
                 continue;
@@ -280,17 +281,17 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         server: usize,
         datagram: &[u8],
     ) -> Result<(), Refusal> {
-        let now = now.max(self.now);
+        let (reading, now) = (now, now.max(self.latest.now()));
         let (packet, _) = Packet::take(datagram).map_err(|_| Refusal::TooShort)?;
         let Some(Some(slot)) = self.servers.get_mut(server) else {
             return Err(Refusal::Bogus);
         };
-        match slot.judge(now, &packet, &self.config.assumptions) {
+        match slot.judge(reading, now, &packet, &self.config.assumptions) {
             Ok(sample) => {
                 if let Some(wait) = slot.on_sample(now, sample, &self.config) {
                     self.set_timer(server, now, wait);
                 }
-                self.now = now;
+                self.move_on(now);
                 self.news.reachable(server);
                 self.reselect(now);
             }
@@ -312,6 +313,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
 
     /// The next question to send, with `now` read just before. One that gets lost is followed by the next one in time.
     pub fn poll_transmit(&mut self, now: Instant) -> Option<Transmit> {
+        self.check_clock(now);
         while self.due != 0 {
             let server = usize::try_from(self.due.trailing_zeros()).unwrap_or(0);
             self.due &= self.due - 1;
@@ -328,7 +330,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     }
 
     /// The estimate, whenever it is news: more exact than the one polled last has become since, or contradicting it. Each
-    /// one holds later than the one before.
+    /// one holds later than the one before, unless the local clock was corrected in between.
     ///
     /// The next one is news whatever its error if nothing is left to compare it with: after the servers were
     /// [started](Self::start) anew, and after a contradiction, which says that one of the two was wrong. A
@@ -361,7 +363,8 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     #[inline]
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.timers.next()
+        let recheck = self.latest.poll_timeout();
+        self.timers.next().into_iter().chain(recheck).min()
     }
 
     /// The latest estimate, `None` while no majority of the servers that are asked is known to agree, or only with an
@@ -378,7 +381,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         let slot = self.servers.get(server)?.as_ref()?;
         Some(Status {
             standing: *self.standings.get(server)?,
-            measure: slot.measure(self.now, self.config.assumptions.drift),
+            measure: slot.measure(self.latest.now(), self.config.assumptions.drift),
             interval: slot.interval(),
         })
     }
@@ -396,8 +399,32 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     }
 
     fn advance(&mut self, now: Instant) -> Instant {
-        self.now = self.now.max(now);
-        self.now
+        let now = self.check_clock(now);
+        self.move_on(now);
+        now
+    }
+
+    fn move_on(&mut self, now: Instant) {
+        if now > self.latest.now() {
+            self.latest = Latest::new(now);
+        }
+    }
+
+    /// Returns the time that a reading counts as, and starts again if the clock was corrected. It
+    /// does not move the latest time forward, so that an early call changes nothing.
+    fn check_clock(&mut self, now: Instant) -> Instant {
+        let before = self.latest.now();
+        if let Reading::Corrected { .. } = self.latest.observe(now.min(before)) {
+            for (index, server) in self.servers.iter_mut().enumerate() {
+                if let Some(server) = server {
+                    server.restart(&self.config);
+                    self.timers.set(Question(index), now);
+                }
+            }
+            (self.due, self.polled) = (0, None);
+            self.reselect(now);
+        }
+        now.max(self.latest.now())
     }
 
     /// At the end of all time there is no next question.
@@ -409,7 +436,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     }
 
     fn on_kiss(&mut self, now: Instant, server: usize, kiss: Kiss) {
-        self.now = now;
+        self.move_on(now);
         if let Kiss::Deny | Kiss::Restrict = kiss {
             self.stop(now, server);
         } else if let Some(Some(slot)) = self.servers.get_mut(server)

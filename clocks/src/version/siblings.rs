@@ -205,6 +205,7 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
     /// Takes over what another replica has: its new values, and what it knows to be replaced.
     ///
     /// The order does not matter, nor do repeats, so that replicas that have heard of the same changes have equal sets.
+    /// That holds only while no dot is used twice; [`sync_checked`](Siblings::sync_checked) looks for signs of that.
     ///
     /// # Errors
     ///
@@ -255,8 +256,13 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
     }
 
     fn is_current(&self, dot: Dot<I>) -> bool {
+        self.value(dot).is_some()
+    }
+
+    /// The current value with this dot.
+    pub(super) fn value(&self, dot: Dot<I>) -> Option<&V> {
         let found = self.values.binary_search_by(|(own, _)| own.cmp(&dot));
-        found.is_ok()
+        self.values.get(found.ok()?).map(|(_, value)| value)
     }
 
     fn has_replaced_some(&self, other: &Self) -> bool {

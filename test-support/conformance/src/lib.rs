@@ -72,6 +72,7 @@ assert_all! { [Format + Serialize + DeserializeOwned]
     clocks::version::Incarnation<u8>,
     clocks::version::Knowledge<u8, 3>,
     clocks::version::Siblings<u8, u32, 3, 8>,
+    clocks::version::SyncError<u8>,
     clocks::version::VersionVector<u8, 3>,
     hashring::Maglev<u8, [u8; 8]>,
     hashring::Partitions<u8, [u8; 8], hashring::basis::History>,

@@ -206,7 +206,7 @@ pub enum Refusal {
     /// The server does not know the time. Ask again later, or another one.
     Unsynchronised,
     /// The server claims to have held the question for longer than the exchange took, or to have answered before it
-    /// was asked: its clock was set meanwhile, or is broken.
+    /// was asked: its clock or the local one was set meanwhile, or is broken.
     Impossible,
     /// Right perhaps, but with an error above [`Assumptions::error_max`]: too far away, or too far from its reference.
     TooInexact,

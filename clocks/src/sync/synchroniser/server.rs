@@ -55,6 +55,13 @@ impl Server {
         }
     }
 
+    /// Forgets every answer and the question in flight, but not a request to be asked less often.
+    pub(super) fn restart(&mut self, config: &Config) {
+        let interval_min = self.interval_min;
+        *self = Self::new(config);
+        (self.interval, self.interval_min) = (interval_min, interval_min);
+    }
+
     pub(super) fn interval(&self) -> Duration {
         self.interval
     }
@@ -96,15 +103,22 @@ impl Server {
         self.exchange.insert(Exchange::new(now, mark)).question()
     }
 
-    /// Changes nothing.
+    /// Validates an answer that was read at `reading` and counts as of `now`. Changes nothing.
     pub(super) fn judge(
         &self,
+        reading: Instant,
         now: Instant,
         answer: &Packet,
         assumptions: &Assumptions,
     ) -> Result<Sample, Refusal> {
         let exchange = self.exchange.as_ref().ok_or(Refusal::Bogus)?;
-        exchange.judge(now, answer, assumptions)
+        let sample = exchange.judge(now, answer, assumptions)?;
+        // If the question was stamped with a reading from the future, `now` is that same reading,
+        // and the exchange seems to have taken no time at all.
+        if reading < now {
+            exchange.judge(reading, answer, assumptions)?;
+        }
+        Ok(sample)
     }
 
     /// Returns when the next question is due, if that changes.

@@ -1,7 +1,7 @@
 //! `Clock`: the truth is in the interval, and commit wait orders what never exchanged a message.
 
 use clocks::bounded::{Clock, Drift, Interval, Synchronised, Unknown};
-use clocks::{Duration, Estimate, Instant, Offset, WallTime};
+use clocks::{Duration, Estimate, Instant, Latest, Offset, Reading, WallTime};
 use proptest::prelude::*;
 
 use super::truth::World;
@@ -140,6 +140,41 @@ fn older_estimate_changes_nothing() {
     assert_eq!(clock, before);
 }
 
+const DAY: u64 = 86_400_000_000;
+
+#[test]
+fn reading_far_ahead_is_over_after_two_estimates() {
+    let mut clock = synchronised();
+    assert_eq!(clock.now(at(DAY)), Err(Unknown::Expired));
+    for local in [2_000_000, 3_000_000] {
+        let verdict = clock.synchronise(estimate(local, 500, 10));
+        assert_eq!(verdict, Synchronised::Agrees);
+    }
+    let truth = Interval::around(WallTime::from_micros(3_000_500), Duration::from_micros(10));
+    assert_eq!(clock.now(at(3_000_000)), Ok(truth));
+}
+
+#[test]
+fn local_clock_that_was_set_back_is_a_disruption() {
+    let mut clock = synchronised();
+    clock.synchronise(estimate(500_000_000, 500, 10));
+    assert!(clock.now(at(1)).is_ok(), "one reading may be the wrong one");
+    assert_eq!(clock.now(at(2)), Err(Unknown::Disrupted));
+    let verdict = clock.synchronise(estimate(3, 500_000_500, 10));
+    assert_eq!(verdict, Synchronised::First);
+    assert_eq!(clock.now(at(3)).unwrap().width().as_micros(), 20);
+}
+
+#[test]
+fn estimates_from_before_a_disruption_are_no_correction_of_the_clock() {
+    let mut clock = synchronised();
+    clock.disrupt(at(500_000_000));
+    for local in [2_000_000, 3_000_000, 4_000_000] {
+        let verdict = clock.synchronise(estimate(local, 500, 10));
+        assert_eq!(verdict, Synchronised::Outdated);
+    }
+}
+
 #[test]
 fn commit_wait_beyond_the_validity_is_unknown() {
     let mut clock = synchronised();
@@ -259,8 +294,14 @@ proptest! {
     fn backward_now_only_widens(readings in prop::collection::vec(0..900_000_000_u64, 1..20)) {
         let mut clock = synchronised();
         let mut latest = at(1_000_000);
+        let mut rule = Latest::new(latest);
         for reading in readings {
             let reading = at(reading);
+            if let Reading::Corrected { .. } = rule.observe(reading) {
+                prop_assert_eq!(clock.now(reading), Err(Unknown::Disrupted));
+                break;
+            }
+            // `commit_wait` below passes the same reading again, which is no second one.
             latest = latest.max(reading);
             let interval = clock.now(reading).unwrap();
             // It may be the earlier reading that was wrong, or this one.

@@ -10,16 +10,22 @@ use proptest::prelude::*;
 
 use super::{at, limits};
 
+const DAY: u64 = 86_400_000_000;
+
 /// What the driver, the medium or the power can do next. Numbers are what the physical clock shows, which may be anything.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Tick(u64),
     Observe(u64, Time<1>),
     Take(u64),
+    /// The same where a write may be offered before its timeout, to lower the bound.
+    TakeAny(u64),
     /// The bound reaches the medium; nobody was told yet.
     Land,
     Report,
     Fail,
+    /// The ticket is dropped.
+    Abandon,
     Crash,
     /// The process ends on purpose, and stores the last time that it gave in place of the bound.
     End,
@@ -61,6 +67,12 @@ impl World {
                 });
             }
             Step::Take(now) => self.take(now),
+            Step::TakeAny(now) => {
+                if let Some(write) = self.clock.poll_persist(at(now)) {
+                    let bound = write.bound();
+                    self.writing = Some((write.into_ticket(), bound));
+                }
+            }
             Step::Land => {
                 if let Some((_, bound)) = &self.writing {
                     self.medium = *bound;
@@ -78,6 +90,11 @@ impl World {
                     self.clock.handle_persist_failed(ticket).unwrap();
                     self.has_landed = false;
                 }
+            }
+            Step::Abandon => {
+                self.clock.handle_persist_abandoned();
+                self.writing = None;
+                self.has_landed = false;
             }
             Step::Crash => {
                 self.clock = Persisted::restore(self.limits, self.reserve, 0, self.medium);
@@ -159,6 +176,20 @@ fn persist_before_promise() {
             Step::Observe(now, Time::from_bits(2 * now + 3)),
         ]);
     }
+    explore(&steps);
+}
+
+/// The same with readings so far apart that the bound comes down.
+#[test]
+fn lowered_bound_covers_every_time_that_was_given() {
+    let mut steps = vec![Step::Land, Step::Report, Step::Abandon, Step::Crash];
+    for now in [0, 2, 6, DAY] {
+        steps.extend([Step::Tick(now), Step::TakeAny(now)]);
+    }
+    explore(&steps);
+}
+
+fn explore(steps: &[Step]) {
     let mut worlds: Vec<_> = [0, 1, 2, 3]
         .map(|reserve| World::new(limits(1, 1), reserve))
         .into();
@@ -167,7 +198,7 @@ fn persist_before_promise() {
     for _ in 0..12 {
         let mut next = Vec::new();
         for world in worlds {
-            for &step in &steps {
+            for &step in steps {
                 let mut after = world.clone();
                 after.step(step);
                 given += u32::from(after.given > world.given);
@@ -190,6 +221,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         4 => Just(Step::Land),
         4 => Just(Step::Report),
         1 => Just(Step::Fail),
+        1 => Just(Step::Abandon),
         1 => Just(Step::Crash),
         1 => Just(Step::End),
     ];
@@ -367,4 +399,54 @@ fn horizon_ends_the_writes() {
     assert_eq!(clock.poll_timeout(), None);
     assert!(clock.poll_persist(at(end)).is_none());
     assert!(clock.tick(at(end)).is_ok());
+}
+
+/// A clock that has given a time, and has then stored a bound from a reading a day ahead.
+fn misled() -> Persisted {
+    let mut clock = Persisted::found(limits(50, 50), Duration::from_micros(100), 1);
+    store(&mut clock, 1_000);
+    clock.tick(at(1_000)).unwrap();
+    store(&mut clock, DAY);
+    clock
+}
+
+#[test]
+fn bound_from_a_reading_far_ahead_comes_down_again() {
+    let bound = store(&mut misled(), 2_000);
+    assert_eq!(bound.wall(), at(2_151));
+    let mut clock = Persisted::restore(limits(50, 50), Duration::from_micros(100), 2, bound);
+    store(&mut clock, 2_101);
+    assert!(clock.tick(at(2_101)).is_ok());
+}
+
+#[test]
+fn time_from_a_right_reading_makes_the_lower_bound_due() {
+    let mut clock = misled();
+    assert!(clock.poll_timeout() > Some(at(DAY)));
+    clock.tick(at(2_000)).unwrap();
+    assert_eq!(clock.poll_timeout(), Some(at(1_950)));
+    store(&mut clock, 2_000);
+    assert_eq!(clock.poll_timeout(), Some(at(2_051)));
+}
+
+#[test]
+fn bound_stays_above_a_time_from_a_reading_far_ahead() {
+    let mut clock = misled();
+    clock.tick(at(DAY)).unwrap();
+    assert!(clock.poll_persist(at(2_000)).is_none());
+}
+
+#[test]
+fn dropped_ticket_does_not_end_the_writes() {
+    let mut clock = Persisted::found(limits(50, 50), Duration::from_micros(100), 1);
+    let lost = clock.poll_persist(at(1_000)).unwrap().into_ticket();
+    assert!(clock.poll_persist(at(1_000)).is_none());
+    clock.handle_persist_abandoned();
+    clock.handle_persisted(lost).unwrap();
+    assert_eq!(clock.tick(at(1_000)), Err(Refused::NotDurable));
+    store(&mut clock, 1_000);
+    assert!(clock.tick(at(1_000)).is_ok());
+    let before = clock.clone();
+    clock.handle_persist_abandoned();
+    assert_eq!(clock, before);
 }

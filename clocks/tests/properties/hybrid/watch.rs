@@ -80,3 +80,11 @@ fn slow_drift_is_no_jump() {
         );
     }
 }
+
+#[test]
+fn trust_accepts_a_monotonic_clock_that_started_again() {
+    let mut watch = Watch::new(by(1), since_start(86_400_000_000), at(1_000));
+    assert!(watch.check(since_start(100), at(1_100)).is_err());
+    watch.trust(since_start(100), at(1_100));
+    assert_eq!(watch.check(since_start(200), at(1_200)), Ok(()));
+}

@@ -3,7 +3,7 @@
 use clocks::bounded::Drift;
 use clocks::sync::discipline::{Config, Discipline, Steered};
 use clocks::sync::{Path, cristian::Exchange};
-use clocks::{Duration, Estimate, Instant, Offset, WallTime};
+use clocks::{Duration, Estimate, Instant, Latest, Offset, WallTime};
 use proptest::prelude::*;
 
 use crate::bounded::truth::World;
@@ -310,9 +310,11 @@ proptest! {
         let mut now = 0;
         for offset in offsets {
             let before = rarely.now(at(now)).unwrap();
-            // In any order: a local clock that runs back stands still.
-            for reading in &readings {
-                often.now(at(now + reading));
+            // In any order: a local clock that runs back too little to be corrected stands still.
+            let mut latest = 0_u64;
+            for &reading in &readings {
+                latest = latest.max(reading);
+                often.now(at(now + reading.max(latest.saturating_sub(Latest::FAR.as_micros()))));
             }
             now += 16_000_000;
             let after = rarely.now(at(now)).unwrap();
@@ -326,4 +328,36 @@ proptest! {
         }
         prop_assert_eq!(often, rarely);
     }
+}
+
+const SECOND: u64 = 1_000_000;
+
+#[test]
+fn display_runs_on_after_the_local_clock_was_set_back() {
+    let mut discipline = Discipline::new(Config::default());
+    discipline.steer(estimate(24 * HOUR, 0));
+    let mut shown = |local| discipline.now(at(local)).unwrap().as_micros() - 24 * HOUR;
+    assert_eq!([0, SECOND, 2 * SECOND].map(&mut shown), [0, 0, SECOND]);
+    let steered = discipline.steer(estimate(3 * SECOND, 24 * HOUR as i64));
+    assert_eq!(steered, Steered::Stepped(Duration::from_secs(1)));
+    // From here on it slews again, and does not stand still for an estimate that is behind.
+    discipline.steer(estimate(4 * SECOND, 24 * HOUR as i64 - 10_000));
+    let before = discipline.now(at(4 * SECOND)).unwrap();
+    assert!(discipline.now(at(4 * SECOND + 1_000)).unwrap() > before);
+}
+
+/// Slewing would take five years to lose the day.
+#[test]
+fn display_that_was_read_far_ahead_waits_for_the_truth_and_says_so() {
+    let mut discipline = Discipline::new(Config::default());
+    discipline.steer(estimate(0, 0));
+    for local in [24 * HOUR, SECOND, 2 * SECOND] {
+        assert_eq!(discipline.now(at(local)).unwrap().as_micros(), 24 * HOUR);
+    }
+    discipline.steer(estimate(3 * SECOND, 0));
+    let ahead = (24 * HOUR - 2 * SECOND) as i64;
+    assert_eq!(discipline.remaining(), Offset::from_micros(-ahead));
+    let mut shown = |local| discipline.now(at(local)).unwrap().as_micros();
+    assert_eq!(shown(12 * HOUR), 24 * HOUR + SECOND);
+    assert_eq!(shown(25 * HOUR), 25 * HOUR);
 }

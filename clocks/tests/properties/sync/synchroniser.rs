@@ -12,6 +12,7 @@ use network::{Faults, Network, START, Server};
 mod anew;
 mod laws;
 mod network;
+mod wrong_clock;
 
 const MILLI: u64 = 1_000_000;
 

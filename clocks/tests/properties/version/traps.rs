@@ -2,7 +2,7 @@
 
 use clocks::Causality;
 use clocks::version::{
-    EventError, Full, Incarnation, Knowledge, RetireError, Siblings, VersionVector,
+    EventError, Full, Incarnation, Knowledge, RetireError, Siblings, SyncError, VersionVector,
 };
 
 use super::dot;
@@ -149,4 +149,36 @@ fn made_up_context_takes_all_places() {
     set.discard(&made_up).unwrap();
     let refused = set.event(&Vector::new(), 0, 1);
     assert_eq!(refused, Err(EventError::NoPlace(1)));
+}
+
+/// Replica 1 as its backup has it, and a peer that has heard of one more write.
+fn backup_and_peer() -> (Set, Set) {
+    let mut backup = Set::new();
+    backup.event(&Vector::new(), 1, 10).unwrap();
+    let mut peer = backup.clone();
+    peer.event(backup.context(), 1, 20).unwrap();
+    (backup, peer)
+}
+
+#[test]
+fn dot_that_a_restored_replica_uses_again_is_reported_on_both_sides() {
+    let (mut restored, mut peer) = backup_and_peer();
+    restored.event(&restored.context().clone(), 1, 30).unwrap();
+    let before = (restored.clone(), peer.clone());
+    let reused = Err(SyncError::DotReused(dot(1, 2)));
+    assert_eq!(restored.sync_checked(1, &peer), reused);
+    assert_eq!(peer.sync_checked(2, &restored), reused);
+    assert_eq!((restored, peer), before);
+}
+
+#[test]
+fn restored_replica_learns_that_it_has_lost_changes() {
+    let (backup, mut peer) = backup_and_peer();
+    let mut restored = backup.clone();
+    assert_eq!(restored.sync_checked(1, &peer), Err(SyncError::RolledBack));
+    assert_eq!(restored, backup);
+    // To the peer it merely lags, and under a new id it catches up.
+    assert_eq!(peer.sync_checked(2, &restored), Ok(()));
+    assert_eq!(restored.sync_checked(3, &peer), Ok(()));
+    assert_eq!(restored, peer);
 }

@@ -187,8 +187,8 @@ fn bounded_work() {
 
 #[test]
 fn sizes_are_as_documented() {
-    assert_eq!(size_of::<Synchroniser<4>>(), 1_512);
-    assert_eq!(size_of::<Synchroniser<8>>(), 1_512 + 4 * 326);
+    assert_eq!(size_of::<Synchroniser<4>>(), 1_520);
+    assert_eq!(size_of::<Synchroniser<8>>(), 1_520 + 4 * 326);
 }
 
 /// A client that has asked server 0, and the answer.

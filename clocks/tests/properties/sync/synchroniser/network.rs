@@ -109,6 +109,11 @@ impl Network {
         Instant::from_micros((self.local / 1_000_000_000_000) as u64)
     }
 
+    /// Sets the local clock back, as when its counter starts again.
+    pub(super) fn set_back(&mut self, secs: u64) {
+        self.local -= u128::from(secs) * 1_000_000_000_000_000_000;
+    }
+
     /// Lets the machine work for so many seconds of true time, and judges every estimate.
     pub(super) fn run(&mut self, secs: u64) {
         let end = self.wall + secs * 1_000_000_000;

@@ -1,0 +1,86 @@
+//! Synchronisation that notices a replica which has lost its state or shares its id.
+//!
+//! A replica that was wiped or restored from a backup counts changes that it has counted before. Two
+//! values then have one dot, and [`Siblings::sync`] takes them for the same. The replica cannot know
+//! that by itself, but a peer's set may show it.
+
+use core::fmt;
+
+use super::{Dot, Full, Siblings};
+
+impl<I: Copy + Ord, V: Clone + PartialEq, const N: usize, const S: usize> Siblings<I, V, N, S> {
+    /// As [`sync`](Siblings::sync) for replica `id`, which owns this set, but refuses if the two sets
+    /// show that a dot was or would be used twice.
+    ///
+    /// This is a safety net, and a replica that has lost state must still take a new
+    /// [`Incarnation`](super::Incarnation): a reused dot leaves no trace once one of its values is
+    /// replaced and the replica has counted as far as before.
+    ///
+    /// ```
+    /// use clocks::version::{Siblings, SyncError, VersionVector};
+    ///
+    /// let mut peer = Siblings::<u8, &str, 3, 6>::new();
+    /// let dot = peer.event(&VersionVector::new(), 1, "tea")?;
+    ///
+    /// // Replica 1 loses its disk and takes another write.
+    /// let mut wiped = Siblings::<u8, &str, 3, 6>::new();
+    /// wiped.event(&VersionVector::new(), 1, "milk")?;
+    /// assert_eq!(wiped.sync_checked(1, &peer), Err(SyncError::DotReused(dot)));
+    ///
+    /// // Under a new id it replaces both values.
+    /// let mut both = wiped.context().clone();
+    /// both.merge(peer.context())?;
+    /// wiped.event(&both, 11, "milk, tea")?;
+    /// peer.sync_checked(2, &wiped)?;
+    /// assert_eq!(peer, wiped);
+    /// # Ok::<(), Box<dyn core::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`SyncError`]; nothing changed.
+    pub fn sync_checked(&mut self, id: I, other: &Self) -> Result<(), SyncError<I>> {
+        for (dot, value) in self.iter() {
+            if other.value(dot).is_some_and(|theirs| theirs != value) {
+                return Err(SyncError::DotReused(dot));
+            }
+        }
+        if other.context().get(id) > self.context().get(id) {
+            return Err(SyncError::RolledBack);
+        }
+        self.sync(other).map_err(|Full| SyncError::Full)
+    }
+}
+
+/// Why [`Siblings::sync_checked`] refused. Nothing changed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[non_exhaustive]
+pub enum SyncError<I> {
+    /// The two sets know more than `N` replicas between them; see [`Siblings::sync`].
+    Full,
+    /// The two sets have different values under this dot. Its replica has lost state or shares its
+    /// id, and needs a new one. Read both sets, and write one value with their merged contexts.
+    DotReused(Dot<I>),
+    /// The other set knows changes of this replica that this set does not: this replica has lost
+    /// state or shares its id. Take a new id, and write the values of the old one again under it,
+    /// because the other set may count them as replaced.
+    RolledBack,
+}
+
+impl<I> fmt::Display for SyncError<I> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Full => Full.fmt(f),
+            Self::DotReused(_) => {
+                f.write_str("two values have the same dot; give its replica a new id")
+            }
+            Self::RolledBack => {
+                f.write_str("this replica has lost changes that it made; give it a new id")
+            }
+        }
+    }
+}
+
+impl<I: fmt::Debug> core::error::Error for SyncError<I> {}
