@@ -77,6 +77,8 @@ mod route;
 use core::num::{NonZeroU32, NonZeroU64};
 use core::time::Duration;
 
+use clocks::{Instant, Latest, Reading};
+
 use crate::plan::{Holders, Move, Plan, Positions};
 use crate::{Key, Ranged};
 
@@ -98,12 +100,15 @@ pub struct Pace {
 
 /// Carries out a plan, with at most `W` pieces whose keys have two owners.
 ///
-/// - What happened: [`handle_moved`](Self::handle_moved), [`handle_failed`](Self::handle_failed).
+/// - What happened: [`handle_moved`](Self::handle_moved), [`handle_failed`](Self::handle_failed),
+///   [`handle_abandoned`](Self::handle_abandoned).
 /// - What it wants next: [`poll_piece`](Self::poll_piece), and [`poll_timeout`](Self::poll_timeout) for when.
 /// - What you want: [`set_pace`](Self::set_pace), [`stop`](Self::stop). To pause, do not poll.
 /// - Questions: [`route`](Self::route), or [`holders`](Self::holders) if there are several copies; [`progress`](Self::progress).
 ///
 /// Each `now` is the time since some moment that you choose. One that runs back counts as the latest seen.
+/// Two advancing times in a row that are both more than 10 s back mean that the clock was corrected,
+/// as after a reading far in the future, and every wait moves back with it.
 ///
 /// ```
 /// use core::{num::{NonZeroU32, NonZeroU64}, time::Duration};
@@ -158,6 +163,8 @@ pub struct Migration<Old: Ranged, New, const W: usize, const K: usize = 1> {
     opened_before: u64,
     /// The latest time seen.
     now: Duration,
+    /// The same in microseconds, and whether the clock was corrected.
+    clock: Latest,
     /// When all that was copied is paid for.
     paid: Duration,
 }
@@ -222,6 +229,7 @@ where
             pieces: [None; W],
             opened_before: progress.opened.min(Progress::END),
             now: Duration::ZERO,
+            clock: Latest::default(),
             paid: Duration::ZERO,
         }
     }
@@ -230,7 +238,7 @@ where
     /// follow the [rules](self#the-guarantee), then copy, then report.
     #[doc(alias = "poll_chunk")]
     pub fn poll_piece(&mut self, now: Duration) -> Option<Move<Old::Node>> {
-        self.now = self.now.max(now);
+        self.advance(now);
         if self.paid > self.now {
             return None;
         }
@@ -275,12 +283,15 @@ where
             let waiting = self.pieces.iter().flatten();
             waiting.filter_map(Piece::retry_at).min()?
         };
-        Some(at.max(self.paid))
+        let at = at.max(self.paid);
+        // The wait may end in a wrong future, and only another reading can show that.
+        let recheck = self.clock.poll_timeout();
+        Some(recheck.map_or(at, |soon| at.min(Duration::from_micros(soon.as_micros()))))
     }
 
     /// The new owner has all of `piece`, which was `size` large. Reports of pieces that are not on their way are ignored.
     pub fn handle_moved(&mut self, now: Duration, piece: Move<Old::Node>, size: u64) {
-        self.now = self.now.max(now);
+        self.advance(now);
         let price = price(size, self.pace.rate);
         let Some(piece) = self.piece(piece) else {
             return;
@@ -296,10 +307,21 @@ where
 
     /// `piece` could not be copied, or not all of it. It comes again after a pause; until then its keys have two owners.
     pub fn handle_failed(&mut self, now: Duration, piece: Move<Old::Node>) {
-        self.now = self.now.max(now);
+        self.advance(now);
         let retry_at = self.now.saturating_add(self.pace.retry_after);
         if let Some(piece) = self.piece(piece) {
             piece.state = State::Failed { retry_at };
+        }
+    }
+
+    /// The pieces in flight will not be reported, for example because the futures that copied them
+    /// were cancelled. Each comes again as soon as the rate allows; a late copy does no harm.
+    pub fn handle_abandoned(&mut self) {
+        for piece in self.pieces.iter_mut().flatten() {
+            if piece.state == State::Copying {
+                let retry_at = Duration::ZERO;
+                piece.state = State::Failed { retry_at };
+            }
         }
     }
 
@@ -336,6 +358,24 @@ where
             moved,
             opened: next.max(self.opened_before),
         }
+    }
+
+    /// Takes a reading of the clock.
+    fn advance(&mut self, now: Duration) {
+        let reading = Instant::ZERO.saturating_add(now.into());
+        if let Reading::Corrected { .. } = self.clock.observe(reading) {
+            let by = self.now.saturating_sub(now);
+            let move_back = |time: &mut Duration| *time = time.saturating_sub(by);
+            move_back(&mut self.now);
+            move_back(&mut self.paid);
+            for piece in self.pieces.iter_mut().flatten() {
+                move_back(&mut piece.begun);
+                if let State::Failed { retry_at } = &mut piece.state {
+                    move_back(retry_at);
+                }
+            }
+        }
+        self.now = self.now.max(now);
     }
 
     /// The piece on its way that this is a report of.

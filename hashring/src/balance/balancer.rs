@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use clocks::{Instant, Latest, Reading};
 use heapless::Vec;
 
 use super::fade::nanos;
@@ -12,8 +13,8 @@ use crate::{Identifier, Key, Refused, Weighted, list};
 
 /// A request on its way, to be given back to [`Balancer::end`] when it is over.
 ///
-/// There is one for each pick and it cannot be copied, so no request ends twice. One that is dropped counts as in flight for
-/// as long as its node stays.
+/// There is one for each pick and it cannot be copied, so no request ends twice. One that is dropped counts as in flight
+/// until its node leaves or [`Balancer::abandon_requests`] is called.
 #[derive(PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "the node counts as busy until the request has ended"]
@@ -39,7 +40,9 @@ impl<I: Identifier> Request<I> {
 /// - For each request: [`pick`](Self::pick), then [`end`](Self::end).
 ///
 /// The same calls give the same answers on every machine. `now` is the time since any fixed moment; one that runs back counts
-/// as the latest seen.
+/// as the latest seen. Two advancing times in a row that are both more than about 10 s back mean that
+/// the clock was corrected, as after a reading far in the future. The balancer then continues from
+/// there: ejections and slow starts end, and the policy's notes return to their default.
 ///
 /// ```
 /// use core::time::Duration;
@@ -70,7 +73,10 @@ pub struct Balancer<I: Identifier, P: Policy<I>, const NODES_MAX: usize> {
     turn: usize,
     /// How many nodes have ever come.
     stays: u32,
+    /// The latest time, in nanoseconds.
     now: u64,
+    /// The same in units of 1,024 ns, which stand in for microseconds and need no division.
+    clock: Latest,
 }
 
 impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_MAX> {
@@ -84,6 +90,7 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
             turn: 0,
             stays: 0,
             now: 0,
+            clock: Latest::new(Instant::ZERO),
         }
     }
 
@@ -104,18 +111,17 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         let Err(at) = place(&self.nodes, id) else {
             return Err(Refused::Duplicate(id));
         };
-        let now = self.latest(now);
         let newcomer = Node {
             id,
             weight,
             in_flight: 0,
             stay: self.stays,
-            health: Health::new(now, &self.rules),
+            health: Health::new(self.latest(now), &self.rules),
             note: P::Note::default(),
         };
         let needed = NODES_MAX.saturating_add(1);
         list::insert(&mut self.nodes, at, newcomer).map_err(|_| Refused::NoRoom { needed })?;
-        self.now = now;
+        self.advance(now);
         self.stays = self.stays.wrapping_add(1);
         self.turn += usize::from(at < self.turn);
         Ok(())
@@ -163,10 +169,24 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     ///
     /// [`Refused::Unknown`].
     pub fn resume(&mut self, node: I, now: Duration) -> Result<(), Refused<I>> {
-        let now = self.latest(now);
-        let health = Health::new(now, &self.rules);
+        let health = Health::new(self.latest(now), &self.rules);
         self.node_mut(node)?.health = health;
-        self.now = now;
+        self.advance(now);
+        Ok(())
+    }
+
+    /// No request to `node` counts as in flight any more. Call it when a [`Request`] was dropped, for
+    /// example with a future that was cancelled. The node's other requests may still end, which
+    /// changes nothing.
+    ///
+    /// # Errors
+    ///
+    /// [`Refused::Unknown`].
+    pub fn abandon_requests(&mut self, node: I) -> Result<(), Refused<I>> {
+        let stay = self.stays;
+        let node = self.node_mut(node)?;
+        (node.in_flight, node.stay) = (0, stay);
+        self.stays = stay.wrapping_add(1);
         Ok(())
     }
 
@@ -176,8 +196,7 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     /// asked again when nobody else is left.
     #[inline]
     pub fn pick(&mut self, now: Duration, key: Key) -> Option<Request<I>> {
-        let now = self.latest(now);
-        self.now = now;
+        let now = self.advance(now);
         let mut open = Open::new(&mut self.nodes, self.turn, now, &self.rules)?;
         let place = self.policy.choose(&mut open, key)?;
         let node = self.nodes.get_mut(place)?;
@@ -193,8 +212,7 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     /// The request is over. If its node has left, nothing happens.
     #[inline]
     pub fn end(&mut self, request: Request<I>, now: Duration, outcome: Outcome) {
-        let now = self.latest(now);
-        self.now = now;
+        let now = self.advance(now);
         let Some(node) = place(&self.nodes, request.node)
             .ok()
             .and_then(|place| self.nodes.get_mut(place))
@@ -238,6 +256,22 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     #[inline]
     fn latest(&self, now: Duration) -> u64 {
         self.now.max(nanos(now).min(LATEST))
+    }
+
+    /// Takes a reading of the clock, and returns the time that counts, in nanoseconds.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
+    fn advance(&mut self, now: Duration) -> u64 {
+        let now = nanos(now).min(LATEST);
+        if let Reading::Corrected { .. } = self.clock.observe(Instant::from_micros(now >> 10)) {
+            self.now = 0;
+            for node in &mut self.nodes {
+                node.health.forget();
+                node.note = P::Note::default();
+            }
+        }
+        self.now = self.now.max(now);
+        self.now
     }
 
     fn node_mut(&mut self, node: I) -> Result<&mut Node<I, P::Note>, Refused<I>> {

@@ -122,6 +122,14 @@ impl Health {
         }
     }
 
+    /// Forgets all that was timed by a clock that turned out wrong. A suspension stays.
+    pub(super) fn forget(&mut self) {
+        if !self.is_suspended() {
+            self.closed_until = 0;
+        }
+        (self.trusted_at, self.failure_load) = (0, 0);
+    }
+
     pub(super) fn suspend(&mut self) {
         self.closed_until = SUSPENDED;
     }

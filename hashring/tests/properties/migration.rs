@@ -161,7 +161,37 @@ fn time_that_runs_back_counts_as_the_latest_seen() {
     let mut migration = Migration::<_, _, 1>::new(plan(), pace());
     let first = migration.poll_piece(seconds(100)).unwrap();
     migration.handle_failed(seconds(1), first);
+    // So far back, it asks for a second reading. The pause still counts from the latest.
+    assert_eq!(migration.poll_timeout(), Some(Duration::from_millis(1_001)));
+    assert_eq!(migration.poll_piece(seconds(95)), None);
     assert_eq!(migration.poll_timeout(), Some(seconds(160)));
+}
+
+#[test]
+fn reading_far_ahead_does_not_stop_the_migration() {
+    let mut migration = Migration::<_, _, 3>::new(plan(), pace());
+    let [moved, failed, late] = [(); 3].map(|()| migration.poll_piece(seconds(86_400)).unwrap());
+    migration.handle_moved(seconds(86_400), moved, 50);
+    migration.handle_failed(seconds(86_400), failed);
+    assert_eq!(migration.poll_piece(seconds(1)), None);
+    assert_eq!(migration.poll_piece(seconds(2)), None);
+    assert_eq!(migration.poll_timeout(), Some(seconds(62)));
+    // Both pieces are paid for from the corrected time: 5 s and 100 s.
+    migration.handle_moved(seconds(3), late, 1_000);
+    assert_eq!(migration.poll_timeout(), Some(seconds(107)));
+    assert_eq!(migration.poll_piece(seconds(107)), Some(failed));
+}
+
+#[test]
+fn piece_that_is_never_reported_comes_again_once_it_is_abandoned() {
+    let mut migration = Migration::<_, _, 3>::new(plan(), pace());
+    let [lost, moved, failed] = [(); 3].map(|()| migration.poll_piece(seconds(0)).unwrap());
+    migration.handle_moved(seconds(0), moved, 0);
+    migration.handle_failed(seconds(0), failed);
+    migration.handle_abandoned();
+    assert_eq!(migration.poll_piece(seconds(1)), Some(lost));
+    assert_eq!(migration.poll_piece(seconds(1)), None);
+    assert_eq!(migration.poll_timeout(), Some(seconds(60)));
 }
 
 #[test]

@@ -46,6 +46,51 @@ fn time_may_run_back_and_may_end() {
 }
 
 #[test]
+fn reading_far_ahead_does_not_eject_a_node_until_then() {
+    let caution = Caution {
+        failures_max: 1,
+        ..Caution::default()
+    };
+    let mut balance = balance(Least::new(InFlight), caution, &[1, 1, 1]);
+    balance.suspend(2).expect("it is there");
+    let request = pick(&mut balance, millis(86_400_000));
+    balance.end(request, millis(1), Outcome::Failed);
+    assert_eq!(picks(&mut balance, millis(1), 2), [1, 1]);
+    assert_eq!(picks(&mut balance, millis(2), 4), [0, 1, 0, 1]);
+
+    // Ejections begin and end by the corrected clock.
+    let request = pick(&mut balance, millis(3));
+    balance.end(request, millis(3), Outcome::Failed);
+    assert_eq!(picks(&mut balance, millis(4), 2), [1, 1]);
+    assert!(picks(&mut balance, millis(60_000), 2).contains(&0));
+}
+
+#[test]
+fn latency_from_a_reading_far_ahead_is_forgotten() {
+    let policy = Least::new(hashring::balance::PeakLatency::new(millis(1_000)));
+    let mut balance = balance(policy, Caution::default(), &[1, 1]);
+    let request = pick(&mut balance, millis(0));
+    balance.end(request, millis(86_400_000), Outcome::Answered);
+    assert_eq!(picks(&mut balance, millis(1), 1), [1]);
+    assert_eq!(picks(&mut balance, millis(2), 1), [0]);
+    assert!(balance.nodes()[0].note.estimate() < Some(millis(1)));
+}
+
+#[test]
+fn dropped_request_does_not_keep_its_node_busy() {
+    let mut balance = balance(Least::new(InFlight), Caution::default(), &[1]);
+    let _dropped = pick(&mut balance, Duration::ZERO);
+    let late = pick(&mut balance, Duration::ZERO);
+    assert_eq!(balance.abandon_requests(1), Err(Refused::Unknown(1)));
+    assert_eq!(balance.abandon_requests(0), Ok(()));
+    let new = pick(&mut balance, Duration::ZERO);
+    balance.end(late, millis(1), Outcome::Answered);
+    assert_eq!(balance.nodes()[0].in_flight(), 1);
+    balance.end(new, millis(1), Outcome::Answered);
+    assert_eq!(balance.nodes()[0].in_flight(), 0);
+}
+
+#[test]
 fn refused_changes_change_nothing() {
     let mut balance = Balancer::<u8, _, 2>::new(RoundRobin, Caution::NONE);
     assert_eq!(balance.pick(Duration::ZERO, KEY), None);
