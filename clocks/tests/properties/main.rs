@@ -5,6 +5,13 @@ mod atomic;
 #[cfg(feature = "bounded")]
 mod bounded;
 mod canonical;
+#[cfg(all(
+    feature = "lamport",
+    feature = "vector",
+    feature = "version",
+    feature = "sync"
+))]
+mod faults;
 /// What happened before what, by definition: the judge of every clock.
 #[allow(dead_code, reason = "with few features few judge by it")]
 mod history;
