@@ -18,6 +18,7 @@ mod lints;
 mod live;
 mod museum;
 mod mutants;
+mod mutate;
 mod outside;
 mod playground;
 mod promises;
@@ -65,6 +66,11 @@ const COMMANDS: &[Command] = &[
         word: "mutants",
         what: "generated mutants of some files of raft-core, quorum and clocks: [--shard I/N] [--only TEXT]",
         run: mutants::main,
+    },
+    Command {
+        word: "mutate",
+        what: "mutation testing of a crate with its own tests: [CRATE]... [--shard I/N] [--list] [--hand-written]",
+        run: mutate::main,
     },
     Command {
         word: "playground",

@@ -5,6 +5,7 @@
 //! asks which of them is selected, so that one build serves them all and the sources carry no marker. Every checker is
 //! let loose on every mutant; who notices nothing is told apart from who cannot notice.
 
+pub(crate) mod by_test;
 mod compose;
 mod findings;
 mod fit;
@@ -231,6 +232,7 @@ pub(crate) fn misfits(context: &Context) -> Result<Vec<String>> {
             "{name}: nobody notices it in {PAGE}; `cargo xtask museum --mutant {number} --write` looks who does"
         ));
     }
+    misfits.extend(by_test::misfits(context)?);
     Ok(misfits)
 }
 

@@ -18,7 +18,7 @@ use crate::museum::{Arms, Copy, Edit, Findings, Kind, Mutant, TESTS, Trial, hash
 use crate::tools::{self, Context};
 
 const USAGE: &str = "cargo xtask mutants [--shard I/N] [--only TEXT]... [--list]";
-const PAGE: &str = "docs/mutants.md";
+pub(crate) const PAGE: &str = "docs/mutants.md";
 
 /// What is mutated: the modules that decide.
 const FILES: [&str; 18] = [
@@ -139,7 +139,7 @@ fn judge<'p>(
         count.0 += 1;
         if finding.by.is_none() {
             count.1 += 1;
-            let is_explained = explained.contains(&format!("`{}`", without_place(&mutant.title)));
+            let is_explained = is_explained(&explained, &mutant.title);
             unexplained += u32::from(!is_explained);
             let remark = if is_explained {
                 "explained"
@@ -163,6 +163,11 @@ fn judge<'p>(
     Ok(())
 }
 
+/// Whether the page accepts the survivor with this title.
+pub(crate) fn is_explained(page: &str, title: &str) -> bool {
+    page.contains(&format!("`{}`", without_place(title)))
+}
+
 /// `file:line:column: what` without line and column, which move.
 fn without_place(title: &str) -> String {
     let mut parts = title.splitn(4, ':');
@@ -172,12 +177,18 @@ fn without_place(title: &str) -> String {
     }
 }
 
-/// The mutants that cargo-mutants would make.
-fn list(context: &Context) -> Result<Vec<Mutant>> {
+/// Installs cargo-mutants if it is missing.
+pub(crate) fn install(context: &Context) -> Result<()> {
     if !tools::succeeds(&mut context.cargo(&["mutants", "--version"])) {
         println!("   installing cargo-mutants");
         context.run(&mut context.cargo(&["install", "cargo-mutants", "--locked"]))?;
     }
+    Ok(())
+}
+
+/// The mutants that cargo-mutants would make.
+fn list(context: &Context) -> Result<Vec<Mutant>> {
+    install(context)?;
     let mut cargo = context.cargo(&[
         "mutants",
         "--workspace",

@@ -133,7 +133,7 @@ pub(super) fn read(root: &Path, directory: &str) -> Result<(Vec<Mutant>, Vec<Str
     for entry in fs::read_dir(&home).with_context(|| home.display().to_string())? {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if name == "README.md" {
+        if name == "README.md" || path.is_dir() {
             continue;
         }
         let text = fs::read_to_string(&path).with_context(|| name.to_string())?;

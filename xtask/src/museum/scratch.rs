@@ -197,6 +197,15 @@ impl Copy {
         Ok(fs::write(&to, bytes)?)
     }
 
+    /// Cargo in the copy, with the settings of a plain `cargo test`.
+    pub(crate) fn debug_cargo(&self, context: &Context, arguments: &[&str]) -> Command {
+        let mut cargo = context.cargo(arguments);
+        cargo
+            .current_dir(&self.source)
+            .env("CARGO_TARGET_DIR", self.home.join("build"));
+        cargo
+    }
+
     fn cargo(&self, arguments: &[&str]) -> Command {
         let mut cargo = Command::new("cargo");
         cargo
