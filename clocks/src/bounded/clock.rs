@@ -98,7 +98,8 @@ impl Clock {
     ///
     /// When [`Latest`] finds that the local clock was corrected, as after a reading far in the
     /// future, the clock is [`Unknown::Disrupted`] until the next estimate. That takes two readings
-    /// and misses small steps, so call [`disrupt`](Clock::disrupt) if you know of one.
+    /// and misses a step back that ends after the last reading or within 10 s before it,
+    /// so call [`disrupt`](Clock::disrupt) if you know of one.
     ///
     /// # Errors
     ///

@@ -17,7 +17,7 @@
 //!
 //! A reading far in the future stores a bound far in the future. As long as no time was given from
 //! that reading, the bound comes down again with the next write, which is due as soon as the clock
-//! is given a right reading.
+//! is given a right reading. A bound at the very end of time stays.
 //!
 //! # Bounds
 //!
@@ -335,7 +335,8 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
 /// A bound to be stored. Dropping it without taking the ticket changes nothing: it is offered again.
 ///
 /// Store it so that a torn write is not taken for a sound one, and that no older bound ever replaces it.
-/// A newer bound may be lower; storage that keeps the largest one is safe, but keeps a wrong one too.
+/// A newer bound may be lower. Storage that keeps the largest one is safe, but keeps a wrong one
+/// too; it must report the write of a lower bound as persisted, not as failed.
 #[derive(Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "store it, then call into_ticket"]
