@@ -334,6 +334,10 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         let base = slot.number().min(self.chosen);
         if base > self.base {
             self.forget(base);
+            // The wait for a snapshot says nothing about the next write.
+            if self.promise == Medium::Current && !self.has_unstored() {
+                self.waited = 0;
+            }
         }
         self.base()
     }

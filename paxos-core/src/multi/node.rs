@@ -334,7 +334,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
                 return Err(FrameError::Refused(Refused::LaterEpoch));
             }
             let heard = self.elector.handle_message(&self.config, from, message);
-            if heard.is_ok() && self.is_stalled() {
+            if heard.is_ok() && self.is_stalled() && self.is_replaceable() {
                 self.elector.ignore_questions();
             }
             return heard.map_err(|_| FrameError::Refused(Refused::ForeignBallot));

@@ -86,8 +86,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     }
 
     /// Whether writes have hung or failed for longer than the
-    /// [persist timeout](Self::with_persist_timeout). Such a member takes no part in elections until
-    /// a write succeeds, and steps down if the others can decide without it. Report it to the
+    /// [persist timeout](Self::with_persist_timeout). If the others are quorums without it, such a
+    /// member steps down and takes no part in elections until a write succeeds. Report it to the
     /// operator.
     #[inline]
     #[must_use]
@@ -97,7 +97,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
 
     /// Whether the others are quorums of both phases. If not, a stalled leader stays, because it can
     /// still serve reads.
-    fn is_replaceable(&self) -> bool {
+    pub(super) fn is_replaceable(&self) -> bool {
         let rule = &self.config.rule;
         rule.read().is_quorum(self.others) && rule.write().is_quorum(self.others)
     }

@@ -149,3 +149,34 @@ fn the_persist_timeout_is_counted_in_rounds_from_the_last_successful_write() {
         assert!(table.chooses(2));
     }
 }
+
+#[test]
+fn a_stalled_follower_that_no_other_member_can_replace_still_grants_leases() {
+    let table = Table::new(2).with_leases(Duration::from_millis(300));
+    let mut table = with_timeout(table, Duration::ZERO);
+    table.lead(0);
+    table.full.insert(member(1));
+    table.nodes[0].propose(1).expect("it leads");
+    table.pass(3_000);
+    assert!(table.nodes[1].is_stalled());
+    // The lease lapses once.
+    table.now = table.now.saturating_add(Duration::from_secs(1));
+    table.pass(2_000);
+    assert!(table.nodes[0].is_fresh(table.now));
+}
+
+#[test]
+fn the_wait_for_a_snapshot_was_charged_to_the_next_write() {
+    let mut table = with_timeout(Table::led_by(3, 0), Duration::from_secs(1));
+    for command in 0..WINDOW as u32 {
+        table.nodes[0].propose(command).expect("it leads");
+    }
+    table.pass(900);
+    for node in &mut table.nodes {
+        node.compact(Slot::new(WINDOW as u64));
+    }
+    table.hung.insert(member(0));
+    table.nodes[0].propose(100).expect("there is room");
+    table.pass(800);
+    assert!(!table.nodes[0].is_stalled());
+}

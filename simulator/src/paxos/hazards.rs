@@ -31,7 +31,7 @@ pub static MACHINES: [(&str, Check); 5] = [
     ("`paxos-core`: `Chain`", check::<Log<Chain>, Judges<_>>),
     ("`paxos-core`: `Register`", check::<Registers, Judges<_>>),
     (
-        "`paxos-core`: `Synod`, `Witness`",
+        "`paxos-core`: `Synod`, `Witness` (with witnesses, only their disks hang)",
         check::<Decree, (Decisions<_>, Proposers)>,
     ),
 ];
