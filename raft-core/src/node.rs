@@ -39,7 +39,7 @@ mod transfer;
 pub(crate) mod vacant;
 mod witness;
 
-use clocks::{Duration, Instant, Jitter, TimerKey, TimerTable};
+use clocks::{Duration, Instant, Jitter, Latest, TimerKey, TimerTable};
 use heapless::Vec;
 use quorum::{Joint, Member, MemberSet, NodeId};
 
@@ -196,7 +196,8 @@ pub(crate) enum Timer {
     Quorum,
     /// Time at which a write has taken too long.
     Disk,
-    /// Time at which a read has waited too long, or is asked for again.
+    /// Time at which a read has waited too long or is asked for again, or a suspect clock is read
+    /// again.
     Read,
     /// Time for a leader to give up handing over its office.
     Transfer,
@@ -293,9 +294,10 @@ pub(crate) struct Node<S: ?Sized = Slots> {
     pub(crate) election_timeout: Duration,
     /// Since when something waits to be durable. Without it no write is offered.
     pub(crate) dirty_since: Option<Instant>,
-    /// A time far before that, see [`setback`]; later until when nobody was to be helped by the clock
-    /// as it was.
-    pub(crate) put_back: Instant,
+    /// Remembers a reading far before `now`, see [`setback`]. It is void once `now` has moved on.
+    pub(crate) setback: Latest,
+    /// What `sticky_until` could be at most before the clock was last corrected.
+    pub(crate) sticky_until_before: Instant,
     pub(crate) jitter: Jitter,
     pub(crate) incoming: Option<Incoming>,
     pub(crate) guests: Guests,

@@ -93,3 +93,58 @@ fn promise_ended_early_because_the_clock_went_back_and_forth() {
     solo.pass(1);
     assert_eq!(solo.say(3, 4, vote).sent, [(3, 4, Said::VoteReply(true))]);
 }
+
+/// A driver reads the clock once for all calls of a turn.
+#[test]
+fn one_low_reading_passed_to_several_calls_deposed_the_leader() {
+    let mut solo = Past::new(1).start();
+    solo.now = solo.now.saturating_add(DAY);
+    solo.win();
+    for _ in 0..3 {
+        solo.raft.wake(Instant::ZERO).unwrap();
+        solo.raft.handle_timeout(Instant::ZERO).unwrap();
+    }
+    assert!(solo.raft.is_leader());
+}
+
+#[test]
+fn low_readings_with_a_right_one_between_them_correct_nothing() {
+    let mut solo = Past::new(1).start();
+    solo.now = solo.now.saturating_add(DAY);
+    solo.win();
+    for micros in 1..4 {
+        let low = Instant::from_micros(micros);
+        solo.raft.handle_timeout(low).unwrap();
+        solo.tick(1);
+    }
+    assert!(solo.raft.is_leader());
+}
+
+#[test]
+fn next_timeout_after_the_first_right_reading_lay_in_the_wrong_future() {
+    let mut solo = Past::new(2).start();
+    let right = solo.now;
+    solo.raft.handle_timeout(right.saturating_add(DAY)).unwrap();
+    solo.raft.handle_timeout(right).unwrap();
+    let soon = right.saturating_add(Duration::from_millis(1));
+    assert_eq!(solo.raft.poll_timeout(), Some(soon));
+    solo.raft.handle_timeout(soon).unwrap();
+    let election = solo.raft.poll_timeout().expect("it is a voter");
+    assert!(soon < election && election < soon.saturating_add(Duration::from_secs(1)));
+}
+
+/// The leader steps down in `handle_timeout`, and not in the middle of a call that needs a leader.
+#[test]
+fn correction_waits_for_the_timeout() {
+    let mut solo = Past::new(1).start();
+    solo.now = solo.now.saturating_add(DAY);
+    solo.win();
+    let at = |millis: u64| Instant::from_micros(millis * 1000);
+    for millis in 1..4 {
+        solo.raft.wake(at(millis)).unwrap();
+    }
+    assert!(solo.raft.is_leader());
+    assert_eq!(solo.raft.poll_timeout(), Some(at(2)));
+    solo.raft.handle_timeout(at(3)).unwrap();
+    assert_eq!(solo.raft.role(), Role::Follower);
+}

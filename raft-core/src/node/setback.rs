@@ -1,48 +1,54 @@
-//! A clock that was wrong.
+//! Recovery from a wrong clock, by the rule of [`clocks::Latest`].
 //!
-//! The latest time seen never falls: a clock that runs back counts as standing still, so nobody's promise
-//! ends early. By that rule alone, one reading far in the future would stop every timer until then.
+//! After a correction it is unknown how much time has passed, so all waits restart and a leader
+//! steps down. A promise not to vote also holds by the old time: if that was the right one after
+//! all, this node has not helped to elect a leader too early.
 //!
-//! So a clock that is far behind the latest time, twice in a row, counts as put right. Nobody knows how
-//! much time has passed meanwhile, so all waits begin anew and a leader gives way, as after a restart.
-//! What was promised before still holds by the old time as well: if that was the right one after all, no
-//! voter has helped anybody into office too early.
+//! The fast path stores a bare [`Instant`], and the node consults [`Latest`] only for a reading
+//! before it. Only `handle_timeout` applies a correction, because other calls have checked the
+//! node's role by the time they look at the clock.
 //!
-//! Bounds: a reading less than [`FAR`] ahead stops the timers for as long as it is ahead.
+//! Bounds: a reading at most [`Latest::FAR`] ahead stops the timers for as long as it is ahead.
 
-use clocks::{Duration, Instant};
+use clocks::{Duration, Instant, Latest, Reading};
 
 use super::{Node, Timer};
 use crate::read::ReadFailure;
 
-/// From here on a clock is not just read late.
-const FAR: Duration = Duration::from_millis(10_000);
-
 impl Node {
-    /// A time before the latest that was seen.
+    /// Any call was given a time before the latest one.
     #[cold]
     #[inline(never)]
     pub(super) fn on_earlier_time(&mut self, now: Instant) {
         self.on_time_running_back();
-        if now.saturating_add(FAR) < self.now {
-            self.put_back = now;
-            // The driver is to come back at once, and not when the wrong time has come.
-            self.timers.set(Timer::Read, now);
+        let mut latest = self.setback;
+        if latest.now() != self.now {
+            latest = Latest::new(self.now);
+        }
+        if latest.observe(now) == Reading::Behind {
+            // A reading that is merely late leaves no trace.
+            let is_far = latest.poll_timeout().is_some();
+            self.setback = if is_far { latest } else { Latest::default() };
+        }
+        if let Some(recheck) = self.setback.poll_timeout() {
+            // The other deadlines may lie in the wrong future.
+            self.timers.set(Timer::Read, recheck);
         }
     }
 
-    /// The driver looks at the timers at an earlier time. If it was far behind already at `earlier`,
-    /// that is the right one.
+    /// `handle_timeout` was given such a time, and the timers that were due have fired.
     #[cold]
     #[inline(never)]
-    pub(super) fn maybe_begin_anew(&mut self, earlier: Instant, now: Instant) {
-        let is_second = earlier <= now && now <= earlier.saturating_add(FAR);
-        if self.put_back != now || !is_second {
+    pub(super) fn on_earlier_timeout(&mut self, now: Instant) {
+        let Some(recheck) = self.setback.poll_timeout() else {
             return;
+        };
+        if self.setback.observe(now) == Reading::Behind {
+            return self.timers.set(Timer::Read, recheck);
         }
-        self.put_back = self.now.saturating_add(self.current.stickiness);
+        self.sticky_until_before = self.now.saturating_add(self.current.stickiness);
         self.now = now;
-        // Leases begin anew as well.
+        // Leases restart as well.
         self.on_time_running_back();
         self.reads.fail_all(ReadFailure::LeaderChanged);
         self.incoming = None;
@@ -55,10 +61,10 @@ impl Node {
         self.arm_disk();
     }
 
-    /// Whether a promise from before the clock was put back would hold if it had been right.
+    /// Whether a promise from before the correction would still hold if the clock had been right.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn is_sticky_as_before(&self) -> bool {
-        let rest = self.put_back.saturating_since(self.now);
+        let rest = self.sticky_until_before.saturating_since(self.now);
         Duration::ZERO < rest && rest <= self.current.stickiness
     }
 }

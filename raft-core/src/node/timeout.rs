@@ -17,12 +17,7 @@ use crate::event::Event;
 impl Node {
     pub(crate) fn handle_timeout(&mut self, now: Instant) -> Result<(), Fault> {
         self.live()?;
-        let earlier = self.put_back;
         self.observe(now);
-        if now < self.now {
-            self.nothing_to_send = Hint(false);
-            self.maybe_begin_anew(earlier, now);
-        }
         // Every timer that fires is armed again, later than now, or stays silent until something
         // happens: one turn for each is enough, and at the end of time all there is.
         for _ in 0..Timer::COUNT {
@@ -38,6 +33,10 @@ impl Node {
                 Timer::Read => self.on_read_timeout(),
                 Timer::Transfer => self.on_transfer_timeout(),
             }
+        }
+        if now < self.now {
+            self.nothing_to_send = Hint(false);
+            self.on_earlier_timeout(now);
         }
         Ok(())
     }

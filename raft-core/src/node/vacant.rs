@@ -1,6 +1,6 @@
 //! A node that is nobody yet: the place in which a life begins.
 
-use clocks::{Duration, Instant, Jitter, TimerTable};
+use clocks::{Duration, Instant, Jitter, Latest, TimerTable};
 use heapless::Vec;
 use quorum::{Joint, MemberSet, NodeId};
 
@@ -41,7 +41,8 @@ pub(crate) fn vacant<const N: usize>() -> Node<Vec<Slot, N>> {
         role: Role::Follower(None),
         leader: None,
         sticky_until: now,
-        put_back: Instant::MAX,
+        setback: Latest::default(),
+        sticky_until_before: now,
         election_base: now,
         election_timeout: Duration::ZERO,
         dirty_since: None,

@@ -1,6 +1,6 @@
 //! What happens to a machine beside messages: time, commands, the medium, and restarts.
 
-use clocks::{Duration, Instant};
+use clocks::{Duration, Instant, Latest};
 use quorum::NodeId;
 use raft_core::error::CampaignError;
 use raft_core::{Change, LogIndex, wire};
@@ -54,7 +54,9 @@ impl Episode<'_> {
     /// Time passes, stands still, jumps, runs back or ends; the timeout is early, due or late.
     fn time(&mut self, draw: &mut Draw) -> Result<(), Broken> {
         let subject = &mut self.subject;
-        let due = subject.raft.poll_timeout();
+        // After a reading far behind the machine asks for another one, which is right again.
+        let is_recheck = |due: &Instant| subject.now.saturating_since(*due) > Latest::FAR;
+        let due = subject.raft.poll_timeout().filter(|due| !is_recheck(due));
         let now = match draw.below(16) {
             0..=8 => due.unwrap_or(subject.now),
             9 => subject.now,
@@ -73,10 +75,12 @@ impl Episode<'_> {
         let done = subject.raft.handle_timeout(now);
         subject.now = subject.now.max(now);
         let again = subject.raft.poll_timeout();
+        let is_far_behind = subject.now.saturating_since(now) > Latest::FAR;
+        let counts = if is_far_behind { now } else { subject.now };
         let (now, end) = (subject.now, Instant::from_micros(u64::MAX));
         self.tell(|| format!("time is {now:?}"));
         check(done.is_ok(), Rule::NoFault, || format!("{done:?}"))?;
-        let is_later = again.is_none_or(|again| again > now || now == end);
+        let is_later = again.is_none_or(|again| again > counts || now == end);
         if done.is_ok() && self.subject.is_judged {
             // Only what was fetched has ended.
             self.end_reads()?;
@@ -84,11 +88,9 @@ impl Episode<'_> {
         }
         // An early call is no promise: only one that the machine itself asked for is.
         let asked = due.is_none_or(|due| due <= now);
-        check(
-            is_later || !asked || now < self.subject.now,
-            Rule::NoSpin,
-            || format!("at {now:?} it wants to be woken at {again:?}"),
-        )
+        check(is_later || !asked, Rule::NoSpin, || {
+            format!("at {counts:?} it wants to be woken at {again:?}")
+        })
     }
 
     fn propose(&mut self, draw: &mut Draw) -> Result<(), Broken> {
