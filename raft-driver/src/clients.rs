@@ -244,6 +244,15 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         }
     }
 
+    /// The clock was corrected: a client that waits since a later time waits since `now`.
+    pub(crate) fn restart_waits(&mut self, now: Instant) {
+        self.oldest = self.oldest.min(now);
+        let places = self.places.as_mut().iter_mut();
+        for waiting in places.filter_map(|place| place.0.as_mut()) {
+            waiting.since = waiting.since.min(now);
+        }
+    }
+
     /// Since when the first of those waits who wait.
     pub(crate) fn oldest(&self) -> Option<Instant> {
         (self.count > 0).then_some(self.oldest)

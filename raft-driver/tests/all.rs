@@ -11,3 +11,4 @@ mod stored;
 mod upgrade;
 mod wire;
 mod world;
+mod wrong_clock;

@@ -148,6 +148,14 @@ impl<const N: usize> Admission<N> {
         self.is_stored = true;
     }
 
+    /// The clock was corrected: it asks again at once, and earlier answers no longer count.
+    pub(super) const fn restart_waits<B>(&mut self, machine: &mut Machine<B, N>, now: Instant) {
+        self.next = now;
+        if let Machine::Blank(_, blanks) = machine {
+            *blanks = Blanks::new();
+        }
+    }
+
     pub(super) fn deadline<B: AsRef<[u8]> + AsMut<[u8]>>(
         &self,
         raft: Option<&Raft<B, N>>,
@@ -292,9 +300,9 @@ where
         now: Instant,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
-        let admission = &mut self.admission;
+        let (admission, latest) = (&mut self.admission, self.latest.now());
         if let Machine::Blank(_, blanks) = &mut self.machine
-            && admission.may_found(blanks, now)
+            && admission.may_found(blanks, latest)
         {
             self.begin(None, now)?;
         }
@@ -308,10 +316,10 @@ where
         }
         raft.into_iter()
             .for_each(|raft| admission.note_membership(raft));
-        if now < admission.next {
+        if latest < admission.next {
             return Ok(());
         }
-        admission.next = now.saturating_add(INTERVAL);
+        admission.next = latest.saturating_add(INTERVAL);
         if admission.deadline(raft).is_none() {
             return Ok(());
         }

@@ -149,6 +149,14 @@ impl<const N: usize> Forward<N> {
     pub(super) const fn deadline(&self) -> Option<Instant> {
         self.repeat
     }
+
+    /// The clock was corrected: what counts from a later time counts from `now`.
+    pub(super) fn restart_waits(&mut self, now: Instant) {
+        self.repeat = self.repeat.map(|_| now);
+        for heard in &mut self.heard {
+            heard.since = heard.since.min(now);
+        }
+    }
 }
 
 impl<S, D, C, B, W, const N: usize, const F: usize> Node<S, D, C, B, W, N, F>
@@ -162,6 +170,8 @@ where
     /// A client wants its command to take effect. `out` gets the client back with exactly one outcome: now, or while the node is
     /// [served](Node::serve), at the latest after some seconds.
     pub fn execute(&mut self, now: Instant, client: C, out: &mut Out<'_, S, C>) {
+        self.observe(now);
+        let now = self.latest.now();
         let Machine::Member(raft) = &mut self.machine else {
             return answer(client, Outcome::Not(Why::NoLeader), out);
         };
@@ -248,8 +258,9 @@ where
     }
 
     /// Asks the leader again for what it has not answered.
-    pub(super) fn repeat(&mut self, now: Instant, out: &mut Out<'_, S, C>) {
+    pub(super) fn repeat(&mut self, out: &mut Out<'_, S, C>) {
         self.enter_term(out);
+        let now = self.latest.now();
         if self.forward.repeat.is_none_or(|at| now < at) {
             return;
         }
@@ -270,7 +281,6 @@ where
     /// A member wants a command of its client proposed.
     pub(super) fn take_command(
         &mut self,
-        now: Instant,
         from: NodeId,
         (term, number): (Term, Number),
         command: &[u8],
@@ -284,7 +294,7 @@ where
         if term != raft.term() || !raft.is_leader() || !is_member {
             return;
         }
-        let heard = &mut self.forward.heard;
+        let (heard, now) = (&mut self.forward.heard, self.latest.now());
         let known = heard.iter().position(|heard| heard.from == from);
         let place = known.unwrap_or_else(|| {
             // Those of members that are gone stay until the term is over: a new life of one may come back and ask again.
@@ -344,9 +354,10 @@ where
 
     /// A client wants to read a state that contains everything acknowledged before. `out` gets the client back once.
     pub fn read(&mut self, now: Instant, client: C, out: &mut Out<'_, S, C>) {
+        self.observe(now);
         let refused = match &mut self.machine {
             Machine::Member(raft) if self.clients.can_read() => match raft.read(now) {
-                Ok(ticket) => self.clients.read(ticket, now, client),
+                Ok(ticket) => self.clients.read(ticket, self.latest.now(), client),
                 Err(_) => Some(client),
             },
             _ => Some(client),

@@ -31,6 +31,8 @@ impl<const N: usize> Admission<N> {
 
     pub(super) const fn note_stored(&self) {}
 
+    pub(super) const fn restart_waits<B>(&self, _: &mut Machine<B, N>, _: Instant) {}
+
     pub(super) const fn deadline<B>(&self, _: Option<&Raft<B, N>>) -> Option<Instant> {
         None
     }

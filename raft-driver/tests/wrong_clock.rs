@@ -1,0 +1,115 @@
+//! The driver's own timers recover from one wrong reading of the clock.
+
+use raft_driver::{Duration, Instant, Outcome};
+
+use crate::world::{CALM, World, name};
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// A settled group of three, its leader and a follower.
+fn group() -> (World, usize, usize) {
+    let mut world = World::new(3, 3, 1);
+    world.settle();
+    let leader = world.leader().expect("settled");
+    (world, leader, (leader + 1) % 3)
+}
+
+/// Acts while the clock shows `wrong`.
+fn at<R>(world: &mut World, wrong: Instant, act: impl FnOnce(&mut World) -> R) -> R {
+    let right = std::mem::replace(&mut world.now, wrong);
+    let result = act(world);
+    world.now = right;
+    result
+}
+
+fn tomorrow<R>(world: &mut World, act: impl FnOnce(&mut World) -> R) -> R {
+    at(world, world.now.saturating_add(DAY), act)
+}
+
+fn serve(world: &mut World, place: usize) {
+    world.with(place, |node, now, out| {
+        node.serve(now, out).expect("a good flash");
+    });
+}
+
+#[test]
+fn one_reading_far_ahead_stopped_the_bootstrap() {
+    for wrong in 0..3 {
+        let mut world = World::new(3, 3, 1);
+        tomorrow(&mut world, |world| serve(world, wrong));
+        serve(&mut world, wrong);
+        let soon = world.now.saturating_add(Duration::from_millis(1));
+        assert_eq!(world.node(wrong).poll_timeout(), Some(soon));
+        world.settle();
+    }
+}
+
+/// The answer of a seed counts for about a second, because the seed may join a cluster afterwards.
+#[test]
+fn answer_of_an_empty_seed_counted_until_the_wrong_time() {
+    let mut world = World::new(3, 3, 1);
+    let right = world.now;
+    world.now = right.saturating_add(DAY);
+    world.cut = vec![2];
+    world.run(100);
+    world.now = right;
+    world.cut = vec![1];
+    (1..3).for_each(|place| world.start(place));
+    world.run(3000);
+    assert!(world.node(0).raft().is_none(), "only one seed answers");
+    world.cut.clear();
+    world.settle();
+}
+
+#[test]
+fn command_forwarded_at_a_reading_far_ahead_was_never_sent_again() {
+    let (mut world, _, follower) = group();
+    world.weather.lost = 1;
+    let id = tomorrow(&mut world, |world| world.execute(follower));
+    world.weather = CALM;
+    world.run(100);
+    assert!(matches!(world.outcomes[&id], Some(Outcome::Done(_))));
+}
+
+#[test]
+fn client_that_came_at_a_reading_far_ahead_never_timed_out() {
+    let (mut world, leader, _) = group();
+    world.cut = vec![leader];
+    let id = tomorrow(&mut world, |world| world.execute(leader));
+    world.run(700);
+    assert_eq!(world.outcomes[&id], None, "it gets the whole timeout");
+    world.run(200);
+    assert_eq!(world.outcomes[&id], Some(Outcome::Unknown));
+}
+
+#[test]
+fn client_that_came_at_a_low_reading_timed_out_at_once() {
+    let (mut world, leader, _) = group();
+    world.run(1000);
+    let id = at(&mut world, Instant::ZERO, |world| world.execute(leader));
+    world.run(100);
+    assert!(matches!(world.outcomes[&id], Some(Outcome::Done(_))));
+}
+
+/// A leader ignores a member's commands for ten seconds after the member's second restart.
+#[test]
+fn restart_noted_at_a_reading_far_ahead_shut_the_member_out() {
+    let (mut world, leader, follower) = group();
+    world.execute(follower);
+    world.run(100);
+    world.start(follower);
+    world.run(500);
+    world.execute(follower);
+    let command = world.sent.last().expect("it was forwarded").bytes.clone();
+    world.with(leader, |node, now, out| {
+        let handled = node.handle(now.saturating_add(DAY), name(follower), &command, out);
+        handled.expect("a good flash");
+    });
+    world.run(100);
+    world.start(follower);
+    world.run(10_000);
+    assert_eq!(world.leader(), Some(leader));
+    let id = world.execute(follower);
+    world.run(100);
+    assert!(matches!(world.outcomes[&id], Some(Outcome::Done(_))));
+}
