@@ -81,6 +81,8 @@ mod wire_golden;
 #[cfg(feature = "witnesses")]
 mod witness;
 #[cfg(feature = "witnesses")]
+mod witness_limits;
+#[cfg(feature = "witnesses")]
 mod witness_lives;
 #[cfg(feature = "witnesses")]
 mod witness_standstill;

@@ -1,9 +1,9 @@
 //! Rounds of contacts that reads share: with each other, with heartbeats, and with the questions
 //! of other members.
 
-use crate::support::past::Past;
+use crate::support::past::{Past, commands};
 use crate::support::readers::{read, ready, replies, round};
-use crate::support::solo::{Said, ack};
+use crate::support::solo::{Said, ack, append};
 
 /// Reads open rounds besides those of heartbeats; a follower that answers late is nevertheless
 /// known to follow.
@@ -99,4 +99,31 @@ fn fetched_outcome_makes_room_for_what_gathered() {
     while solo.raft.poll_committed().is_some() {}
     assert_eq!(solo.raft.poll_read(), Some(ready(first, 3)));
     assert!(round(&solo.sends()) > second);
+}
+
+/// The same on a follower, which then asks its leader without waiting for a timer.
+#[test]
+fn fetched_outcome_lets_a_follower_ask_for_what_gathered() {
+    let mut solo = Past::new(2).log(&[1]).start();
+    solo.say(1, 1, append((1, 1), 1, 1, &[]));
+    // Each answer names an entry that has not arrived, so its record stays taken.
+    loop {
+        let _ = read(&mut solo);
+        let [Said::ReadRequest { nonce, number }] = solo.drain().to(1)[..] else {
+            break;
+        };
+        let index = 2;
+        solo.say(
+            1,
+            1,
+            Said::ReadReply {
+                nonce,
+                number,
+                index,
+            },
+        );
+    }
+    solo.say(1, 1, append((1, 1), 2, 1, &commands(2, &[1])));
+    assert!(solo.raft.poll_read().is_some());
+    assert!(matches!(solo.drain().to(1)[..], [Said::ReadRequest { .. }]));
 }

@@ -213,3 +213,46 @@ fn nodes_without_noise_have_different_names() {
     assert!(first.iter().all(|seat| Some(seat.identity) != identity(2)));
     assert_eq!(second.len(), 3);
 }
+
+#[test]
+fn learner_gets_its_vote_when_it_lacks_at_most_64_entries() {
+    for (lag, is_promoted) in [(64, true), (65, false)] {
+        let mut world = World::new(4, 3, 1);
+        // No compaction gets in between.
+        world.window_bytes = 8192;
+        (0..4).for_each(|place| world.start(place));
+        world.cut = vec![3];
+        world.settle();
+        let leader = world.leader().expect("settled");
+        world.cut.clear();
+        world.run_until(|world| {
+            let raft = world.node(leader).raft().expect("it leads");
+            raft.matched(name(3)) == Some(raft.last().index)
+        });
+        world.cut = vec![3];
+        let mut requests = world.sent.iter().filter(|frame| frame.bytes[0] == 2);
+        let request = requests.rfind(|frame| frame.from == 3 && frame.to == name(leader));
+        let request = request.expect("it has asked").clone();
+        for _ in 0..lag {
+            world.execute(leader);
+            world.run(1);
+        }
+        world.deliver(&request);
+        let votes = lives(&world, leader)[3].standing.is_in_incoming();
+        assert_eq!(votes, is_promoted, "it lacks {lag}");
+    }
+}
+
+/// Its founder may have lost the cluster, and then no other node should wait for that one.
+#[test]
+fn node_that_knows_no_members_names_its_cluster_to_no_empty_node() {
+    let mut world = World::new(3, 3, 1);
+    world.run_until(|world| world.node(1).raft().is_some());
+    world.nodes[0] = None;
+    world.wipe(2);
+    world.sent.clear();
+    world.run(2000);
+    assert_eq!(lives(&world, 1), []);
+    let mut answers = world.sent.iter().filter(|frame| frame.from == 1);
+    assert!(answers.all(|frame| frame.bytes[0] != 1));
+}

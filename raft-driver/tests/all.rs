@@ -9,6 +9,7 @@ mod outcomes;
 mod snapshots;
 mod stored;
 mod upgrade;
+mod waiting;
 mod wire;
 mod world;
 mod wrong_clock;

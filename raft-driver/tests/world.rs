@@ -82,13 +82,17 @@ pub(crate) struct World {
     pub(crate) now: Instant,
     pub(crate) nodes: Vec<Option<Machine>>,
     pub(crate) weather: Weather,
+    /// The log window of the nodes that start from now on.
+    pub(crate) window_bytes: usize,
     /// Those that nobody hears and that hear nobody.
     pub(crate) cut: Vec<usize>,
     /// What each client was told; nothing yet, or nothing for ever if its node crashed.
     pub(crate) outcomes: BTreeMap<u32, Option<Outcome<usize>>>,
+    /// How many commands each reader that was answered saw, if it got a state.
+    pub(crate) reads: BTreeMap<u32, Option<usize>>,
     /// Everything that was ever sent.
     pub(crate) sent: Vec<Frame>,
-    flashes: Vec<Medium>,
+    pub(crate) flashes: Vec<Medium>,
     seeds: Vec<NodeId>,
     air: Vec<Frame>,
     next: u32,
@@ -106,8 +110,10 @@ impl World {
             now: Instant::ZERO,
             nodes: (0..nodes).map(|_| None).collect(),
             weather: CALM,
+            window_bytes: 4096,
             cut: Vec::new(),
             outcomes: BTreeMap::new(),
+            reads: BTreeMap::new(),
             sent: Vec::new(),
             flashes: (0..nodes).map(|_| Medium::new(36)).collect(),
             seeds: (0..seeds).map(name).collect(),
@@ -117,6 +123,15 @@ impl World {
         };
         (0..nodes).for_each(|place| world.start(place));
         world
+    }
+
+    /// An idle group of three, its leader and a follower.
+    pub(crate) fn settled() -> (Self, usize, usize) {
+        let mut world = World::new(3, 3, 1);
+        world.settle();
+        world.run(20);
+        let leader = world.leader().expect("settled");
+        (world, leader, (leader + 1) % 3)
     }
 
     pub(crate) fn roll(&mut self, sides: u64) -> u64 {
@@ -132,7 +147,7 @@ impl World {
             .election_timeout(Duration::from_millis(200), Duration::from_millis(400))
             .heartbeat_interval(Duration::from_millis(40));
         let disk = Flash::new(self.flashes[place].clone(), vec![0; SNAPSHOT_BYTES + 1]);
-        let memory = (vec![0; 4096], <[Place<Client>; 32]>::default());
+        let memory = (vec![0; self.window_bytes], <[Place<Client>; 32]>::default());
         let origin = Origin::Seeds(&self.seeds);
         let node = Node::start(settings, origin, disk, memory, 7, self.now);
         self.nodes[place] = Some(node.expect("a good flash"));
@@ -178,7 +193,12 @@ impl World {
                     .insert(u32::from_le_bytes(client.0), Some(outcome));
                 assert_eq!(before, Some(None), "one outcome for each");
             }
-            Output::Read { .. } | Output::Event(_) => {}
+            Output::Read { client, state, .. } => {
+                let seen = state.map(|list| list.0.len());
+                let before = self.reads.insert(u32::from_le_bytes(client.0), seen);
+                assert_eq!(before, None, "one answer for each");
+            }
+            Output::Event(_) => {}
             Output::Overgrown => panic!("there is room"),
         });
         self.nodes[place] = Some(node);
@@ -224,6 +244,27 @@ impl World {
         id
     }
 
+    /// A client wants to read at this node.
+    pub(crate) fn read(&mut self, place: usize) -> u32 {
+        self.next += 1;
+        let client = Client(self.next.to_le_bytes());
+        self.with(place, |node, now, out| node.read(now, client, out));
+        self.next
+    }
+
+    pub(crate) fn deliver(&mut self, frame: &Frame) {
+        self.with(frame.to.value() as usize - 1, |node, now, out| {
+            let handled = node.handle(now, name(frame.from), &frame.bytes, out);
+            handled.expect("no bytes can stop it");
+        });
+    }
+
+    pub(crate) fn serve(&mut self, place: usize) {
+        self.with(place, |node, now, out| {
+            node.serve(now, out).expect("a good flash");
+        });
+    }
+
     pub(crate) fn run(&mut self, millis: u64) {
         for _ in 0..millis {
             self.now = self.now.saturating_add(Duration::from_millis(1));
@@ -231,18 +272,8 @@ impl World {
                 .into_iter()
                 .partition::<Vec<_>, _>(|frame| frame.at <= self.now);
             self.air = later;
-            for frame in due {
-                let to = frame.to.value() as usize - 1;
-                self.with(to, |node, now, out| {
-                    let handled = node.handle(now, name(frame.from), &frame.bytes, out);
-                    handled.expect("no bytes can stop it");
-                });
-            }
-            for place in 0..self.nodes.len() {
-                self.with(place, |node, now, out| {
-                    node.serve(now, out).expect("a good flash");
-                });
-            }
+            due.iter().for_each(|frame| self.deliver(frame));
+            (0..self.nodes.len()).for_each(|place| self.serve(place));
         }
     }
 

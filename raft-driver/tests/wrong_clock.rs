@@ -2,17 +2,9 @@
 
 use raft_driver::{Duration, Instant, Outcome};
 
-use crate::world::{CALM, World, name};
+use crate::world::{CALM, World};
 
 const DAY: Duration = Duration::from_secs(86_400);
-
-/// A settled group of three, its leader and a follower.
-fn group() -> (World, usize, usize) {
-    let mut world = World::new(3, 3, 1);
-    world.settle();
-    let leader = world.leader().expect("settled");
-    (world, leader, (leader + 1) % 3)
-}
 
 /// Acts while the clock shows `wrong`.
 fn at<R>(world: &mut World, wrong: Instant, act: impl FnOnce(&mut World) -> R) -> R {
@@ -26,18 +18,12 @@ fn tomorrow<R>(world: &mut World, act: impl FnOnce(&mut World) -> R) -> R {
     at(world, world.now.saturating_add(DAY), act)
 }
 
-fn serve(world: &mut World, place: usize) {
-    world.with(place, |node, now, out| {
-        node.serve(now, out).expect("a good flash");
-    });
-}
-
 #[test]
 fn one_reading_far_ahead_stopped_the_bootstrap() {
     for wrong in 0..3 {
         let mut world = World::new(3, 3, 1);
-        tomorrow(&mut world, |world| serve(world, wrong));
-        serve(&mut world, wrong);
+        tomorrow(&mut world, |world| world.serve(wrong));
+        world.serve(wrong);
         let soon = world.now.saturating_add(Duration::from_millis(1));
         assert_eq!(world.node(wrong).poll_timeout(), Some(soon));
         world.settle();
@@ -63,7 +49,7 @@ fn answer_of_an_empty_seed_counted_until_the_wrong_time() {
 
 #[test]
 fn command_forwarded_at_a_reading_far_ahead_was_never_sent_again() {
-    let (mut world, _, follower) = group();
+    let (mut world, _, follower) = World::settled();
     world.weather.lost = 1;
     let id = tomorrow(&mut world, |world| world.execute(follower));
     world.weather = CALM;
@@ -73,7 +59,7 @@ fn command_forwarded_at_a_reading_far_ahead_was_never_sent_again() {
 
 #[test]
 fn client_that_came_at_a_reading_far_ahead_never_timed_out() {
-    let (mut world, leader, _) = group();
+    let (mut world, leader, _) = World::settled();
     world.cut = vec![leader];
     let id = tomorrow(&mut world, |world| world.execute(leader));
     world.run(700);
@@ -84,7 +70,7 @@ fn client_that_came_at_a_reading_far_ahead_never_timed_out() {
 
 #[test]
 fn client_that_came_at_a_low_reading_timed_out_at_once() {
-    let (mut world, leader, _) = group();
+    let (mut world, leader, _) = World::settled();
     world.run(1000);
     let id = at(&mut world, Instant::ZERO, |world| world.execute(leader));
     world.run(100);
@@ -94,17 +80,14 @@ fn client_that_came_at_a_low_reading_timed_out_at_once() {
 /// A leader ignores a member's commands for ten seconds after the member's second restart.
 #[test]
 fn restart_noted_at_a_reading_far_ahead_shut_the_member_out() {
-    let (mut world, leader, follower) = group();
+    let (mut world, leader, follower) = World::settled();
     world.execute(follower);
     world.run(100);
     world.start(follower);
     world.run(500);
     world.execute(follower);
-    let command = world.sent.last().expect("it was forwarded").bytes.clone();
-    world.with(leader, |node, now, out| {
-        let handled = node.handle(now.saturating_add(DAY), name(follower), &command, out);
-        handled.expect("a good flash");
-    });
+    let command = world.sent.last().expect("it was forwarded").clone();
+    tomorrow(&mut world, |world| world.deliver(&command));
     world.run(100);
     world.start(follower);
     world.run(10_000);

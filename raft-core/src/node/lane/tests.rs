@@ -9,9 +9,9 @@ use clocks::{Duration, Instant, Jitter};
 use quorum::NodeId;
 
 use crate::configuration::Change;
-use crate::node::Node;
 use crate::node::outlet::{Draft, Ready};
 use crate::node::poll::Committed;
+use crate::node::{Node, Timer};
 use crate::raft::Raft;
 use crate::{Config, Event, Term, parts};
 
@@ -239,6 +239,46 @@ fn straight_way_does_what_the_general_way_does() {
         counted.for_each(|(all, one)| *all += one);
     }
     assert!(usual.iter().all(|count| *count > 1000), "{usual:?}");
+}
+
+/// The general path does the same, so only this test notices a fast path that is never taken.
+#[test]
+fn every_frame_of_a_steady_group_takes_the_fast_path() {
+    let mut group = Group::new(1);
+    // An entry is sent, acknowledged and announced as committed. A heartbeat is acknowledged.
+    for (command, expected) in [(Some(b"x"), 6), (None, 4)] {
+        let leader = &mut group.nodes[0];
+        match command {
+            Some(command) => drop(leader.propose(command).expect("room")),
+            None => {
+                group.now = leader
+                    .node
+                    .timers
+                    .deadline(Timer::Heartbeat)
+                    .expect("it leads");
+                leader.handle_timeout(group.now).expect("a live node");
+            }
+        }
+        let (now, mut frames) = (group.now, 0);
+        for at in [0, 1, 2, 0, 1, 2] {
+            group.persist(at);
+            let (from, mut buffer) = (group.nodes[at].identity().node, [0; FRAME_BYTES]);
+            loop {
+                let (node, memory) = group.nodes[at].parts();
+                let Some(written) = node.say_usual(memory, now, Ready::All, &mut buffer) else {
+                    break;
+                };
+                let frame = Draft(written.in_buffer(&mut buffer)).fill(0, &[]);
+                let frame = frame.expect("no snapshot");
+                let mut nodes = group.nodes.iter_mut();
+                let receiver = nodes.find(|node| node.identity().node == frame.to);
+                let (node, memory) = receiver.expect("a member").parts();
+                assert_eq!(node.take_usual(memory, now, from, frame.bytes), Some(()));
+                frames += 1;
+            }
+        }
+        assert_eq!(frames, expected, "{command:?}");
+    }
 }
 
 /// The gate also runs this with the flags of `parts.rs`.
