@@ -142,3 +142,34 @@ fn command_that_can_never_fit_is_refused_at_once() {
     assert!(command_bytes_max < 256);
     assert_eq!(execute(command_bytes_max), None, "it is under way");
 }
+
+/// The follower forwarded what fitted its own message, and reported the leader's refusal as `Busy`.
+#[test]
+fn command_that_can_never_fit_was_refused_as_temporary_at_a_follower() {
+    let (mut world, leader, follower) = World::settled();
+    let disk = Flash::<_, _, 16>::new(world.flashes[follower].clone(), vec![0; 8192]);
+    let memory = (vec![0; 4096], <[Place<Vec<u8>>; 8]>::default());
+    let (settings, now) = (Config::builder(name(follower)), world.now);
+    let node = Node::start(settings, Origin::Before, disk, memory, 8, now);
+    let mut node: Node<List, _, Vec<u8>, Vec<u8>, _> = node.expect("a good flash");
+    world.nodes[follower] = None;
+    world.sent.clear();
+    world.run(40);
+    let heartbeat = world.sent.iter().find(|frame| frame.to == name(follower));
+    let heartbeat = &heartbeat.expect("it is due").bytes;
+    let handled = node.handle(now, name(leader), heartbeat, &mut |_| {});
+    handled.expect("a good flash");
+
+    let raft = world.node(leader).raft().expect("it leads");
+    let command_bytes_max = raft.payload_bytes_max();
+    let too_large = Outcome::Not(Why::TooLarge { command_bytes_max });
+    for (excess, expected) in [(0, None), (1, Some(too_large))] {
+        let mut told = None;
+        node.execute(now, vec![0; command_bytes_max + excess], &mut |output| {
+            if let Output::Answer { outcome, .. } = output {
+                told = Some(outcome);
+            }
+        });
+        assert_eq!(told, expected);
+    }
+}

@@ -216,9 +216,13 @@ where
         Duration::from_micros(self.interval().as_micros().saturating_mul(16))
     }
 
-    fn too_large(&self) -> Why {
+    fn command_bytes_max(&self) -> usize {
         let of_group = self.raft().map_or(0, Raft::payload_bytes_max);
-        let command_bytes_max = of_group.min(F.saturating_sub(COMMAND_HEADER_BYTES));
+        of_group.min(F.saturating_sub(COMMAND_HEADER_BYTES))
+    }
+
+    fn too_large(&self) -> Why {
+        let command_bytes_max = self.command_bytes_max();
         Why::TooLarge { command_bytes_max }
     }
 
@@ -228,7 +232,7 @@ where
     )]
     fn send_on(&mut self, now: Instant, to: NodeId, client: C, out: &mut Out<'_, S, C>) {
         self.enter_term(out);
-        if client.as_ref().len() > F.saturating_sub(COMMAND_HEADER_BYTES) {
+        if client.as_ref().len() > self.command_bytes_max() {
             let why = self.too_large();
             return answer(client, Outcome::Not(why), out);
         }
