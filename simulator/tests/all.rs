@@ -13,6 +13,7 @@ mod hostile;
 mod linear;
 mod museum;
 mod paxos_histories;
+mod raft_hazards;
 mod reductions;
 mod reference;
 mod restarts;

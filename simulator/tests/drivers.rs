@@ -1,7 +1,7 @@
 //! Groups of members with `raft-driver` and with loops of their own, in storms.
 
 use proof_kit::storm::{Options, run};
-use proof_kit::{Random, laws, noticed};
+use proof_kit::{Hazard, Random, Seeds, determinism, hazard, laws, noticed, restarts};
 use raft_driver::{Entry, Sink, Source, State};
 use simulator::contract::Applied;
 use simulator::drivers::{Asked, Driven, Laws};
@@ -22,6 +22,46 @@ fn each_law_of_drivers_notices_its_fault() {
         let is_noticed = law.name == "no-panic" || noticed::<Member, Laws>(&law, 2_000).is_some();
         assert!(is_noticed, "{} does not notice {:?}", law.name, law.seeded);
     }
+}
+
+#[test]
+fn raft_driver_responds_to_each_hazard_as_declared() {
+    restarts::check::<Member, Laws>(&Seeds::first(50)).unwrap_or_else(|it| panic!("{it}"));
+    determinism::check::<Member, Laws>(&Seeds::first(2)).unwrap_or_else(|it| panic!("{it}"));
+    let verdicts = hazard::check::<Member, Laws>(50).unwrap_or_else(|it| panic!("{it}"));
+    harness::fault_table::check(&hazard::rows("`raft-driver`: `Node`", &verdicts));
+}
+
+/// The kit accepts any violation for a duty, also a node that merely does not catch up.
+#[test]
+fn each_duty_of_the_caller_prevents_real_harm() {
+    for (hazard, invariant) in [
+        (Hazard::WipedDisk, "one-group"),
+        (Hazard::RolledBackDisk, "same-state"),
+        (Hazard::DuplicateId, "one-group"),
+        (Hazard::ForeignCluster, "one-effect"),
+    ] {
+        let options = Options {
+            only: Some(invariant),
+            ..Options::default()
+        };
+        let mut runs = (1..=500).map(|seed| hazard::run::<Member, Laws>(hazard, seed, options));
+        assert!(runs.any(|run| run.breach.is_some()), "{hazard:?}");
+    }
+}
+
+#[test]
+fn cluster_of_three_seeds_survives_a_lost_disk_once_all_members_vote() {
+    let mut checked = 0;
+    for seed in 1..=80 {
+        let run = hazard::run::<Member, Laws>(Hazard::WipedDisk, seed, Options::default());
+        let has_met = |case| run.court.met().iter().any(|(met, _)| *met == case);
+        if has_met("hazard injected") && !has_met("disks lost too early") {
+            assert_eq!(run.breach, None, "seed {seed}");
+            checked += 1;
+        }
+    }
+    assert!(checked >= 10, "{checked} runs");
 }
 
 /// How often another command came than the one before, which `load` forgets.

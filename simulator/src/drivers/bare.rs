@@ -3,7 +3,7 @@
 use clocks::Instant;
 use proof_kit::Out;
 use quorum::NodeId;
-use raft_core::error::{FrameError, HandleError};
+use raft_core::error::{FrameError, HandleError, ProposeError};
 use raft_core::{
     Committed, EntryId, GroupId, RECORD_HEADER_BYTES_MAX, Raft, Ready, Recovered, Ticket,
 };
@@ -45,9 +45,13 @@ impl<S: Asked> Bare<S> {
             Some(group) => Raft::join(config, group, recovered.into_memory(), seed, now),
             None => Raft::restore(config, recovered, name.last.index, seed, now),
         };
+        let state = match name.size {
+            0 => Some(Witnessed::default()),
+            _ => load(disk.image(&name)),
+        };
         Ok(Bare {
             raft: raft.map_err(Failure::Restore)?,
-            state: load(disk.image(&name)).unwrap_or_default(),
+            state: state.ok_or(Failure::Snapshot)?,
             disk,
             writing: None,
             waiting: Vec::new(),
@@ -63,15 +67,28 @@ impl<S: Asked> Bare<S> {
         let (of, offset, bytes) = (piece.snapshot(), piece.offset(), piece.data());
         let part = Part { of, offset, bytes };
         let store: &mut Store<S> = &mut self.disk;
-        let _ = store.keep(&part).map_err(Failure::Disk)?;
+        // It becomes durable together with the record that names it.
+        if store.keep(&part).map_err(Failure::Disk)? == Stored::Full {
+            return Err(Failure::Full);
+        }
         Ok(self.raft.handle_stored(now, piece.into_receipt())?)
     }
 
-    pub(super) fn execute(&mut self, command: &[u8], out: &mut Out<Fact>) {
-        match self.raft.propose(command) {
-            Ok(id) => self.waiting.push((id, client(command))),
-            Err(_) => out.tell(Fact::Answered(client(command), Outcome::Not(Why::NoLeader))),
-        }
+    pub(super) fn execute(&mut self, command: &[u8], out: &mut Out<Fact>) -> Result<(), Stop> {
+        let why = match self.raft.propose(command) {
+            Ok(id) => {
+                self.waiting.push((id, client(command)));
+                return Ok(());
+            }
+            Err(ProposeError::Faulted(fault)) => return Err(HandleError::Faulted(fault).into()),
+            Err(ProposeError::NotLeader { .. }) => Why::NoLeader,
+            Err(ProposeError::TooLarge { payload_bytes_max }) => Why::TooLarge {
+                command_bytes_max: payload_bytes_max,
+            },
+            Err(_) => Why::Busy,
+        };
+        out.tell(Fact::Answered(client(command), Outcome::Not(why)));
+        Ok(())
     }
 
     pub(super) fn serve(&mut self, now: Instant, out: &mut Out<Fact>) -> Result<(), Stop> {
@@ -81,19 +98,24 @@ impl<S: Asked> Bare<S> {
             if let Some(ticket) = self.writing.take() {
                 self.raft.handle_persisted(now, ticket)?;
             }
-            self.compact();
+            self.compact()?;
             if let Some(write) = self.raft.poll_persist() {
                 let (mut scratch, anew) = ([0; RECORD_HEADER_BYTES_MAX], write.snapshot());
                 let record = write.record(&mut scratch);
                 let store: &mut Store<S> = &mut self.disk;
-                let _ = store
-                    .append(&record, anew.as_ref())
-                    .map_err(Failure::Disk)?;
+                let stored = store.append(&record, anew.as_ref());
+                if stored.map_err(Failure::Disk)? == Stored::Full {
+                    return Err(Failure::Full);
+                }
                 self.writing = Some(write.into_ticket());
             }
         }
         let mut buffer = [0; 256];
-        while let Ok(Some(draft)) = self.raft.poll_draft(now, Ready::All, &mut buffer) {
+        loop {
+            let draft = self.raft.poll_draft(now, Ready::All, &mut buffer);
+            let Some(draft) = draft.expect("the buffer has the configured length") else {
+                break;
+            };
             if let Some(frame) = draft.fill(0, self.disk.image(&self.raft.snapshot())) {
                 post(frame.to, frame.bytes, out);
             }
@@ -117,14 +139,19 @@ impl<S: Asked> Bare<S> {
         Ok(())
     }
 
-    fn compact(&mut self) {
+    fn compact(&mut self) -> Result<(), Stop> {
         let last = self.raft.entry(self.raft.delivered()).map(|entry| entry.id);
         if let Some(last) = last.filter(|_| self.raft.is_log_filled(50)) {
             let store: &mut Store<S> = &mut self.disk;
-            let _ = store.save(&self.state, last);
-            if let Ok(Stored::Done(name)) = store.poll_save() {
-                let _ = self.raft.compact(last.index, name.size, name.checksum);
+            let saved = match store.save(&self.state, last).map_err(Failure::Disk)? {
+                Stored::Later => store.poll_save().map_err(Failure::Disk)?,
+                saved @ (Stored::Done(_) | Stored::Full) => saved,
+            };
+            if let Stored::Done(name) = saved {
+                let compacted = self.raft.compact(last.index, name.size, name.checksum);
+                compacted.expect("the entry is applied and in the window, and nothing holds it");
             }
         }
+        Ok(())
     }
 }

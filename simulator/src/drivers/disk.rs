@@ -8,10 +8,15 @@ use raft_driver::{Disk, Part, State, Stored, save};
 /// A snapshot with its bytes.
 type Image = (Snapshot, Vec<u8>);
 
+/// The error of a disk with a damaged record.
+pub(super) const DAMAGED: &str = "a record is damaged";
+
 #[derive(Clone, Debug)]
 pub(super) struct Slow {
     /// What was there at the start.
     records: Vec<Vec<u8>>,
+    /// A checksum fails, as it does in `Files` and `Flash`.
+    is_damaged: bool,
     /// The snapshot that the latest record names, and newer ones.
     images: Vec<Image>,
     incoming: Vec<u8>,
@@ -22,11 +27,13 @@ pub(super) struct Slow {
 }
 
 impl Slow {
-    pub(super) fn new<'a>(stored: impl Iterator<Item = &'a [u8]>) -> Self {
-        let stored = stored.filter_map(read::<(Option<Image>, Vec<u8>)>);
+    pub(super) fn new(disk: &proof_kit::Disk) -> Self {
+        // A disk that was replaced holds one record without bytes.
+        let stored = disk.records(0).filter_map(read::<(Option<Image>, Vec<u8>)>);
         let (images, records): (Vec<_>, _) = stored.unzip();
         Slow {
             records,
+            is_damaged: disk.is_damaged(),
             images: images.into_iter().flatten().collect(),
             incoming: Vec::new(),
             due: None,
@@ -35,7 +42,7 @@ impl Slow {
     }
 
     pub(super) const fn is_blank(&self) -> bool {
-        self.records.is_empty()
+        self.records.is_empty() && !self.is_damaged
     }
 
     /// The bytes of a snapshot; none if it is not there.
@@ -58,6 +65,9 @@ impl<S: State> Disk<S> for Slow {
     type Error = &'static str;
 
     fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> Result<(), Self::Error> {
+        if self.is_damaged {
+            return Err(DAMAGED);
+        }
         self.records.iter().for_each(|record| each(record));
         Ok(())
     }

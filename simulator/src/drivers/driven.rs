@@ -1,14 +1,15 @@
 //! A member of a group that runs a user's state: with `raft-driver`, or with a bare loop.
 
 use clocks::{Duration, Instant};
-use proof_kit::{Input, Members, Out, Print, Process, Random, Seat};
+use proof_kit::{Hazard, Input, Members, Out, Print, Process, Random, Response, Seat};
 use quorum::NodeId;
+use raft_core::error::{ChangeError, HandleError, ReconfigureError};
 use raft_core::{Change, Config, ConfigBuilder, GroupId, Raft, wire};
 use raft_driver::{Failure, Node, Origin, Outcome, Output, Place};
 use serde::{Deserialize, Serialize};
 
 use super::bare::Bare;
-use super::disk::Slow;
+use super::disk::{DAMAGED, Slow};
 use super::state::{Asked, Witnessed};
 
 const MEMBERS_MAX: usize = 5;
@@ -16,6 +17,12 @@ const MEMBERS_MAX: usize = 5;
 pub(super) const SEEDS: usize = 3;
 /// So short that snapshots are made often.
 pub(super) const WINDOW_BYTES: usize = 2048;
+
+/// A plan is the set of members with a bare loop. These two bits name no member. With the first,
+/// the run has a [`Hazard`], so the operator replaces no disk.
+pub(super) const HAS_HAZARD: usize = 63;
+/// The first member is the only seed.
+pub(super) const HAS_ONE_SEED: usize = 62;
 
 /// A request of a client or an operator.
 #[doc(alias = "Request")]
@@ -101,13 +108,14 @@ fn take<S: Asked>(output: Output<'_, Witnessed<S>, Vec<u8>>, out: &mut Out<Fact>
 
 impl<S: Asked> Loop<S> {
     fn start(seat: &Seat<'_, Members>) -> Result<Option<Self>, Stop> {
-        let disk = Slow::new(seat.disk.records(0));
+        let disk = Slow::new(seat.disk);
         if seat.plan.contains(seat.me) {
             let noise = (seat.seed, seat.now);
             let bare = (!disk.is_blank()).then(|| Bare::start(seat.me, None, disk, noise));
             return Ok(bare.transpose()?.map(|bare| Loop::Bare(Box::new(bare))));
         }
-        let is_alone = seat.fault == "founds-alone" && seat.me == 0;
+        let is_alone =
+            seat.fault == "founds-alone" && seat.me == 0 || seat.plan.contains(HAS_ONE_SEED);
         let seeds = [0, 1, 2].map(name);
         let origin = Origin::Seeds(if is_alone { &seeds[..1] } else { &seeds });
         let memory = (vec![0; WINDOW_BYTES], Default::default());
@@ -130,15 +138,25 @@ impl<S: Asked> Loop<S> {
     }
 
     /// The operator changes the membership. What cannot be done now is tried again.
-    fn change(&mut self, now: Instant, change: Change) {
+    fn change(&mut self, now: Instant, change: Change) -> Result<(), Stop> {
         let raft = match self {
             Loop::Driver(node) => node.raft_mut(),
             Loop::Bare(bare) => Some(&mut bare.raft),
         };
-        let Some(raft) = raft else { return };
+        let Some(raft) = raft else { return Ok(()) };
         let voters = raft.members().filter(|seat| seat.standing.is_in_incoming());
-        if voters.count() >= SEEDS {
-            let _ = raft.change(now, &[change]);
+        if voters.count() < SEEDS {
+            return Ok(());
+        }
+        match raft.change(now, &[change]) {
+            Err(ChangeError::Refused(ReconfigureError::Faulted(fault))) => {
+                Err(HandleError::Faulted(fault).into())
+            }
+            Ok(_)
+            | Err(
+                ChangeError::Refused(_) | ChangeError::Unheard { .. } | ChangeError::Stranger(_),
+            ) => Ok(()),
+            Err(error) => panic!("the settings do not allow the change: {error}"),
         }
     }
 }
@@ -179,15 +197,15 @@ impl<S: Asked> Driven<S> {
                 }
             }
             (Input::Wish(Wish::Execute(command)), Some(Loop::Bare(bare))) => {
-                bare.execute(command, out)
+                bare.execute(command, out)?;
             }
-            (Input::Wish(Wish::Change(change)), Some(runs)) => runs.change(now, *change),
+            (Input::Wish(Wish::Change(change)), Some(runs)) => runs.change(now, *change)?,
             (Input::Wish(Wish::LoseDisk), Some(_)) if can_lose_disk => {
                 out.replace(0, &[]);
                 return Err(Failure::Disk("it was replaced"));
             }
             (Input::Wish(Wish::Join(group)), None) => {
-                let (disk, noise) = (Slow::new([].into_iter()), (self.seed, now));
+                let (disk, noise) = (Slow::new(&Default::default()), (self.seed, now));
                 let bare = Bare::start(self.me, Some(*group), disk, noise)?;
                 self.runs = Some(Loop::Bare(Box::new(bare)));
             }
@@ -207,6 +225,41 @@ impl<S: Asked> Process for Driven<S> {
         let members = SEEDS + chance.index(MEMBERS_MAX - SEEDS + 1);
         let later = Members::first(members).0 & !Members::first(SEEDS).0;
         (members, Members(later & chance.next_u64()))
+    }
+
+    /// All members have the driver, because the declarations are about it.
+    fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, Members) {
+        let (members, _) = Self::plan(chance);
+        let has_one_seed = hazard == Hazard::WipedDisk && chance.chance(250);
+        let plan = 1 << HAS_HAZARD | u64::from(has_one_seed) << HAS_ONE_SEED;
+        (members, Members(plan))
+    }
+
+    fn response(hazard: Hazard) -> Option<Response> {
+        Some(match hazard {
+            Hazard::WipedDisk => Response::CallersDuty(
+                "Bootstrap from three or more seeds. Once all members are voters, a node that lost \
+                 its disk rejoins by itself.",
+            ),
+            Hazard::RolledBackDisk => Response::CallersDuty(
+                "Never restore a node from a backup; start it with empty storage.",
+            ),
+            Hazard::DuplicateId => Response::CallersDuty(
+                "Run one process per node id, and never copy its storage. `Files` refuses a \
+                 second process in one directory.",
+            ),
+            Hazard::ForeignCluster => Response::CallersDuty(
+                "Keep other clusters off the transport: forwarded commands carry no cluster id, \
+                 and an empty node joins the first cluster that answers.",
+            ),
+            Hazard::Overload => Response::CallersDuty(
+                "Keep the load within the client slots and the log window. Beyond that, commands \
+                 at a follower end in `Unknown`, and a member that lags may never catch up.",
+            ),
+            Hazard::DamagedRecord => Response::Stops,
+            Hazard::HungDisk | Hazard::ClockJump => Response::Survives,
+            _ => return None,
+        })
     }
 
     fn start(seat: Seat<'_, Members>) -> Self {
@@ -273,7 +326,11 @@ impl<S: Asked> Process for Driven<S> {
     }
 
     fn has_stopped(&self) -> bool {
-        self.stop.is_some()
+        self.stop.is_some() && !self.has_halted()
+    }
+
+    fn has_halted(&self) -> bool {
+        self.stop == Some(Failure::Disk(DAMAGED))
     }
 
     fn print(&self, print: &mut Print<'_>) {

@@ -2,12 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use proof_kit::{Court, Event, Fault, Group, Judge, Law, Print, Random, law, own_law};
-use raft_core::{Change, GroupId, LogIndex, Raft, Standing};
+use proof_kit::{
+    Court, Event, Fault, Group, Hazard, Judge, Law, Print, Process as _, Random, law, own_law,
+};
+use raft_core::{Change, GroupId, LogIndex, Raft, Seat, Standing};
 use raft_driver::Outcome;
 
-use super::driven::{Driven, Fact, SEEDS, Wish, client};
+use super::driven::{Driven, Fact, HAS_HAZARD, HAS_ONE_SEED, SEEDS, Wish, client};
 use super::state::Asked;
+
+/// The number of clients in an overload. Each stays with one member.
+const CLIENTS: usize = 60;
 
 /// The invariant checker for clusters of `raft-driver` nodes.
 #[doc(alias = "Invariants")]
@@ -21,8 +26,12 @@ pub struct Laws {
     owed: BTreeMap<u32, usize>,
     told: BTreeMap<u32, Outcome<u32>>,
     has_lost_disk: bool,
+    /// Whether a configuration in which all members vote has been committed.
+    is_formed: bool,
     /// How many clients there were in the storm.
     storm: Option<u32>,
+    /// How many commands were done for each client of an overload.
+    done: BTreeMap<usize, u64>,
 }
 
 /// The last byte of some frames is another one: that of a command, if they carry any.
@@ -161,7 +170,8 @@ impl<S: Asked> Judge<Driven<S>> for Laws {
         match event {
             Event::Asked(me, Wish::Execute(command)) => {
                 self.asked = self.asked.max(client(command));
-                if !group.plan.contains(*me) {
+                let has_halted = group.member(*me).is_some_and(Driven::has_halted);
+                if !group.plan.contains(*me) && !has_halted {
                     self.owed.insert(client(command), *me);
                 }
             }
@@ -182,6 +192,9 @@ impl<S: Asked> Judge<Driven<S>> for Laws {
                     },
                     1,
                 );
+                if matches!(outcome, Outcome::Done(_)) {
+                    *self.done.entry(*id as usize % CLIENTS).or_default() += 1;
+                }
                 self.owed.remove(id);
                 let before = self.told.insert(*id, *outcome);
                 let words = || format!("client {id}: {before:?}, then {outcome:?}");
@@ -199,9 +212,17 @@ impl<S: Asked> Judge<Driven<S>> for Laws {
                     let (own, first) = (raft.group(), *self.group.get_or_insert(raft.group()));
                     let words = || format!("member {me} is in {own}, others in {first}");
                     court.must("one-group", own == first, words);
+                    let votes = |seat: &Seat| seat.standing == Standing::Voter;
+                    self.is_formed |= raft.members().filter(votes).count() == group.len()
+                        && raft.configuration_index() <= raft.commit();
                 }
                 if group.is_calm() {
                     self.storm.get_or_insert(self.asked);
+                }
+            }
+            Event::Started(_) if matches!(group.struck(), Some((Hazard::WipedDisk, _))) => {
+                if !self.is_formed || group.plan.contains(HAS_ONE_SEED) {
+                    court.meet("disks lost too early", 1);
                 }
             }
             Event::Started(_) | Event::Asked(..) | Event::Sent(..) => {}
@@ -215,26 +236,47 @@ impl<S: Asked> Judge<Driven<S>> for Laws {
             return change;
         }
         // One of the founders loses its disk now and then, in half of the histories as soon as anything was done.
-        if let Some((first, _)) = self.applied.first().filter(|_| !group.is_calm()) {
+        let may_lose = !group.is_calm() && !group.plan.contains(HAS_HAZARD);
+        if let Some((first, _)) = self.applied.first().filter(|_| may_lose) {
             let is_early = !self.has_lost_disk && first % 2 == 0;
             if is_early || chance.chance(10) {
                 return Some((*first as usize / 2 % SEEDS, Wish::LoseDisk));
             }
         }
-        let (id, command) = ((self.asked + 1).to_le_bytes(), S::command(chance));
-        Some((me, Wish::Execute([id.as_slice(), &command].concat())))
+        let (me, id) = match group.struck() {
+            Some((Hazard::Overload, _)) => {
+                let id = self.asked + 1 + chance.index(CLIENTS) as u32;
+                (id as usize % CLIENTS % group.len(), id)
+            }
+            _ => (me, self.asked + 1),
+        };
+        let command = [id.to_le_bytes().as_slice(), &S::command(chance)].concat();
+        Some((me, Wish::Execute(command)))
+    }
+
+    fn answered(&self, _: &Group<'_, Driven<S>>) -> Vec<u64> {
+        let done = |client| self.done.get(&client).copied().unwrap_or(0);
+        (0..CLIENTS).map(done).collect()
     }
 
     /// While a link is cut nothing has to come: `simulator topologies` says what the machine promises then.
     fn is_well(&self, group: &Group<'_, Driven<S>>) -> bool {
         let is_linked = |from| (0..group.len()).all(|to| group.is_linked(from, to));
+        let has_faulty = (0..group.len()).any(|me| group.is_faulty(me));
+        // A bootstrap needs every seed.
+        let lacks_seed = self.applied.is_empty() && (0..SEEDS).any(|me| group.is_faulty(me));
         !(0..group.len()).all(is_linked)
+            || lacks_seed
             || self.is_serving()
                 && self.owed.is_empty()
-                && group.members().all(|(_, member, _)| {
+                && group.members().all(|(me, member, _)| {
                     let has_vote = |raft: &Raft<_, _>| raft.is_voter() && !raft.is_joint();
-                    member.raft().is_some_and(has_vote)
-                        && member.applied() as usize == self.applied.len()
+                    match member.raft().is_some_and(has_vote) {
+                        _ if group.is_faulty(me) => true,
+                        true => member.applied() as usize == self.applied.len(),
+                        // A voter that the leader has never heard from keeps newcomers out.
+                        false => has_faulty && me >= SEEDS,
+                    }
                 })
     }
 
