@@ -31,17 +31,20 @@ pub fn replica_exchanges(data: &[u8]) {
             }
         }),
         1 => replicas(bytes, |set: &mut RemoveWins<u8, 3, 2>, me, bytes| {
-            match (bytes.below(3), bytes.u8() % 4) {
+            match (bytes.below(5), bytes.u8() % 4) {
                 (0, element) => set.insert(me, &element).is_ok(),
                 (1, element) => set.remove(me, &element).is_ok(),
+                (3, element) => set.revoke(me, &element).is_ok(),
+                (4, _) => set.retire(me, member(bytes)) == Ok(true),
                 (_, len) => set.forget(me, &vec![set.context(); len.into()]).is_ok(),
             }
         }),
         2 => replicas(bytes, |stock: &mut Escrow<3>, me, bytes| {
             let amount = bytes.number(stock.rights(me).min(stock.value()));
-            match bytes.below(3) {
+            match bytes.below(4) {
                 0 => stock.increment(me, amount).is_ok(),
                 1 => stock.decrement(me, amount).is_ok(),
+                3 => stock.retire(me, member(bytes)).is_ok(),
                 _ => stock.transfer(me, member(bytes), amount).is_ok(),
             }
         }),

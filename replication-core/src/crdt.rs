@@ -49,10 +49,17 @@
 //! # What the caller has to do
 //!
 //! - Give each replica its own place, the same on all replicas and for the whole life of the data.
-//! - Store a changed state before you send it or answer the client. A replica that forgets a change uses its number again, and
-//!   changes with that number are then lost. Replicas still converge.
-//! - Give a replica that has lost its storage a new place. It may keep the old one only if it first joins the state of every other
-//!   replica, and no message of its earlier life is still under way.
+//! - Store a changed state before you send it or answer the client. A replica that forgets a change
+//!   uses its number again. Changes with that number are then lost, and an [`Escrow`] can be
+//!   overdrawn. Replicas still converge if they exchange whole states whenever a hash of their
+//!   bytes differs. Their contexts can be equal although their states are not.
+//! - Checksum what you store. Give a replica whose storage is lost, damaged or rolled back a new
+//!   place. It may keep the old one only if it first joins the state of every other replica, and no
+//!   message of its earlier incarnation is in flight. [`DetectLoss`] notices a loss of which a peer
+//!   has the evidence.
+//! - Retire the place of a replica that is gone for good, with [`RemoveWins::retire`] and
+//!   [`Escrow::retire`]. The other types wait for no replica. A place is never used again.
+//! - Keep the states of other groups away: a state does not name its group.
 //!
 //! With `serde`, equal states have equal bytes and unused places at the end take none. A type with a larger `N` or `Q` reads what a
 //! smaller one wrote.
@@ -80,9 +87,8 @@ pub use escrow::{Escrow, EscrowDelta, SpendError};
 pub use flag::{DisableWins, EnableWins};
 pub use map::{Field, Map};
 pub use register::{LastWriter, ManyValues, Stale};
-pub use set::{AddWins, RemoveWins};
+pub use set::{AddWins, RemoveWins, Revoked};
 
-#[cfg(doc)]
 use crate::Member;
 
 /// A state that replicas can merge in any order.
@@ -107,6 +113,26 @@ pub trait Crdt {
     ///
     /// [`Gap`]; nothing changed. Counters and [`LastWriter`] take any delta.
     fn apply(&mut self, delta: &Self::Delta) -> Result<bool, Gap>;
+}
+
+/// A state with a place for each replica, which can notice that its replica has lost changes.
+///
+/// ```
+/// use replication_core::{Member, crdt::{DetectLoss, GrowCounter}};
+///
+/// let (me, backup) = (Member::FIRST, GrowCounter::<2>::new());
+/// let mut at_peer = backup.clone();
+/// at_peer.increment(me, 1)?;
+/// assert!(backup.has_lost_changes(me, &at_peer));
+/// # Ok::<(), replication_core::crdt::ChangeError>(())
+/// ```
+pub trait DetectLoss {
+    /// Whether `peer` proves that this state of replica `me` lacks a change of `me`, or that the
+    /// place was retired or is used twice. Ask before the join, which erases the evidence. If so,
+    /// make no more changes as `me`, and go on in a new place.
+    ///
+    /// `false` proves nothing: new changes can hide the lost ones, and the peer may not have them.
+    fn has_lost_changes(&self, me: Member, peer: &Self) -> bool;
 }
 
 /// A delta builds on changes that this replica does not have: an earlier delta is lost or late. Ask for the whole state.
@@ -136,6 +162,7 @@ pub enum ChangeError {
     /// This replica already holds `Q` entries. Remove one of them, make the change on another replica, or use a larger `Q`.
     Quota,
     /// A number of this replica would not fit into 64 bits. Use a smaller amount, or another place.
+    /// A [retired](RemoveWins::retire) place has no numbers left.
     Overflow,
 }
 

@@ -2,6 +2,7 @@
 
 mod decoded;
 mod histories;
+mod losses;
 mod storm;
 mod subjects;
 

@@ -1,6 +1,6 @@
 //! Counters: each replica keeps its own total, and the value is the sum `[Shapiro11 §3.1]`.
 
-use super::{ChangeError, Crdt, Gap};
+use super::{ChangeError, Crdt, DetectLoss, Gap};
 use crate::Member;
 
 /// A number that only grows (G-counter). `8 * N` bytes.
@@ -78,6 +78,12 @@ impl<const N: usize> Crdt for GrowCounter<N> {
 
     fn apply(&mut self, delta: &Self) -> Result<bool, Gap> {
         Ok(self.join(delta))
+    }
+}
+
+impl<const N: usize> DetectLoss for GrowCounter<N> {
+    fn has_lost_changes(&self, me: Member, peer: &Self) -> bool {
+        peer.total(me.index()) > self.total(me.index())
     }
 }
 
@@ -160,5 +166,11 @@ impl<const N: usize> Crdt for Counter<N> {
 
     fn apply(&mut self, delta: &Self) -> Result<bool, Gap> {
         Ok(self.join(delta))
+    }
+}
+
+impl<const N: usize> DetectLoss for Counter<N> {
+    fn has_lost_changes(&self, me: Member, peer: &Self) -> bool {
+        self.up.has_lost_changes(me, &peer.up) || self.down.has_lost_changes(me, &peer.down)
     }
 }

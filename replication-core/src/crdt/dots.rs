@@ -17,6 +17,9 @@ use heapless::Vec;
 use super::{ChangeError, Gap};
 use crate::Member;
 
+/// What was seen of a retired place: every number, so no entry that is still unknown can arrive.
+pub(super) const RETIRED: u64 = u64::MAX;
+
 /// The name of one change.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Dot {
@@ -98,6 +101,22 @@ impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
         Ok(was_there)
     }
 
+    /// Closes `place`, as a change of `me`, and says whether it was open.
+    pub(super) fn retire(&mut self, me: Member, place: Member) -> Result<bool, ChangeError> {
+        let seen = |member: Member| self.lanes.get(member.index()).map(|lane| lane.seen);
+        let (own, theirs) = seen(me).zip(seen(place)).ok_or(ChangeError::NoPlace)?;
+        if theirs == RETIRED {
+            return Ok(false);
+        }
+        let number = own.checked_add(1).ok_or(ChangeError::Overflow)?;
+        for (member, seen) in [(me, number), (place, RETIRED)] {
+            if let Some(lane) = self.lanes.get_mut(member.index()) {
+                lane.seen = seen;
+            }
+        }
+        Ok(true)
+    }
+
     /// Drops entries, and says whether there were any. The caller counts this as a change.
     pub(super) fn discard(&mut self, is_meant: impl Fn(Dot, &T) -> bool) -> bool {
         let mut has_changed = false;
@@ -142,6 +161,17 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> Dots<T, N, Q> {
             has_changed |= own.merge(theirs, 0, &[]);
         }
         has_changed
+    }
+
+    pub(super) fn has_lost_changes(&self, me: Member, peer: &Self) -> bool {
+        let lanes = self.lanes.get(me.index()).zip(peer.lanes.get(me.index()));
+        lanes.is_some_and(|(own, theirs)| {
+            let is_reused = |(number, value): &(u64, T)| {
+                let mut entries = theirs.entries.iter();
+                entries.any(|other| other.0 == *number && other.1 != *value)
+            };
+            theirs.seen > own.seen || own.entries.iter().any(is_reused)
+        })
     }
 
     pub(super) fn since(&self, before: &Self) -> Delta<T, N, Q> {
@@ -284,7 +314,7 @@ pub(super) fn distinct<'a, T: Eq + 'a>(
     all.enumerate().filter(is_first).map(|(_, value)| value)
 }
 
-/// `Default` and [`Crdt`](super::Crdt) for a type that wraps [`Dots`], or wraps another such type.
+/// `Default`, `Crdt` and `DetectLoss` for a type that wraps [`Dots`], or wraps another such type.
 macro_rules! forward {
     ([$($parameter:tt)*] $type:ty, $delta:ty $(, where $($element:ident),*)?) => {
         impl<$($parameter)*> Default for $type {
@@ -306,6 +336,12 @@ macro_rules! forward {
 
             fn apply(&mut self, delta: &$delta) -> Result<bool, super::Gap> {
                 self.0.apply(delta)
+            }
+        }
+
+        impl<$($parameter)*> super::DetectLoss for $type $(where $($element: Clone + Eq),*)? {
+            fn has_lost_changes(&self, me: Member, peer: &Self) -> bool {
+                self.0.has_lost_changes(me, &peer.0)
             }
         }
     };

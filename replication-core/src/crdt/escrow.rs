@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use super::{ChangeError, Crdt, Gap, GrowCounter};
+use super::{ChangeError, Crdt, DetectLoss, Gap, GrowCounter};
 use crate::Member;
 
 /// A stock that replicas spend without asking each other (bounded counter). `8 * N * (N + 2)` bytes.
@@ -107,7 +107,9 @@ impl<const N: usize> Escrow<N> {
     ///
     /// [`SpendError`]; nothing changed.
     pub fn decrement(&mut self, me: Member, amount: u64) -> Result<(), SpendError> {
-        let spent = &mut self.covering(me, amount)?.spent;
+        // The stock is below the rights of one replica only if another is overdrawn.
+        let rights = self.rights(me).min(self.value());
+        let spent = &mut self.covering(me, amount, rights)?.spent;
         *spent = spent.checked_add(amount).ok_or(ChangeError::Overflow)?;
         Ok(())
     }
@@ -118,42 +120,91 @@ impl<const N: usize> Escrow<N> {
     ///
     /// [`SpendError`]; nothing changed.
     pub fn transfer(&mut self, me: Member, to: Member, amount: u64) -> Result<(), SpendError> {
-        Ok(self.covering(me, amount)?.given.increment(to, amount)?)
+        let account = self.covering(me, amount, self.rights(me))?;
+        Ok(account.given.increment(to, amount)?)
     }
 
-    /// All increments minus all decrements that are known here.
+    /// Gives all rights of a replica that is gone for good to `heir`, and returns their amount.
+    ///
+    /// Stop the replica and join the states of all others first. What it has spent without this
+    /// state knowing can be spent again, and shows as its [`overdraft`](Self::overdraft) if the
+    /// news arrives. Any replica may repeat the call, to collect a transfer that was in flight, but
+    /// all must name the same heir.
+    ///
+    /// # Errors
+    ///
+    /// [`SpendError::Change`]; nothing changed.
+    pub fn retire(&mut self, place: Member, heir: Member) -> Result<u64, SpendError> {
+        let rights = self.rights(place);
+        self.transfer(place, heir, rights).map(|()| rights)
+    }
+
+    /// All increments minus all decrements that are known here, or zero if an
+    /// [`overdraft`](Self::overdraft) exceeds the stock.
     #[must_use]
     pub fn value(&self) -> u64 {
         let sum = |sum: u64, it: &Account<N>| sum.wrapping_add(it.added).wrapping_sub(it.spent);
-        self.accounts.iter().fold(0, sum)
+        at_least_zero(self.accounts.iter().fold(0, sum))
     }
 
     /// What a replica may spend, as far as is known here. Of other replicas this is a hint about which one to ask for a transfer.
     #[must_use]
     pub fn rights(&self, member: Member) -> u64 {
-        self.balance(member.index()).unwrap_or(0)
+        at_least_zero(self.balance(member.index()))
     }
 
-    /// `None` if there is no such place, or if it has used rights whose transfer is not known here.
-    fn balance(&self, place: usize) -> Option<u64> {
-        let own = self.accounts.get(place)?;
+    /// How much a replica has spent or given away beyond its rights. It is zero unless that replica
+    /// has lost changes or was retired too early. An increment there, or a transfer to it, pays it
+    /// off.
+    #[must_use]
+    pub fn overdraft(&self, member: Member) -> u64 {
+        self.debt(member.index())
+    }
+
+    fn debt(&self, place: usize) -> u64 {
+        at_least_zero(self.balance(place).wrapping_neg())
+    }
+
+    /// In two's complement; zero if there is no such place.
+    fn balance(&self, place: usize) -> u64 {
+        let Some(own) = self.accounts.get(place) else {
+            return 0;
+        };
         // Rights can go round and round, so the sums may wrap. The result fits.
         let mut balance = own.added.wrapping_sub(own.spent);
         for (other, account) in self.accounts.iter().enumerate() {
             balance = balance.wrapping_add(account.given.total(place));
             balance = balance.wrapping_sub(own.given.total(other));
         }
-        (balance.cast_signed() >= 0).then_some(balance)
+        balance
     }
 
-    fn covering(&mut self, me: Member, amount: u64) -> Result<&mut Account<N>, SpendError> {
-        let rights = self.rights(me);
+    fn covering(
+        &mut self,
+        me: Member,
+        amount: u64,
+        rights: u64,
+    ) -> Result<&mut Account<N>, SpendError> {
         let account = self.accounts.get_mut(me.index());
         let account = account.ok_or(ChangeError::NoPlace)?;
         if rights < amount {
             return Err(SpendError::Lacks { rights });
         }
         Ok(account)
+    }
+}
+
+fn at_least_zero(twos_complement: u64) -> u64 {
+    twos_complement.cast_signed().max(0).cast_unsigned()
+}
+
+impl<const N: usize> DetectLoss for Escrow<N> {
+    fn has_lost_changes(&self, me: Member, peer: &Self) -> bool {
+        let accounts = self
+            .accounts
+            .get(me.index())
+            .zip(peer.accounts.get(me.index()));
+        accounts.is_some_and(|(own, theirs)| own.clone().join(theirs) || self.overdraft(me) > 0)
     }
 }
 
@@ -191,7 +242,8 @@ impl<const N: usize> Crdt for Escrow<N> {
     fn apply(&mut self, delta: &EscrowDelta<N>) -> Result<bool, Gap> {
         let mut joined = self.clone();
         let has_changed = joined.join(&delta.0);
-        if (0..N).any(|place| joined.balance(place).is_none()) {
+        // An overdraft that a whole state has brought is no sign of a missing delta.
+        if (0..N).any(|place| joined.debt(place) > self.debt(place)) {
             return Err(Gap);
         }
         *self = joined;

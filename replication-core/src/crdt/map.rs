@@ -85,7 +85,8 @@ impl<K, T, const N: usize, const Q: usize> Map<K, T, N, Q> {
     }
 
     /// How many changes of each replica this state includes. Equal contexts mean equal states,
-    /// unless a replica has lost a change that it had sent.
+    /// unless a replica has [lost a change](super::DetectLoss) that it had sent. To decide whether
+    /// to synchronise, compare a hash of the bytes instead.
     #[must_use]
     pub fn context(&self) -> Dense<N> {
         self.0.context()

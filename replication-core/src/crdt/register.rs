@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use clocks::hybrid::Stamp;
+use clocks::hybrid::{Stamp, Time};
 
 use super::dots::{Delta, Dots, distinct, forward};
 use super::{ChangeError, Crdt, Gap};
@@ -12,9 +12,9 @@ use crate::Member;
 ///
 /// Writers need no place, only different identifiers `I`, so there may be any number of them. Let the
 /// [clock](clocks::hybrid::Clock) observe the other [`stamp`](Self::stamp) before a join, and skip
-/// the join if the clock rejects it: a stamp far in the future would block all writes. Then a write
-/// beats all that its writer has seen, even if its wall clock is behind. If two writes have the
-/// same stamp, the greater value wins. To delete, make `T` an `Option`.
+/// the join if the clock rejects it. Then a write beats all that its writer has seen, even if its
+/// wall clock is behind. Only [`overwrite`](Self::overwrite) gets past a stamp far in the future.
+/// If two writes have the same stamp, the greater value wins. To delete, make `T` an `Option`.
 ///
 /// ```
 /// use clocks::hybrid::{Stamp, Time};
@@ -66,6 +66,21 @@ impl<T: Clone, I: Ord> LastWriter<T, I> {
         self.0 = Some((stamp, value.clone()));
         Ok(())
     }
+
+    /// Replaces the value even if its stamp is later, for example because it came from a wrong
+    /// clock. The write then gets the time just after that stamp, and the caller's clock need not
+    /// observe it. Until real time gets there, a write beats those that its replica has seen, and
+    /// concurrent writes are not ordered by their clocks.
+    ///
+    /// # Errors
+    ///
+    /// [`Stale`] if the register holds the last time there is; nothing changed.
+    pub fn overwrite(&mut self, mut stamp: Stamp<I>, value: &T) -> Result<(), Stale> {
+        if let Some(present) = self.stamp().filter(|present| **present >= stamp) {
+            stamp.time = Time::from_bits(present.time.bits().checked_add(1).ok_or(Stale)?);
+        }
+        self.write(stamp, value)
+    }
 }
 
 impl<T, I> Default for LastWriter<T, I> {
@@ -96,7 +111,7 @@ impl<T: Clone + Ord, I: Clone + Ord> Crdt for LastWriter<T, I> {
 }
 
 /// The write is not later than the current value, so it would be lost at once. Let the clock observe the stamp of the register,
-/// then write again. Nothing changed.
+/// then write again. If the clock rejects that stamp, use [`LastWriter::overwrite`]. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -3,7 +3,7 @@
 use clocks::vector::Dense;
 
 use super::ChangeError;
-use super::dots::{Delta, Dot, Dots, distinct, forward};
+use super::dots::{Delta, Dot, Dots, RETIRED, distinct, forward};
 use crate::Member;
 
 /// A set in which a removal affects only the additions that it has seen (observed-remove set, ORSWOT).
@@ -31,7 +31,8 @@ impl<T, const N: usize, const Q: usize> AddWins<T, N, Q> {
     }
 
     /// How many changes of each replica this state includes. Equal contexts mean equal states,
-    /// unless a replica has lost a change that it had sent.
+    /// unless a replica has [lost a change](super::DetectLoss) that it had sent. To decide whether
+    /// to synchronise, compare a hash of the bytes instead.
     #[must_use]
     pub fn context(&self) -> Dense<N> {
         self.0.context()
@@ -86,7 +87,8 @@ forward!([T, const N: usize, const Q: usize] AddWins<T, N, Q>, Delta<T, N, Q>, w
 ///
 /// A removal leaves a mark, which takes one of the `Q` entries of its replica. The next addition of the element replaces the mark.
 /// [`forget`](Self::forget) frees marks that every replica has seen. Without it, a replica that removes `Q` different elements has
-/// used its quota.
+/// used its quota, and only [`revoke`](Self::revoke) still removes. [`retire`](Self::retire) a
+/// replica that is gone for good, or `forget` waits for it.
 ///
 /// ```
 /// use replication_core::{Member, crdt::{Crdt, RemoveWins}};
@@ -109,6 +111,20 @@ forward!([T, const N: usize, const Q: usize] AddWins<T, N, Q>, Delta<T, N, Q>, w
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct RemoveWins<T, const N: usize, const Q: usize>(Dots<(T, bool), N, Q>);
 
+/// How far a [`RemoveWins::revoke`] reaches. The element is out of the set in both cases.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[non_exhaustive]
+#[must_use = "without a mark, a concurrent addition brings the element back"]
+pub enum Revoked {
+    /// The removal left a mark, which also beats concurrent additions.
+    Marked,
+    /// The quota had no room for a mark, so only the additions seen here are removed. Revoke the
+    /// element again when there is room.
+    Unmarked,
+}
+
 /// What an entry of a [`RemoveWins`] says about its element.
 const ADDED: bool = true;
 const REMOVED: bool = false;
@@ -127,7 +143,8 @@ impl<T, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
     }
 
     /// How many changes of each replica this state includes. Equal contexts mean equal states,
-    /// unless a replica has lost a change that it had sent.
+    /// unless a replica has [lost a change](super::DetectLoss) that it had sent. To decide whether
+    /// to synchronise, compare a hash of the bytes instead.
     #[must_use]
     pub fn context(&self) -> Dense<N> {
         self.0.context()
@@ -148,9 +165,40 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
     ///
     /// # Errors
     ///
-    /// [`ChangeError`]; nothing changed.
+    /// [`ChangeError`]; nothing changed, so **the element stays** if the quota is used. For
+    /// permissions use [`revoke`](Self::revoke).
     pub fn remove(&mut self, me: Member, element: &T) -> Result<(), ChangeError> {
         self.put(me, element, (element.clone(), REMOVED))
+    }
+
+    /// Removes an element on replica `me`, even if the quota has no room for a mark.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError`], but never for the quota; nothing changed.
+    pub fn revoke(&mut self, me: Member, element: &T) -> Result<Revoked, ChangeError> {
+        match self.remove(me, element) {
+            Err(ChangeError::Quota) => {
+                // The marks of other replicas stay: they still beat concurrent additions.
+                let is_addition = |old: &(T, bool)| old.0 == *element && old.1 == ADDED;
+                self.0.remove(me, is_addition).map(|_| Revoked::Unmarked)
+            }
+            result => result.map(|()| Revoked::Marked),
+        }
+    }
+
+    /// Retires the place of a replica that is gone for good, as a change of `me`, and says whether
+    /// it was still open. [`forget`](Self::forget) no longer waits for it.
+    ///
+    /// Its entries that are known here stay. Any others are dropped wherever this change arrives,
+    /// so a late addition cannot bring a forgotten element back. A late removal loses its mark in
+    /// the same way. So stop the replica and join the states of all others first.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError`], but never for the quota; nothing changed.
+    pub fn retire(&mut self, me: Member, place: Member) -> Result<bool, ChangeError> {
+        self.0.retire(me, place)
     }
 
     /// Frees the entries of removed elements whose changes every replica has seen, and returns the number of these elements. The
@@ -159,6 +207,7 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
     /// `contexts` has the [`context`](Self::context) of a state that was joined from each replica of the group, by place, with that
     /// of `me`. Old contexts are safe and free less. Nothing is freed if the list lacks a replica that has made a change, or if a
     /// replica had made changes that are missing here. A timeout cannot replace this: it would bring removed elements back.
+    /// The context of a [retired](Self::retire) place is ignored, and may be missing at the end.
     ///
     /// # Errors
     ///
@@ -168,14 +217,15 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
         known.get(me.index()).ok_or(ChangeError::NoPlace)?;
         let has_caught_up = |(place, seen): (usize, &u64)| match contexts.get(place) {
             Some(context) => context.get(place) <= Some(*seen),
-            None => *seen == 0 && place != me.index(),
+            None => (*seen == 0 || *seen == RETIRED) && place != me.index(),
         };
         if !known.counters().iter().enumerate().all(has_caught_up) {
             return Ok(0);
         }
         let is_stable = |dot: Dot| {
             let has_seen = |context: &Dense<N>| context.get(dot.place) >= Some(dot.number);
-            contexts.iter().all(has_seen)
+            let mut contexts = contexts.iter().enumerate();
+            contexts.all(|(place, context)| has_seen(context) || known.get(place) == Some(RETIRED))
         };
         // The additions that a mark has beaten must be stable too: another replica could still replace the mark without them.
         let mut freed = 0;

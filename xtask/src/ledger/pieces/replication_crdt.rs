@@ -7,6 +7,7 @@ const PACKAGE: &str = "replication-core";
 const JOIN: &str = "<State as crdt::Crdt>::join";
 const SINCE: &str = "<State as crdt::Crdt>::since";
 const APPLY: &str = "<State as crdt::Crdt>::apply";
+const LOSS: &str = "<State as crdt::DetectLoss>::has_lost_changes";
 const ITER: &str = "(|set| set.iter().map(black_box).count()) as fn(&State) -> usize";
 const ANSWER: &str = "reconcile::answer::<8, Slice<'static>>";
 
@@ -49,11 +50,13 @@ pub(super) const PIECES: &[Piece] = &[
         ],
     ),
     piece(PACKAGE, "crdt::Escrow<4>", &[SINCE, APPLY]).noted(", deltas"),
+    piece(PACKAGE, "crdt::Escrow<4>", &["retire", "overdraft", LOSS]).rest(),
     piece(
         PACKAGE,
         "crdt::LastWriter<u32, u8>",
         &["new", "write", "value", "stamp", JOIN, SINCE, APPLY],
     ),
+    piece(PACKAGE, "crdt::LastWriter<u32, u8>", &["overwrite"]).rest(),
     piece(
         PACKAGE,
         "crdt::ManyValues<u32, 4>",
@@ -91,6 +94,7 @@ pub(super) const PIECES: &[Piece] = &[
             APPLY,
         ],
     ),
+    piece(PACKAGE, "crdt::RemoveWins<u32, 4, 8>", &["revoke", "retire", LOSS]).rest(),
     piece(
         PACKAGE,
         "crdt::Map<u8, u32, 4, 8>",
