@@ -80,7 +80,7 @@ fn stores() {
         items
     });
     let tree = |items: &Items| {
-        let mut tree = Box::new(Tree::<LEAVES>::new());
+        let mut tree = Box::new(Tree::<LEAVES>::weighted());
         for (key, value) in items {
             tree.insert(u64::from_be_bytes(*key), key, *value);
         }

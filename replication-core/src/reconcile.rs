@@ -16,12 +16,13 @@
 //! no state. The caller moves the values: it sends or fetches each key that is reported.
 //!
 //! ```
-//! use replication_core::reconcile::{Range, Session, Side, Step, answer};
+//! use replication_core::reconcile::{Range, Session, Side, Step, answer, digest};
 //! use replication_core::{Duration, Instant};
 //!
-//! // Keys in rising order, each with a digest of its value: a version, or a hash.
-//! let here = [("apple", 1), ("cherry", 7), ("plum", 2)];
-//! let there = [("apple", 1), ("banana", 4), ("cherry", 8), ("plum", 2)];
+//! // Keys in rising order, each with a hash of its value.
+//! let [red, green, yellow] = ["red", "green", "yellow"].map(|it| digest(it.as_bytes()));
+//! let here = [("apple", green), ("cherry", red), ("plum", red)];
+//! let there = [("apple", green), ("banana", yellow), ("cherry", yellow), ("plum", red)];
 //!
 //! // Keys of up to 16 bytes, frames of up to 64.
 //! let mut session = Session::<16, 32>::new(Range::ALL, 42, Duration::from_millis(200));
@@ -52,6 +53,9 @@
 //! range. That ends the search several levels earlier.
 //!
 //! # What this does not do
+//!
+//! Only digests are compared. A version number is a sound digest only if the key has one writer
+//! whose storage is never rolled back: two replicas that each raise 4 to 5 look equal for good.
 //!
 //! A deleted key looks like one that never arrived, and would be copied back. Keep a tombstone with its own digest, such as an empty
 //! CRDT. Summaries resist accidents, with a chance near 2^-64 to miss a difference. They do not resist an attacker that chooses keys.

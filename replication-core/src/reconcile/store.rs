@@ -81,7 +81,7 @@ impl<K: AsRef<[u8]>> Store for &[(K, u64)] {
 /// ```
 /// use replication_core::reconcile::{Indexed, Store};
 ///
-/// // Records of 4 bytes: a key of 2, and a version.
+/// // Records of 4 bytes: a key of 2, and a version that only one writer raises.
 /// let flash = [0, 1, 0, 9, 0, 5, 0, 3];
 /// let mut store = Indexed {
 ///     len: 2,

@@ -10,7 +10,7 @@ use core::ops::RangeInclusive;
 
 use super::{Store, Summary};
 
-/// A Merkle tree: summaries of a store in `LEAVES` buckets, a power of two. `24 * LEAVES` bytes.
+/// A Merkle tree: summaries of a store in `LEAVES` buckets, a power of two. About `24 * LEAVES` bytes.
 ///
 /// Take it if the store is not sorted, or too slow to be read at every comparison. Each key has a *position* of 64 bits, usually its
 /// hash, whose highest bits choose the leaf. A [`Session`](super::Session) with `KEY` = 8 over two trees of the same size reports the
@@ -21,7 +21,7 @@ use super::{Store, Summary};
 /// use replication_core::reconcile::{Range, Session, Step, Tree, answer, digest};
 /// use replication_core::{Duration, Instant};
 ///
-/// let mut here = Tree::<64>::new();
+/// let mut here = Tree::<64>::weighted();
 /// here.insert(digest(b"apple"), b"apple", 1);
 /// let mut there = here.clone();
 /// there.insert(digest(b"plum"), b"plum", 1);
@@ -45,6 +45,8 @@ pub struct Tree<const LEAVES: usize> {
     leaves: [u64; LEAVES],
     /// The root is node 1. The children of node `n` are `2n` and `2n + 1`, and node `LEAVES + i` is leaf `i`.
     inner: [Summary; LEAVES],
+    /// Whether both sums of a key go into its leaf.
+    is_weighted: bool,
 }
 
 impl<const LEAVES: usize> Tree<LEAVES> {
@@ -54,28 +56,46 @@ impl<const LEAVES: usize> Tree<LEAVES> {
         64 - LEAVES.ilog2()
     };
 
-    /// Of an empty store.
+    /// The tree of an empty store, for any keys and digests.
+    ///
+    /// Its leaves differ from those of [`new`](Self::new), so a session between the two kinds
+    /// reports every leaf that has keys. Switch all replicas together, or keep both trees until
+    /// every peer has this one.
+    #[must_use]
+    pub const fn weighted() -> Self {
+        Self::empty(true)
+    }
+
+    /// The tree of an empty store, whose leaves keep only the first sum of a [`Summary`]. That sum
+    /// does not change if a key of up to 7 bytes and a small digest trade places, so different
+    /// stores can have equal roots. It is sound if the digests are hashes. `default` is the same.
+    #[deprecated(note = "use `Tree::weighted`, on all replicas together")]
     #[must_use]
     pub const fn new() -> Self {
+        Self::empty(false)
+    }
+
+    const fn empty(is_weighted: bool) -> Self {
         let _: u32 = Self::SHIFT;
         Self {
             leaves: [0; LEAVES],
             inner: [Summary::EMPTY; LEAVES],
+            is_weighted,
         }
     }
 
     /// The store has got a key with this digest. When a value changes, [`remove`](Self::remove) the old digest too.
     pub fn insert(&mut self, position: u64, key: &[u8], digest: u64) {
-        self.add(position, Summary::of(key, digest).sum);
+        self.add(position, self.amount(key, digest));
     }
 
     /// The store has lost a key that was inserted with this position and digest.
     pub fn remove(&mut self, position: u64, key: &[u8], digest: u64) {
-        self.add(position, Summary::of(key, digest).sum.wrapping_neg());
+        self.add(position, self.amount(key, digest).wrapping_neg());
     }
 
-    /// The summary of everything. Equal roots mean equal stores if the digests are hashes; with
-    /// short keys and small version numbers as digests, different stores can have equal roots.
+    /// The summary of everything. Different stores have equal roots with a chance near 2^-64, if
+    /// the trees are [`weighted`](Self::weighted) or the digests are hashes.
     #[must_use]
     pub fn root(&self) -> Summary {
         self.node(1)
@@ -86,6 +106,15 @@ impl<const LEAVES: usize> Tree<LEAVES> {
     pub fn positions(leaf: &[u8]) -> RangeInclusive<u64> {
         let within = (1 << Self::SHIFT) - 1;
         (position(leaf) & !within)..=(position(leaf) | within)
+    }
+
+    /// What a key adds to its leaf.
+    fn amount(&self, key: &[u8], digest: u64) -> u64 {
+        let Summary { sum, weighted } = Summary::of(key, digest);
+        match self.is_weighted {
+            true => Summary::weighing(sum, weighted).sum,
+            false => sum,
+        }
     }
 
     fn add(&mut self, position: u64, amount: u64) {
@@ -145,7 +174,7 @@ impl<const LEAVES: usize> Tree<LEAVES> {
 
 impl<const LEAVES: usize> Default for Tree<LEAVES> {
     fn default() -> Self {
-        Self::new()
+        Self::empty(false)
     }
 }
 

@@ -5,7 +5,7 @@ use super::*;
 const LEAVES: usize = 64;
 
 fn tree(items: &Items) -> Tree<LEAVES> {
-    let mut tree = Tree::new();
+    let mut tree = Tree::weighted();
     for (key, value) in items {
         tree.insert(digest(key), key, *value);
     }
@@ -59,5 +59,26 @@ proptest! {
             }
         }
         prop_assert_eq!(store.summary(&from, Some(&until)), Some(expected));
+    }
+}
+
+#[test]
+fn short_key_and_small_version_that_trade_places_give_different_roots() {
+    let mut roots = std::collections::HashSet::new();
+    for (key, version) in (0..64_u8).flat_map(|key| (1..=400).map(move |it| (key, it))) {
+        let mut tree = Tree::<2>::weighted();
+        tree.insert(0, &[key], version);
+        assert!(roots.insert(tree.root()), "key {key}, version {version}");
+    }
+}
+
+#[test]
+#[expect(deprecated, reason = "released peers have no other tree")]
+fn unweighted_tree_keeps_the_leaves_that_released_peers_send() {
+    for mut tree in [Tree::<2>::new(), Tree::default()] {
+        tree.insert(0, b"key", 7);
+        let (sum, _): (u64, u64) =
+            proof_kit::read(&proof_kit::write(&Summary::of(b"key", 7))).unwrap();
+        assert_eq!(tree.root(), Summary::of(&[0; 8], sum));
     }
 }

@@ -91,7 +91,8 @@ fn flash(odd: u32) -> impl Store {
 }
 
 fn tree(odd: u32) -> Tree<32> {
-    let mut tree = Tree::new();
+    // The unweighted tree, whose frames released peers expect.
+    let mut tree = Tree::default();
     for (key, value) in (0..300).map(|index| record(odd, index)) {
         tree.insert(digest(&key), &key, value);
     }

@@ -166,6 +166,7 @@ pub(super) const PIECES: &[Piece] = &[
         "reconcile::Tree<64>",
         &[
             "new",
+            "weighted",
             "insert",
             "remove",
             "root",
