@@ -9,7 +9,7 @@ use std::error::Error;
 
 use raft_core::quorum::NodeId;
 use raft_core::{Committed, Raft, Ready};
-use replication_core::chain::{Change, Config, Message, Node, Step, View};
+use replication_core::chain::{Change, Config, Health, Message, Node, Step, View, ViewError};
 use replication_core::{Duration, Instant, Member};
 
 type Done<T = ()> = Result<T, Box<dyn Error>>;
@@ -80,7 +80,11 @@ impl Host {
                 .apply(postcard::from_bytes(entry.payload)?)
                 .is_ok()
             {
-                self.chain.handle_view(now, &self.view)?;
+                match self.chain.handle_view(now, &self.view) {
+                    // This host has lost its copy. The others remove it, and it asks to come back.
+                    Err(ViewError::Forgotten) => {}
+                    result => result?,
+                }
             }
         }
         Ok(())
@@ -98,7 +102,9 @@ impl Host {
             self.text.push(*letter);
         }
         let is_out = !self.view.members().contains(&member(me));
-        let back = is_out.then(|| self.view.change(Step::Append(member(me))));
+        let can_work =
+            self.chain.poll_persist().is_none() && self.chain.health() != Health::StorageStalled;
+        let back = (is_out && can_work).then(|| self.view.change(Step::Append(member(me))));
         if let Some(change) = self.chain.poll_change().or(back) {
             network.extend((0..3).map(|to| (me, to, Packet::Propose(change))));
         }
@@ -132,10 +138,12 @@ impl World {
                 drift: 200,
                 life: 1,
             };
+            let mut chain = Node::found(config, view.clone(), now);
+            chain.require_copies(2);
             Host {
                 raft,
                 view: view.clone(),
-                chain: Node::found(config, view.clone(), now),
+                chain,
                 text: String::new(),
             }
         };

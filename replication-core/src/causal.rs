@@ -20,6 +20,14 @@
 //! A member takes `MEMBERS × WINDOW` messages of memory, each with `8 × MEMBERS` bytes of vector. A silent member stops each sender
 //! after `WINDOW` messages, until it answers or is [excluded](Broadcast::exclude). Members cannot be added.
 //!
+//! # The caller's duties
+//!
+//! - Exclude a member that stays in [`Broadcast::lagging`], for example because its disk hangs. All
+//!   members must exclude the same ones, so the machine cannot decide that alone.
+//! - Checksum each record, and exclude a member whose storage is lost, damaged or rolled back. It
+//!   gets [`Refused::Forgotten`] only if a peer speaks before it has used the lost numbers again.
+//! - Run one process for each index, and keep the messages of other groups away.
+//!
 //! ```
 //! use replication_core::causal::*;
 //! use replication_core::{Duration, Instant, Member};

@@ -10,6 +10,36 @@
 //! A chain cannot decide who has failed. A [`View`] names its members, and is the state of a Raft group: members propose a
 //! [`Change`] there, and get every new view from there. `examples/chain.rs` has the whole arrangement.
 //!
+//! ```
+//! use replication_core::chain::*;
+//! use replication_core::{Duration, Instant, Member};
+//!
+//! let (now, members) = (Instant::ZERO, [0, 1].map(|index| Member::new(index).unwrap()));
+//! let view = View::new(&members)?;
+//! let config = |me| Config { me, lease: Duration::from_secs(1), drift: 200, life: 1 };
+//! let mut nodes = members.map(|me| Node::<char, 2, 16>::found(config(me), view.clone(), now));
+//! let mut texts = [String::new(), String::new()];
+//!
+//! nodes[0].propose('a')?;
+//! for me in [0, 1, 0, 1, 0, 1, 0] {
+//!     nodes[me].handle_timeout(now);
+//!     if let Some(ticket) = nodes[me].poll_persist().map(|record| record.ticket()) {
+//!         // Store the record here.
+//!         nodes[me].handle_persisted(ticket);
+//!     }
+//!     while let Some(Transmit { to, message }) = nodes[me].poll_transmit() {
+//!         nodes[to.index()].handle_message(now, members[me], &message);
+//!     }
+//!     while let Some((_, letter)) = nodes[me].poll_committed() {
+//!         texts[me].push(*letter);
+//!     }
+//! }
+//! assert_eq!(texts, ["a", "a"]);
+//! // Both are clean: they can answer from the state that they have.
+//! assert!(nodes.iter().all(|node| node.read(now, |_| true) == Ok(1)));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
 //! # Fencing
 //!
 //! A member that was removed may not know it. Two rules make it harmless.
@@ -26,6 +56,28 @@
 //! predecessor has compacted what it lacks. Until it is confirmed it answers no reads and is never left alone. Writes wait while it
 //! catches up, so give it a snapshot before it is appended if the state is large.
 //!
+//! # Failures
+//!
+//! A member proposes the removal of another that has been silent for one lease, or has answered no
+//! ping for three. A member that reaches none of several others is probably the faulty one, so it
+//! waits five leases. Removals can still leave one member: [`Node::require_copies`] makes a chain
+//! that is too short stop committing. A member whose storage was lost or has stalled withdraws,
+//! proposes its own removal, and reports the reason in [`Node::health`].
+//!
+//! # The caller's duties
+//!
+//! - Call [`Node::found`] only at the first start. Checksum each record. If a member's storage is
+//!   lost, damaged or restored from a backup, remove the member, and then start it with
+//!   [`Node::join`] and an empty state. A member that starts from an older copy notices that or
+//!   catches up, provided that the head is intact and stays in the chain. No peer can prove the
+//!   loss of a head's command that is still in flight, or of the only copy.
+//! - Under load, queue the commands that [`Node::propose`] refuses, in order of arrival. A node
+//!   knows no clients, so free room goes to the command that is proposed next.
+//! - Append a member only while its writes complete.
+//! - Run one process for each [`Member`], and keep the messages of other chains away. A message
+//!   names neither its chain nor the process that sent it.
+//! - Remove a joining member whose snapshot transfer does not end.
+//!
 //! # Deviations
 //!
 //! A read that is not clean waits for the acknowledgement; `[Terrace09]` asks the tail instead. Both are linearizable, and this
@@ -37,9 +89,11 @@
 //! One silent member stops writes and reads until it is removed. A write takes one hop and one store for each member, in
 //! sequence. Raft needs more copies for the same number of failures, but does not wait for its slowest member.
 
+mod health;
 mod lease;
 mod log;
 mod node;
+mod progress;
 mod view;
 
 use core::fmt;
@@ -47,6 +101,7 @@ use core::fmt;
 use clocks::{Duration, Instant};
 use quorum::Member;
 
+pub use health::Health;
 pub use node::Node;
 pub use view::{Change, Step, View, ViewError};
 
@@ -181,9 +236,10 @@ impl<C: fmt::Debug> core::error::Error for ProposeError<C> {}
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReadError {
-    /// It is not in the chain, or still joins. Ask another member.
+    /// It is not in the chain, still joins, or has lost its storage. Ask another member.
     Outside,
-    /// It has not heard from every member lately, so it may have been removed. Try again, here or at another member.
+    /// It has not heard from every member lately, so it may have been removed; or it has not caught
+    /// up with its predecessor since it started. Try again, here or at another member.
     NoLease,
 }
 

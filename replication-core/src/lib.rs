@@ -75,10 +75,11 @@
 //! # Limits
 //!
 //! - Memory is fixed, with at most 64 replicas, and peers are trusted.
-//! - Lost or rolled-back storage is not reliably detected. Give such a CRDT or register replica a
-//!   new index. Remove such a chain member before it starts again, or it can serve stale reads.
-//! - [`crdt::RemoveWins`] refuses a removal when its quota is full, and the element stays.
-//! - A chain has no minimum length, so removals can leave a single copy.
+//! - Lost or rolled-back storage is noticed only when a peer has the evidence. Give such a CRDT,
+//!   register or broadcast member a new index. Start such a chain member with
+//!   [`chain::Node::join`].
+//! - After a clock reading far in the future, timers resume with the second correct reading
+//!   ([`clocks::Latest`]). Call `handle_timeout` whenever you wake, so that a machine gets them.
 //!
 //! The README has the full list.
 
@@ -92,6 +93,13 @@ pub mod crdt;
 pub mod quorum_register;
 #[cfg(feature = "reconcile")]
 pub mod reconcile;
+#[cfg(any(
+    feature = "causal",
+    feature = "chain",
+    feature = "quorum_register",
+    feature = "reconcile"
+))]
+mod timer;
 
 pub use clocks::{Duration, Instant};
 pub use quorum::{Member, MemberSet};

@@ -23,7 +23,14 @@
 //! # Limits
 //!
 //! A register cannot compare and swap, or count: that takes consensus. The members are fixed. For many keys, keep a replica for
-//! each key and send the key beside each message. A replica that loses its storage must not come back under its old number.
+//! each key and send the key beside each message.
+//!
+//! # The caller's duties
+//!
+//! A replica cannot know what it has lost, and a message names neither its register nor its
+//! process. So checksum each record, and never start a replica or a stand-in under its old index
+//! from storage that is lost, damaged or rolled back. Run one process for each index, and keep the
+//! messages of other registers away.
 //!
 //! ```
 //! use quorum::systems::Sizes;

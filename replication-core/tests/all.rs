@@ -13,3 +13,4 @@ mod quorum_register;
 mod quorum_register_storm;
 mod reconcile;
 mod serde_checks;
+mod wrong_clock;

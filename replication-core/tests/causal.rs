@@ -128,3 +128,18 @@ fn a_session_keeps_exactly_the_guarantees_that_it_asks_for() {
         assert_eq!(guarantees == Guarantees::ALL, choice == 15);
     }
 }
+
+#[test]
+fn a_repeated_answer_does_not_repeat_the_messages_that_it_lacks() {
+    let mut chat = Chat::new(member(0), PATIENCE).unwrap();
+    chat.broadcast('a').unwrap();
+    work(&mut chat);
+    chat.handle_timeout(at(100));
+    work(&mut chat);
+    let resent = [(); 2].map(|()| {
+        chat.handle_message(member(1), &Message::Answer(Dense::new()))
+            .unwrap();
+        work(&mut chat).len()
+    });
+    assert_eq!(resent, [1, 0]);
+}

@@ -1,7 +1,9 @@
 //! A chain, one stimulus at a time.
 
-use replication_core::Duration;
+mod failures;
+
 use replication_core::chain::*;
+use replication_core::{Duration, Instant, Member};
 
 use crate::proof::{at, member};
 
@@ -238,4 +240,107 @@ fn records_that_do_not_fit_are_refused() {
     assert_eq!(node.recover(&record(0, &['a', 'b', 'c', 'x'])), Ok(()));
     assert_eq!(node.recover(&record(3, &[])), Ok(()));
     assert_eq!(node.propose('d'), Ok(4));
+}
+
+#[test]
+fn compact_drops_nothing_that_was_not_delivered() {
+    let ([mut head, ..], _) = three();
+    head.propose('a').unwrap();
+    work(&mut head, 0);
+    head.compact(u64::MAX);
+    assert_eq!(head.snapshot().index, 0);
+}
+
+#[test]
+fn a_new_tail_commits_nothing_before_its_view_is_stored() {
+    let (mut nodes, mut view) = three();
+    nodes[0].propose('a').unwrap();
+    work(&mut nodes[0], 0);
+    for removed in [1, 2] {
+        decide(&mut view, Step::Remove(member(removed)), &mut nodes[..1]);
+    }
+    nodes[0].handle_timeout(at(400));
+    assert_eq!(applied(&mut nodes[0]), "");
+    work(&mut nodes[0], 400);
+    assert_eq!(applied(&mut nodes[0]), "a");
+}
+
+#[test]
+fn a_commit_of_a_view_that_is_not_stored_is_not_applied() {
+    let (mut nodes, mut view) = three();
+    nodes[0].propose('a').unwrap();
+    work(&mut nodes[0], 0);
+    decide(&mut view, Step::Remove(member(2)), &mut nodes[..1]);
+    let ack = Message {
+        epoch: 2,
+        stored: 1,
+        committed: 1,
+        body: Body::Ack,
+    };
+    for text in ["", "a"] {
+        nodes[0].handle_message(at(0), member(1), &ack);
+        assert_eq!(applied(&mut nodes[0]), text);
+        work(&mut nodes[0], 0);
+    }
+}
+
+#[test]
+fn a_lease_ends_early_by_the_drift_of_both_clocks() {
+    let (nodes, _) = three();
+    // 400 ms less 3 × 1,000 / 2^20 of it, rounded up.
+    let read = |micros| nodes[0].read(Instant::from_micros(micros), |_| true);
+    assert_eq!(
+        [read(398_854), read(398_855)],
+        [Ok(0), Err(ReadError::NoLease)]
+    );
+}
+
+#[test]
+fn a_jump_of_the_clock_renews_no_promise_that_has_ended() {
+    let (mut nodes, mut view) = three();
+    work(&mut nodes[0], 400);
+    work(&mut nodes[0], 60_000);
+    for removed in [1, 2] {
+        decide(&mut view, Step::Remove(member(removed)), &mut nodes[..1]);
+    }
+    nodes[0].propose('a').unwrap();
+    work(&mut nodes[0], 60_000);
+    assert_eq!(applied(&mut nodes[0]), "a");
+}
+
+#[test]
+fn the_removal_of_the_only_complete_copy_is_not_proposed() {
+    let (mut nodes, mut view) = three();
+    for step in [
+        Step::Remove(member(2)),
+        Step::Remove(member(1)),
+        Step::Append(member(1)),
+    ] {
+        decide(&mut view, step, &mut nodes[..2]);
+    }
+    let changes = [0, 1].map(|me| {
+        work(&mut nodes[me], 400);
+        nodes[me].poll_change().map(|it| it.step)
+    });
+    assert_eq!(changes, [Some(Step::Remove(member(1))), None]);
+}
+
+#[test]
+fn a_window_that_is_full_of_uncommitted_commands_is_no_stall() {
+    let (mut nodes, _) = three();
+    for command in ['a', 'b', 'c', 'd'] {
+        nodes[0].propose(command).unwrap();
+    }
+    settle(&mut nodes, &[0, 1], 0);
+    let entry = Message {
+        epoch: 1,
+        stored: 5,
+        committed: 0,
+        body: Body::Entry(5, 'e'),
+    };
+    for heartbeat in 1..30 {
+        nodes[1].handle_message(at(100 * heartbeat), member(0), &entry);
+        work(&mut nodes[1], 100 * heartbeat);
+    }
+    assert_eq!(nodes[1].health(), Health::Healthy);
 }

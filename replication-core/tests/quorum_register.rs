@@ -173,3 +173,35 @@ fn a_hint_that_a_failed_write_left_on_disk_only_repeats_the_hand_off() {
         (Some(&version(2, 'b')), MemberSet::EMPTY)
     );
 }
+
+#[test]
+fn an_answer_to_an_earlier_incarnation_does_not_count() {
+    let round = Round {
+        writer: Writer(6),
+        number: 1,
+    };
+    let late = Message::Held {
+        round,
+        version: None,
+        is_stored: true,
+    };
+    let (mut strict, mut sloppy) = (strict(), sloppy());
+    strict.read(at(0), at(999)).unwrap();
+    sloppy.read(at(0), at(999)).unwrap();
+    for from in [0, 1].map(member) {
+        strict.handle_message(at(0), from, &late);
+        sloppy.handle_message(from, &late);
+    }
+    assert_eq!([strict.poll_outcome(), sloppy.poll_outcome()], [None; 2]);
+}
+
+#[test]
+fn a_stamp_far_ahead_hides_only_one_sloppy_write() {
+    let (mut client, ahead) = (sloppy(), version(1 << 60, 'x').tag);
+    client.write(at(0), 'a', 50, at(999)).unwrap();
+    (0..2).for_each(|from| client.handle_message(member(from), &Message::Stored(ahead)));
+    assert_eq!(client.poll_outcome(), Some(Outcome::Written));
+    client.write(at(0), 'b', 51, at(999)).unwrap();
+    let store = Message::Store(version(ahead.counter + 1, 'b'));
+    assert_eq!(client.poll_transmit().unwrap().message, store);
+}

@@ -5,6 +5,7 @@ use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
 
 use super::{Full, Message, Refused, Stamped, Transmit, count, set};
+use crate::timer::Timer;
 
 /// What a member knows of another one, and owes to it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -41,7 +42,6 @@ struct Peer<const MEMBERS: usize> {
 pub struct Broadcast<T, const MEMBERS: usize, const WINDOW: usize> {
     me: Member,
     others: MemberSet,
-    patience: Duration,
     /// For each origin, message `n` has the place `n % WINDOW`.
     places: [[Option<Stamped<T, MEMBERS>>; WINDOW]; MEMBERS],
     /// How many messages it has broadcast.
@@ -53,8 +53,7 @@ pub struct Broadcast<T, const MEMBERS: usize, const WINDOW: usize> {
     /// What was stored a whole patience ago. Only this is sent again: the rest may still be on its way.
     overdue: Dense<MEMBERS>,
     peers: [Peer<MEMBERS>; MEMBERS],
-    /// It only moves forward.
-    timer: Instant,
+    timer: Timer,
 }
 
 impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, WINDOW> {
@@ -72,7 +71,6 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         Ok(Self {
             me,
             others,
-            patience: patience.max(Duration::from_micros(1)),
             places: [const { [const { None }; WINDOW] }; MEMBERS],
             own: 0,
             delivered: Dense::new(),
@@ -80,7 +78,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
             recent: Dense::new(),
             overdue: Dense::new(),
             peers: core::array::from_fn(|_| Peer::default()),
-            timer: Instant::ZERO,
+            timer: Timer::new(Instant::ZERO, patience),
         })
     }
 
@@ -172,11 +170,10 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
-        if self.poll_timeout().is_none_or(|timeout| now < timeout) {
+        if !self.timer.fire(now, self.poll_timeout()) {
             return;
         }
         self.overdue = core::mem::replace(&mut self.recent, self.stored.clone());
-        self.timer = now.saturating_add(self.patience);
         for peer in &mut self.peers {
             peer.is_ask_due = !self.overdue.le(&peer.stored);
             peer.has_answered = false;
@@ -188,6 +185,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         if !delivered.le(&self.delivered) {
             return;
         }
+        self.timer.observe(now);
         let was_idle = self.lagging().is_empty();
         let counts = self.stored.counters().iter().zip(delivered.counters());
         for (peer, (before, after)) in self.peers.iter_mut().zip(counts) {
@@ -196,7 +194,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         self.stored.merge(delivered);
         if was_idle {
             self.recent.clone_from(&self.stored);
-            self.timer = self.timer.max(now.saturating_add(self.patience));
+            self.timer.restart();
         }
     }
 
@@ -224,7 +222,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
     /// When [`handle_timeout`](Self::handle_timeout) is wanted next; `None` when all members have all that this one has.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        (!self.lagging().is_empty()).then_some(self.timer)
+        (!self.lagging().is_empty()).then(|| self.timer.timeout(self.timer.due))
     }
 
     /// How many messages of each member were delivered here. A [`Session`](super::Session) asks for this.

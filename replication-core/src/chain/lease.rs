@@ -3,10 +3,17 @@
 //! A pong promises: "for one lease I take no part in a commit of a later view, unless you have that view too". Every later view
 //! gets its copy from a member of this one. So nothing is committed behind the back of a member that holds all these promises.
 
-use clocks::{Duration, Instant};
+use clocks::{Duration, Instant, Latest};
 use quorum::{Member, MemberSet};
 
 use super::{Body, Config};
+
+/// Heartbeats without a pong, four to a lease. After the first number a peer does not count as
+/// reached. After the second it is suspected: that outlasts the lease for which a peer may withhold
+/// its pongs in a new view. After the third even a member that reaches no peer suspects it.
+const UNREACHED: u8 = 3;
+const DEAF: u8 = 13;
+const ISOLATED: u8 = 21;
 
 /// What a member knows of another one. All times are on its own clock.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
@@ -19,6 +26,8 @@ struct Peer {
     promised_until: Instant,
     /// Its latest ping that has no answer yet.
     ping: Option<(u64, Instant)>,
+    /// Heartbeats since its last pong.
+    unanswered: u8,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -61,10 +70,31 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
         }
     }
 
+    /// Whether the step from `before` to `now` is so long that the reading may be wrong.
+    pub(super) fn is_jump(&self, before: Instant, now: Instant) -> bool {
+        now.saturating_since(before) > self.lease.saturating_add(Latest::FAR)
+    }
+
+    /// The clock has jumped, in either direction, so it is unknown how much time has passed. The
+    /// member gives up its leases, and its open promises begin again.
+    pub(super) fn on_jump(&mut self, before: Instant, now: Instant) {
+        // Pongs to earlier pings carry times of the other scale. A step this large does not reach
+        // the incarnation of a later start, even if the caller counts its starts.
+        self.life = self.life.wrapping_add(1 << 48);
+        for peer in &mut self.peers {
+            (peer.heard, peer.held_until) = (now, Instant::ZERO);
+            peer.promised_until = match peer.promised_until > before {
+                true => now.saturating_add(self.lease),
+                false => Instant::ZERO,
+            };
+        }
+    }
+
     /// The leases that it holds end with their view. Its promises stay.
     pub(super) fn enter_view(&mut self, now: Instant, me: Member) {
         for peer in &mut self.peers {
             (peer.heard, peer.held_until, peer.ping) = (now, Instant::ZERO, None);
+            peer.unanswered = 0;
         }
         self.behind = MemberSet::first(MEMBERS) - MemberSet::single(me);
         self.unpinged = MemberSet::EMPTY;
@@ -72,9 +102,10 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
     }
 
     /// A message of the present view has arrived, so its sender has given up all earlier leases.
-    pub(super) fn hear<C>(&mut self, now: Instant, from: Member, body: &Body<C>) {
+    /// Says whether it is a pong to a ping of this incarnation.
+    pub(super) fn hear<C>(&mut self, now: Instant, from: Member, body: &Body<C>) -> bool {
         let Some(peer) = self.peers.get_mut(from.index()) else {
-            return;
+            return false;
         };
         peer.heard = now;
         self.behind.remove(from);
@@ -86,9 +117,12 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
             // The lease counts from the ping, because the pong may have been long on its way.
             Body::Pong(life, sent) if life == self.life && sent <= now => {
                 peer.held_until = peer.held_until.max(sent.saturating_add(self.safe));
+                peer.unanswered = 0;
+                return true;
             }
             Body::Pong(..) | Body::Entry(..) | Body::Ack => {}
         }
+        false
     }
 
     pub(super) fn expire(&mut self, now: Instant) {
@@ -99,13 +133,19 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
         self.unpinged = others;
     }
 
+    pub(super) fn on_heartbeat(&mut self) {
+        for peer in &mut self.peers {
+            peer.unanswered = peer.unanswered.saturating_add(1);
+        }
+    }
+
     /// The next ping or pong. A member that still waits grants nothing: a joining member takes a pong as leave to go on.
-    pub(super) fn poll<C>(&mut self, now: Instant) -> Option<(Member, Body<C>)> {
+    pub(super) fn poll<C>(&mut self, now: Instant, may_grant: bool) -> Option<(Member, Body<C>)> {
         if let Some(to) = self.unpinged.iter().next() {
             self.unpinged.remove(to);
             return Some((to, Body::Ping(self.life, now)));
         }
-        if self.is_waiting() {
+        if self.is_waiting() || !may_grant {
             return None;
         }
         self.peers.iter_mut().enumerate().find_map(|(index, peer)| {
@@ -132,11 +172,25 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
         self.those(others, |peer| now < peer.held_until) == others
     }
 
-    /// Those of `others` that have been silent for a whole lease.
-    pub(super) fn silent(&self, now: Instant, others: MemberSet) -> MemberSet {
-        self.those(others, |peer| {
-            now.saturating_since(peer.heard) >= self.lease
-        })
+    /// Those of `others` whose removal this member proposes.
+    pub(super) fn suspects(&self, now: Instant, others: MemberSet) -> MemberSet {
+        let (mut suspects, mut is_waiting) = (MemberSet::EMPTY, false);
+        let mut is_isolated = others.len() > 1;
+        for member in others {
+            let Some(peer) = self.peers.get(member.index()) else {
+                continue;
+            };
+            if now.saturating_since(peer.heard) >= self.lease || peer.unanswered >= DEAF {
+                suspects.insert(member);
+            } else if peer.unanswered < UNREACHED {
+                is_isolated = false;
+            }
+            is_waiting |= peer.unanswered < ISOLATED;
+        }
+        match is_isolated && is_waiting {
+            true => MemberSet::EMPTY,
+            false => suspects,
+        }
     }
 
     fn those(&self, members: MemberSet, is: impl Fn(&Peer) -> bool) -> MemberSet {

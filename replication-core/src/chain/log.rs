@@ -11,6 +11,8 @@ pub(super) struct Log<C, const WINDOW: usize> {
     pub(super) delivered: u64,
     pub(super) committed: u64,
     pub(super) stored: u64,
+    /// How many commands at the end were proposed by this incarnation and never passed on.
+    pub(super) unsent: usize,
     commands: Vec<C, WINDOW>,
 }
 
@@ -21,12 +23,19 @@ impl<C, const WINDOW: usize> Log<C, WINDOW> {
             delivered: base,
             committed: base,
             stored: base,
+            unsent: 0,
             commands: Vec::new(),
         }
     }
 
     pub(super) fn last(&self) -> u64 {
         self.base.saturating_add(self.commands.len() as u64)
+    }
+
+    /// The highest index that the successor can have stored or any member can have committed.
+    pub(super) fn shared(&self) -> u64 {
+        let sent = self.last().saturating_sub(self.unsent as u64);
+        sent.min(self.stored).max(self.committed)
     }
 
     /// The commands behind `index`; all of them if `index` lies before the window.
@@ -51,6 +60,7 @@ impl<C, const WINDOW: usize> Log<C, WINDOW> {
         self.commands
             .truncate(self.count_to(index.max(self.committed)));
         self.stored = self.stored.min(self.last());
+        self.unsent = 0;
     }
 
     /// Drops the commands up to `index`, which the application's durable state holds.

@@ -5,22 +5,15 @@ use core::mem;
 use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
 
+use super::health::{Health, Storage};
 use super::lease::Leases;
 use super::log::Log;
+use super::progress::Progress;
 use super::{
     Body, Change, Config, Message, ProposeError, ReadError, Record, RecoverError, Snapshot, Step,
     Ticket, Transmit, View, ViewError,
 };
-
-/// How far the successor is, in this view.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
-#[cfg_attr(feature = "defmt", derive(defmt::Format))]
-struct Progress {
-    stored: u64,
-    sent: u64,
-    /// What was sent at the last heartbeat. What is not stored by the next one is sent again.
-    expected: u64,
-}
+use crate::timer::Timer;
 
 /// One member of a chain of up to `MEMBERS`. It holds up to `WINDOW` commands of type `C` that are not yet compacted.
 ///
@@ -31,39 +24,10 @@ struct Progress {
 /// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit), [`poll_committed`](Self::poll_committed),
 ///   [`poll_change`](Self::poll_change), [`poll_snapshot`](Self::poll_snapshot).
 /// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`view`](Self::view), [`snapshot`](Self::snapshot), [`can_install`](Self::can_install).
+/// - *Questions*: [`view`](Self::view), [`health`](Self::health), [`snapshot`](Self::snapshot), [`can_install`](Self::can_install).
 ///
 /// After any call it owes at most `WINDOW` commands, one acknowledgement, and a ping and a pong to each member.
-///
-/// ```
-/// use replication_core::chain::*;
-/// use replication_core::{Duration, Instant, Member};
-///
-/// let (now, members) = (Instant::ZERO, [0, 1].map(|index| Member::new(index).unwrap()));
-/// let view = View::new(&members)?;
-/// let config = |me| Config { me, lease: Duration::from_secs(1), drift: 200, life: 1 };
-/// let mut nodes = members.map(|me| Node::<char, 2, 16>::found(config(me), view.clone(), now));
-/// let mut texts = [String::new(), String::new()];
-///
-/// nodes[0].propose('a')?;
-/// for me in [0, 1, 0, 1, 0, 1, 0] {
-///     nodes[me].handle_timeout(now);
-///     if let Some(ticket) = nodes[me].poll_persist().map(|record| record.ticket()) {
-///         // Store the record here.
-///         nodes[me].handle_persisted(ticket);
-///     }
-///     while let Some(Transmit { to, message }) = nodes[me].poll_transmit() {
-///         nodes[to.index()].handle_message(now, members[me], &message);
-///     }
-///     while let Some((_, letter)) = nodes[me].poll_committed() {
-///         texts[me].push(*letter);
-///     }
-/// }
-/// assert_eq!(texts, ["a", "a"]);
-/// // Both are clean: they can answer from the state that they have.
-/// assert!(nodes.iter().all(|node| node.read(now, |_| true) == Ok(1)));
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
+/// The [module](super) shows the loop.
 #[doc(alias("CRAQ", "chain replication"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -75,19 +39,22 @@ pub struct Node<C, const MEMBERS: usize, const WINDOW: usize> {
     leases: Leases<MEMBERS>,
     /// `None` until the successor has spoken in this view.
     successor: Option<Progress>,
-    /// What a joining member must store: all that its predecessor had when it first granted a lease in this view.
+    /// What a member must store to have caught up: all that its predecessor had when it first granted a lease in this view.
     goal: Option<u64>,
+    /// Whether it has reached that goal, and so was allowed to ask for its confirmation.
+    has_caught_up: bool,
     /// The commit that the predecessor was told.
     acked: u64,
     is_change_due: bool,
     is_snapshot_due: bool,
-    heartbeat: Duration,
-    now: Instant,
-    timer: Instant,
+    storage: Storage,
+    copies_min: usize,
+    heartbeat: Timer,
 }
 
 impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDOW> {
-    /// Bootstraps a member of the first view, which has not stored anything yet.
+    /// Bootstraps a member of the first view, which has not stored anything yet. Use it only at the
+    /// first start, and [`join`](Self::join) after a loss of storage.
     #[doc(alias = "bootstrap")]
     #[must_use]
     pub fn found(config: Config, view: View<MEMBERS>, now: Instant) -> Self {
@@ -107,12 +74,13 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
             leases: Leases::new(&config),
             successor: None,
             goal: None,
+            has_caught_up: false,
             acked: 0,
             is_change_due: false,
             is_snapshot_due: false,
-            heartbeat: Duration::from_micros((config.lease.as_micros() / 4).max(1)),
-            now,
-            timer: now,
+            storage: Storage::default(),
+            copies_min: 1,
+            heartbeat: Timer::new(now, Duration::from_micros(config.lease.as_micros() / 4)),
         }
     }
 
@@ -155,8 +123,16 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
         self.log.stored = self.log.last();
         self.enter(record.view.clone());
-        self.is_view_stored = true;
+        (self.is_view_stored, self.storage.is_view_recovered) = (true, true);
         Ok(())
+    }
+
+    /// As the tail, commits nothing while the chain has fewer than `copies_min` members, a joining
+    /// one included. The default is 1. Set the same number on all members, after each start.
+    #[doc(alias = "min.insync.replicas")]
+    pub fn require_copies(&mut self, copies_min: usize) {
+        self.copies_min = copies_min;
+        self.maybe_commit();
     }
 
     /// Puts a command at the end of the log and returns its index.
@@ -168,10 +144,12 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     ///
     /// [`ProposeError`].
     pub fn propose(&mut self, command: C) -> Result<u64, ProposeError<C>> {
-        if self.view.head() != Some(self.me) {
+        if self.view.head() != Some(self.me) || self.storage.is_lost {
             return Err(ProposeError::NotHead(command));
         }
-        self.log.push(command).map_err(ProposeError::Full)
+        let index = self.log.push(command).map_err(ProposeError::Full)?;
+        self.log.unsent = self.log.unsent.saturating_add(1);
+        Ok(index)
     }
 
     /// Begins a linearizable read, and returns the index that the application must have applied before it answers.
@@ -183,11 +161,14 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     ///
     /// [`ReadError`].
     pub fn read(&self, now: Instant, concerns: impl Fn(&C) -> bool) -> Result<u64, ReadError> {
-        if !self.view.is_confirmed(self.me) {
+        if !self.view.is_confirmed(self.me) || self.storage.is_lost {
             return Err(ReadError::Outside);
         }
+        // A tail may have lost commands that only it knew to be committed. Its predecessor has them.
+        let is_complete = self.is_complete();
         // A clock that has run back says nothing about the end of a lease.
-        if now < self.now || !self.is_view_stored || !self.leases.holds_all(now, self.others()) {
+        let has_lease = now >= self.heartbeat.now() && self.leases.holds_all(now, self.others());
+        if !(is_complete && has_lease && self.is_view_stored) {
             return Err(ReadError::NoLease);
         }
         let Log {
@@ -201,7 +182,11 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     /// The application's state is durable up to `index`, so the window drops those commands. The oldest records can be deleted,
     /// up to the first one that holds a later command. Always keep the last record.
     pub fn compact(&mut self, index: u64) {
-        self.log.advance(index.min(self.log.delivered));
+        let index = index.min(self.log.delivered);
+        if index > self.log.base {
+            self.log.advance(index);
+            self.storage.on_compacted();
+        }
     }
 
     /// The Raft group has committed this view. Views may be skipped; an old one does no harm.
@@ -214,14 +199,15 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         if view.epoch() <= self.view.epoch() {
             return Ok(());
         }
-        if view.is_confirmed(self.me) && !self.view.members().contains(&self.me) {
+        if view.is_confirmed(self.me) && !self.has_copy() {
             return Err(ViewError::Forgotten);
         }
         if view.joining() == Some(self.me) {
             // It may have been a head, with commands that the chain has replaced since.
             self.log.truncate(self.log.committed);
         }
-        self.now = self.now.max(now);
+        self.storage.is_lost = false;
+        self.observe(now);
         self.enter(view.clone());
         Ok(())
     }
@@ -231,39 +217,58 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         if message.epoch != self.view.epoch() || !self.others().contains(from) {
             return;
         }
-        self.now = self.now.max(now);
-        self.leases.hear(self.now, from, &message.body);
-        self.log.commit(message.committed);
-        if self.view.successor(self.me) == Some(from) {
+        self.observe(now);
+        // A confirmed member has all that is committed, and all that its successor has.
+        let is_successor = self.view.successor(self.me) == Some(from);
+        let shown = if is_successor { message.stored } else { 0 }.max(message.committed);
+        self.storage.is_lost |= shown > self.log.shared() && self.view.is_confirmed(self.me);
+        if self.storage.is_lost {
+            self.successor = None;
+            return;
+        }
+        let is_pong = self.leases.hear(self.heartbeat.now(), from, &message.body);
+        // Otherwise a restart could carry this commit into the earlier view.
+        if self.is_view_stored {
+            self.log.commit(message.committed);
+        }
+        if is_successor {
             let progress = self.successor.get_or_insert_default();
-            progress.stored = progress.stored.max(message.stored);
-            progress.sent = progress.sent.max(message.stored);
+            progress.on_stored(message.stored);
         } else if self.view.predecessor(self.me) == Some(from) {
-            self.on_predecessor(message);
+            let is_joining = self.view.joining() == Some(self.me) && !self.has_caught_up;
+            if is_pong && (is_joining || !self.storage.is_verified) {
+                self.goal = self.goal.or(Some(message.stored));
+            }
+            self.on_predecessor(&message.body);
+            self.check_goal();
         }
         self.maybe_commit();
     }
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
-        let now = self.now.max(now);
-        if self.poll_timeout().is_none_or(|timeout| now < timeout) {
+        if self.heartbeat.is_early(now, self.poll_timeout()) {
             return;
         }
-        self.now = now;
-        self.leases.expire(now);
+        self.observe(now);
+        if !self.heartbeat.has_reached(self.poll_timeout()) {
+            return;
+        }
+        self.leases.expire(self.heartbeat.now());
         self.maybe_commit();
-        if now >= self.timer {
+        if self.heartbeat.now() >= self.heartbeat.due {
             self.on_heartbeat();
         }
     }
 
     /// The record with this ticket is durable.
     pub fn handle_persisted(&mut self, ticket: Ticket) {
+        self.storage.on_persisted();
         // A change of view may have replaced commands, so a record of an earlier epoch proves nothing.
         if ticket.epoch == self.view.epoch() {
             self.is_view_stored = true;
             self.log.stored = self.log.stored.max(ticket.last.min(self.log.last()));
+            self.check_goal();
             self.maybe_commit();
         }
     }
@@ -273,6 +278,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     pub fn handle_installed(&mut self, snapshot: Snapshot) {
         if self.can_install(snapshot) {
             self.log.advance(snapshot.index);
+            self.check_goal();
+            self.storage.on_compacted();
         }
     }
 
@@ -289,10 +296,12 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
 
     /// The next message.
     pub fn poll_transmit(&mut self) -> Option<Transmit<C>> {
-        if !self.is_view_stored {
+        if !self.is_view_stored || self.storage.is_stalled() {
             return None;
         }
-        let lease = self.leases.poll(self.now);
+        // A pong tells a joining member what it must store, so only a complete copy may send one.
+        let may_grant = self.is_complete() || self.view.joining().is_none();
+        let lease = self.leases.poll(self.heartbeat.now(), may_grant);
         let (to, body) = lease
             .or_else(|| self.next_entry())
             .or_else(|| self.next_ack())?;
@@ -315,18 +324,21 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         Some((before + 1, self.log.after(before).first()?))
     }
 
-    /// A change to propose to the Raft group: the removal of a silent member, or this member's confirmation. It comes again with
-    /// every heartbeat while the reason lasts.
+    /// A change to propose to the Raft group: the removal of a [failed](super#failures) member, or
+    /// this member's confirmation. It comes again with every heartbeat while the reason lasts.
     pub fn poll_change(&mut self) -> Option<Change> {
         if !self.is_view_stored || !mem::take(&mut self.is_change_due) {
             return None;
         }
-        let has_caught_up = self.goal.is_some_and(|goal| goal <= self.log.stored);
-        let confirm = has_caught_up.then_some(Step::Confirm);
-        let silent = self.leases.silent(self.now, self.others());
-        let steps = confirm.into_iter().chain(silent.iter().map(Step::Remove));
-        let mut changes = steps.map(|step| self.view.change(step));
-        changes.find(|change| self.view.clone().apply(*change).is_ok())
+        if self.has_caught_up {
+            return Some(self.view.change(Step::Confirm));
+        }
+        let failed = match self.storage.has_failed() {
+            true => MemberSet::single(self.me),
+            false => self.leases.suspects(self.heartbeat.now(), self.others()),
+        };
+        let member = failed.iter().find(|it| !self.view.is_only_copy(*it))?;
+        Some(self.view.change(Step::Remove(member)))
     }
 
     /// A member that lacks compacted commands. Send it the application's state and [`snapshot`](Self::snapshot), by any means. It
@@ -339,8 +351,24 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let heartbeat = (!self.others().is_empty()).then_some(self.timer);
-        heartbeat.into_iter().chain(self.leases.timeout()).min()
+        let heartbeat = (!self.others().is_empty()).then_some(self.heartbeat.due);
+        let deadline = heartbeat.into_iter().chain(self.leases.timeout()).min()?;
+        Some(self.heartbeat.timeout(deadline))
+    }
+
+    /// Whether this member can do its work, and if not, why. A stall is noticed only in a chain of
+    /// two or more.
+    #[must_use]
+    pub fn health(&self) -> Health {
+        if self.storage.is_lost {
+            Health::StorageLost
+        } else if self.storage.is_stalled() {
+            Health::StorageStalled
+        } else if (1..self.copies_min).contains(&self.view.members().len()) {
+            Health::TooFewCopies
+        } else {
+            Health::Healthy
+        }
     }
 
     /// The latest view that it was given.
@@ -369,6 +397,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     }
 
     /// The other members; none if this one is not in the chain.
+    #[inline(never)]
     fn others(&self) -> MemberSet {
         let mut members = self.view.set();
         match members.remove(self.me) {
@@ -377,40 +406,70 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
-    fn enter(&mut self, view: View<MEMBERS>) {
-        (self.view, self.is_view_stored) = (view, false);
-        (self.successor, self.goal, self.acked) = (None, None, 0);
-        self.leases.enter_view(self.now, self.me);
-        self.timer = self.now;
+    fn check_goal(&mut self) {
+        if self.goal.take_if(|goal| *goal <= self.log.stored).is_some() {
+            self.has_caught_up = self.view.joining() == Some(self.me);
+            self.storage.is_verified = true;
+        }
     }
 
-    fn on_predecessor(&mut self, message: &Message<C>) {
-        match &message.body {
-            Body::Entry(index, command) if Some(*index) == self.log.last().checked_add(1) => {
-                // Without room it is sent again after a heartbeat.
-                let _ = self.log.push(command.clone());
-            }
-            Body::Pong(..) if self.view.joining() == Some(self.me) => {
-                self.goal = self.goal.or(Some(message.stored));
-            }
-            Body::Entry(..) | Body::Ack | Body::Ping(..) | Body::Pong(..) => {}
+    fn is_complete(&self) -> bool {
+        self.storage.is_verified || self.view.head() == Some(self.me)
+    }
+
+    /// Whether a later view may count on this member. A joining member is confirmed at its own
+    /// request, so a confirmation that it did not request was meant for storage that it has lost.
+    fn has_copy(&self) -> bool {
+        match self.view.joining() == Some(self.me) {
+            true => self.has_caught_up || self.storage.is_view_recovered,
+            false => self.view.is_confirmed(self.me) && !self.storage.is_lost,
+        }
+    }
+
+    fn observe(&mut self, now: Instant) {
+        let before = self.heartbeat.now();
+        if self.heartbeat.observe(now) || self.leases.is_jump(before, now) {
+            self.leases.on_jump(before, now);
+        }
+    }
+
+    fn enter(&mut self, view: View<MEMBERS>) {
+        (self.has_caught_up, self.storage.is_view_recovered) = (false, false);
+        (self.view, self.is_view_stored) = (view, false);
+        (self.successor, self.goal, self.acked) = (None, None, 0);
+        self.heartbeat.due = self.heartbeat.now();
+        self.leases.enter_view(self.heartbeat.now(), self.me);
+    }
+
+    fn on_predecessor(&mut self, body: &Body<C>) {
+        if let Body::Entry(index, command) = body
+            && Some(*index) == self.log.last().checked_add(1)
+        {
+            // Without room it is sent again after a heartbeat.
+            let is_full = self.log.push(command.clone()).is_err();
+            self.storage.is_window_blocked = is_full && self.log.committed == self.log.last();
         }
     }
 
     fn on_heartbeat(&mut self) {
-        self.timer = self.now.saturating_add(self.heartbeat);
+        self.heartbeat.restart();
         self.leases.mark_pings(self.others());
+        // At the last instant there is, every call is a heartbeat although no time passes.
+        if self.heartbeat.due != Instant::MAX {
+            let is_writing = !self.is_view_stored || self.log.stored < self.log.last();
+            self.storage.on_heartbeat(is_writing);
+            self.leases.on_heartbeat();
+        }
         (self.is_change_due, self.is_snapshot_due) = (true, true);
         if let Some(progress) = &mut self.successor {
-            let expected = mem::replace(&mut progress.expected, progress.sent);
-            if progress.stored < expected {
-                (progress.sent, progress.expected) = (progress.stored, progress.stored);
-            }
+            progress.on_heartbeat();
         }
     }
 
     fn maybe_commit(&mut self) {
-        if self.view.tail() == Some(self.me) && self.is_view_stored && !self.leases.is_waiting() {
+        let is_tail =
+            self.view.tail() == Some(self.me) && self.view.members().len() >= self.copies_min;
+        if is_tail && self.is_view_stored && !self.leases.is_waiting() {
             self.log.commit(self.log.stored);
         }
     }
@@ -420,7 +479,9 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         if self.leases.is_waiting() || !(self.log.base..self.log.stored).contains(&progress.sent) {
             return None;
         }
-        let command = self.log.after(progress.sent).first()?.clone();
+        let (command, rest) = self.log.after(progress.sent).split_first()?;
+        let command = command.clone();
+        self.log.unsent = self.log.unsent.min(rest.len());
         progress.sent += 1;
         Some((to, Body::Entry(progress.sent, command)))
     }

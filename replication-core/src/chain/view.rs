@@ -175,20 +175,28 @@ impl<const MEMBERS: usize> View<MEMBERS> {
 
     /// The tail, while it is not confirmed.
     #[must_use]
+    #[inline(never)]
     pub fn joining(&self) -> Option<Member> {
         self.tail().filter(|_| self.is_joining)
     }
 
     /// Whether this member is in the chain and has a complete copy.
     #[must_use]
+    #[inline(never)]
     pub fn is_confirmed(&self, member: Member) -> bool {
         self.members.contains(&member) && self.joining() != Some(member)
+    }
+
+    /// Whether this member of the chain cannot be removed, because no other one is confirmed.
+    pub(super) fn is_only_copy(&self, member: Member) -> bool {
+        self.members.len() <= 1 + usize::from(self.is_joining) && self.head() == Some(member)
     }
 
     pub(super) fn set(&self) -> MemberSet {
         self.members.iter().copied().collect()
     }
 
+    #[inline(never)]
     pub(super) fn successor(&self, member: Member) -> Option<Member> {
         self.members
             .iter()
@@ -197,6 +205,7 @@ impl<const MEMBERS: usize> View<MEMBERS> {
             .copied()
     }
 
+    #[inline(never)]
     pub(super) fn predecessor(&self, member: Member) -> Option<Member> {
         let backwards = self.members.iter().rev();
         backwards.skip_while(|it| **it != member).nth(1).copied()

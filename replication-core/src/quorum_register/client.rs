@@ -7,6 +7,7 @@ use quorum::systems::ReadWrite;
 use quorum::{Member, MemberSet, System};
 
 use super::{Busy, Message, Outcome, Round, Tag, Transmit, Version, Writer, pop, tag_of};
+use crate::timer::Timer;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -36,22 +37,21 @@ enum Phase<V> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Client<V, R, W> {
     quorums: ReadWrite<R, W>,
-    patience: Duration,
-    round: Round,
+    // Fields that are cleared together stand apart: a run of zeros would link `memclr`.
     /// The counter of its last write. That write may have timed out, and its tag must not be used for another value.
     counter: u64,
+    /// Members that have answered the query.
+    answered: MemberSet,
+    round: Round,
+    /// Members that have stored `latest`, or something later.
+    current: MemberSet,
+    until: Instant,
+    unsent: MemberSet,
+    /// When the silent members are asked again.
+    timer: Timer,
     phase: Phase<V>,
     /// The latest version that this operation has found, or that it writes.
     latest: Option<Version<V>>,
-    /// Members that have answered the query.
-    answered: MemberSet,
-    /// Members that have stored `latest`, or something later.
-    current: MemberSet,
-    unsent: MemberSet,
-    now: Instant,
-    /// When the silent members are asked again.
-    timer: Instant,
-    until: Instant,
 }
 
 impl<V: Clone, R: System, W: System> Client<V, R, W> {
@@ -60,7 +60,6 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
     pub fn new(writer: Writer, quorums: ReadWrite<R, W>, patience: Duration) -> Self {
         Self {
             quorums,
-            patience: patience.max(Duration::from_micros(1)),
             round: Round { writer, number: 0 },
             counter: 0,
             phase: Phase::Idle,
@@ -68,9 +67,8 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
             answered: MemberSet::EMPTY,
             current: MemberSet::EMPTY,
             unsent: MemberSet::EMPTY,
-            now: Instant::ZERO,
-            timer: Instant::ZERO,
-            until: Instant::ZERO,
+            timer: Timer::new(Instant::ZERO, patience),
+            until: Instant::MAX,
         }
     }
 
@@ -102,7 +100,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
 
     /// A message about this register has arrived. A late or repeated one does no harm.
     pub fn handle_message(&mut self, now: Instant, from: Member, message: &Message<V>) {
-        self.now = self.now.max(now);
+        self.timer.observe_until(now, &mut self.until);
         match (message, &self.phase) {
             (
                 Message::Held {
@@ -136,14 +134,15 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
-        let now = self.now.max(now);
-        if self.poll_timeout().is_none_or(|timeout| now < timeout) {
+        if self.timer.is_early(now, self.poll_timeout()) {
             return;
         }
-        self.now = now;
-        match now >= self.until {
-            true => self.phase = Phase::Over(Outcome::TimedOut),
-            false => self.mark_silent(),
+        self.timer.observe_until(now, &mut self.until);
+        if self.timer.has_reached(self.poll_timeout()) {
+            match self.timer.now() >= self.until {
+                true => self.phase = Phase::Over(Outcome::TimedOut),
+                false => self.mark_silent(),
+            }
         }
     }
 
@@ -175,14 +174,16 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
 
     /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
     #[must_use]
+    #[inline(never)]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let is_over = matches!(self.phase, Phase::Idle | Phase::Over(_));
-        (!is_over).then(|| self.timer.min(self.until))
+        (!is_over).then(|| self.timer.timeout(self.timer.due.min(self.until)))
     }
 
     fn become_querying(&mut self, now: Instant, value: Option<V>, until: Instant) {
         self.round.number = self.round.number.wrapping_add(1);
-        (self.now, self.until) = (self.now.max(now), until);
+        self.timer.observe_until(now, &mut self.until);
+        self.until = until;
         self.phase = Phase::Querying(value);
         self.mark_silent();
     }
@@ -229,6 +230,6 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
             Phase::Storing | Phase::WritingBack => self.quorums.write().members() - self.current,
             Phase::Idle | Phase::Over(_) => MemberSet::EMPTY,
         };
-        self.timer = self.now.saturating_add(self.patience);
+        self.timer.restart();
     }
 }

@@ -13,6 +13,7 @@ use super::frame::{ANSWER, Claim, Header, QUESTION, Reader, Writer, check, len_m
 use super::key::{Key, Range, is_before};
 use super::scan::{Stop, Verdict, compare, scan, summarise};
 use super::{Error, Malformed, Side, Store, Summary};
+use crate::timer::Timer;
 use crate::{Duration, Instant};
 
 /// What the answer about one range takes, roughly. A question has no more ranges than a frame has room to answer.
@@ -35,10 +36,9 @@ const ANSWER_LEN: usize = 96;
 pub struct Session<const KEY: usize, const RANGES: usize> {
     /// Of the next answer. A repeated question keeps it, so a slow answer still counts.
     ticket: u32,
-    patience: Duration,
-    latest: Instant,
-    /// When the question is repeated, if one is under way.
-    deadline: Option<Instant>,
+    /// When the question is repeated, if one is in flight.
+    timer: Timer,
+    is_asking: bool,
     /// In rising order. The keys between them are settled.
     spans: Vec<Span<KEY>, RANGES>,
 }
@@ -90,9 +90,8 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         let [a, b, c, d, ..] = Jitter::new(seed).next_u64().to_be_bytes();
         let mut session = Self {
             ticket: u32::from_be_bytes([a, b, c, d]),
-            patience: patience.max(Duration::from_micros(1)),
-            latest: Instant::ZERO,
-            deadline: None,
+            timer: Timer::new(Instant::ZERO, patience),
+            is_asking: false,
             spans: Vec::new(),
         };
         if is_before(&range.from, range.end()) {
@@ -111,7 +110,7 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         if check::<KEY>(frame, ANSWER)?.ticket != self.ticket {
             return Ok(());
         }
-        (self.ticket, self.deadline) = (self.ticket.wrapping_add(1), None);
+        (self.ticket, self.is_asking) = (self.ticket.wrapping_add(1), false);
         let mut answer = Reader::<KEY>::new(frame);
         while let Some(claim) = answer.next() {
             let state = match claim {
@@ -130,8 +129,8 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
 
     /// Time has passed. If the answer is overdue, the next step repeats the question.
     pub fn handle_timeout(&mut self, now: Instant) {
-        if self.deadline.is_some_and(|deadline| deadline <= now) {
-            (self.latest, self.deadline) = (now, None);
+        if self.timer.fire(now, self.poll_timeout()) {
+            self.is_asking = false;
         }
     }
 
@@ -160,21 +159,22 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
             is_front &= span.state == State::Settled;
         }
         self.drop_settled();
-        if self.deadline.is_some() {
+        if self.is_asking {
             return Ok(None);
         }
         let Some(question) = self.ask(&mut store, buffer)? else {
             return Ok(None);
         };
-        self.latest = self.latest.max(now);
-        self.deadline = Some(self.latest.saturating_add(self.patience));
+        self.timer.observe(now);
+        self.timer.restart();
+        self.is_asking = true;
         Ok(Some(Step::Ask(question)))
     }
 
     /// When [`handle_timeout`](Self::handle_timeout) is due.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.deadline
+        self.is_asking.then(|| self.timer.timeout(self.timer.due))
     }
 
     /// Whether all differences have been reported.

@@ -194,12 +194,20 @@ impl Machine for chain::Node<u8, 4, 4> {
                 let record: chain::Record<&[u8], 4> = postcard::from_bytes(bytes).ok()?;
                 return Some(self.recover(&record).is_ok());
             }
+            6 if choice >= 240 => self.require_copies(take(bytes)?),
             6 => self.compact(take(bytes)?),
             7 => self.handle_installed(take(bytes)?),
             _ => {
                 let (from, mut message): (_, chain::Message<u8>) = take(bytes)?;
                 if choice % 16 > 8 {
                     message.epoch = self.view().epoch();
+                }
+                // Most claims are ones that a sound peer could make, or it would soon withdraw.
+                if choice < 248 {
+                    message.committed = message.committed.min(self.snapshot().index);
+                    if self.view().head() != Some(from) {
+                        message.stored = message.stored.min(self.snapshot().index);
+                    }
                 }
                 self.handle_message(now, from, &message);
             }
@@ -212,6 +220,7 @@ impl Machine for chain::Node<u8, 4, 4> {
             self.handle_persisted(ticket);
         }
         assert!(said(|| self.poll_committed().map(|it| it.0)).len() <= 4);
+        assert!(self.health() != chain::Health::StorageStalled || self.poll_transmit().is_none());
         assert!(said(|| self.poll_change()).len() <= 1);
         assert!(said(|| self.poll_snapshot()).len() <= 1);
         said(|| self.poll_transmit())

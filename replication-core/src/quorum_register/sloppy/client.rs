@@ -7,6 +7,7 @@ use super::Quorums;
 use crate::quorum_register::{
     Busy, Message, Outcome, Round, Tag, Transmit, Version, Writer, pop, tag_of,
 };
+use crate::timer::Timer;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -26,10 +27,9 @@ enum Task {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Client<V> {
     quorums: Quorums,
-    patience: Duration,
     suspected: MemberSet,
     round: Round,
-    /// The highest counter that it has written or read.
+    /// The highest counter that it has written or seen.
     counter: u64,
     task: Task,
     /// Whether the outcome is still to come.
@@ -47,8 +47,7 @@ pub struct Client<V> {
     replaced: MemberSet,
     /// Stand-ins that this operation has not tried yet.
     untried: MemberSet,
-    now: Instant,
-    timer: Instant,
+    timer: Timer,
     until: Instant,
 }
 
@@ -58,7 +57,6 @@ impl<V: Clone> Client<V> {
     pub fn new(writer: Writer, quorums: Quorums, patience: Duration) -> Self {
         Self {
             quorums,
-            patience: patience.max(Duration::from_micros(1)),
             suspected: MemberSet::EMPTY,
             round: Round { writer, number: 0 },
             counter: 0,
@@ -71,8 +69,7 @@ impl<V: Clone> Client<V> {
             unsent: MemberSet::EMPTY,
             replaced: MemberSet::EMPTY,
             untried: MemberSet::EMPTY,
-            now: Instant::ZERO,
-            timer: Instant::ZERO,
+            timer: Timer::new(Instant::ZERO, patience),
             until: Instant::ZERO,
         }
     }
@@ -96,7 +93,8 @@ impl<V: Clone> Client<V> {
     }
 
     /// Begins a write, which times out at `until`. The value with the highest `stamp` wins. A stamp is raised above all that this
-    /// client has written or read.
+    /// client has written, read or seen at an owner. So a stamp from a wrong clock hides only the
+    /// next write of each other client, and none if that client reads first.
     ///
     /// # Errors
     ///
@@ -127,22 +125,22 @@ impl<V: Clone> Client<V> {
         let Quorums {
             owners, stand_ins, ..
         } = self.quorums;
-        let is_latest = |tag: &Tag| Some(*tag) >= tag_of(&self.latest);
         match (message, self.task) {
             _ if !(owners | stand_ins).contains(from) => return,
             (Message::Held { round, version, .. }, Task::Reading) if *round == self.round => {
                 self.on_held(from, version);
             }
             (Message::Stored(tag), Task::Reading)
-                if is_latest(tag) && self.answered.contains(from) =>
+                if self.is_latest(tag) && self.answered.contains(from) =>
             {
                 self.covered.insert(from);
             }
-            (Message::Stored(tag), Task::Writing) if is_latest(tag) => {
+            (Message::Stored(tag), Task::Writing) if self.is_latest(tag) => {
+                self.counter = self.counter.max(tag.counter);
                 self.answered.insert(from);
                 self.covered.insert(from);
             }
-            (Message::Hinted(tag, hinted), Task::Writing) if is_latest(tag) => {
+            (Message::Hinted(tag, hinted), Task::Writing) if self.is_latest(tag) => {
                 // A stand-in counts only while it holds the value for an owner; otherwise it may drop it.
                 if !(*hinted & owners).is_empty() {
                     self.answered.insert(from);
@@ -156,19 +154,21 @@ impl<V: Clone> Client<V> {
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
-        let now = self.now.max(now);
-        if self.poll_timeout().is_none_or(|timeout| now < timeout) {
+        if self.timer.is_early(now, self.poll_timeout()) {
             return;
         }
-        (self.now, self.timer) = (now, now.saturating_add(self.patience));
-        if now >= self.until {
+        self.timer.observe_until(now, &mut self.until);
+        if !self.timer.has_reached(self.poll_timeout()) {
+            return;
+        }
+        if self.timer.now() >= self.until {
             if self.is_open {
                 self.outcome = Some(Outcome::TimedOut);
             }
             (self.task, self.is_open) = (Task::Idle, false);
             return;
         }
-        self.unsent = self.quorums.owners - self.covered;
+        self.ask(self.quorums.owners - self.covered);
         self.replaced = self.quorums.owners - self.answered;
         if (self.untried - self.answered).is_empty() {
             self.untried = self.quorums.stand_ins;
@@ -208,19 +208,31 @@ impl<V: Clone> Client<V> {
 
     /// When [`handle_timeout`](Self::handle_timeout) is wanted next; `None` when the operation has nothing more to do.
     #[must_use]
+    #[inline(never)]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        (self.task != Task::Idle).then(|| self.timer.min(self.until))
+        (self.task != Task::Idle).then(|| self.timer.timeout(self.timer.due.min(self.until)))
     }
 
     fn begin(&mut self, now: Instant, task: Task, latest: Option<Version<V>>, until: Instant) {
         self.round.number = self.round.number.wrapping_add(1);
-        (self.now, self.until) = (self.now.max(now), until);
-        self.timer = self.now.saturating_add(self.patience);
+        self.timer.observe_until(now, &mut self.until);
+        self.until = until;
         (self.task, self.latest, self.is_open) = (task, latest, true);
         (self.answered, self.covered) = (MemberSet::EMPTY, MemberSet::EMPTY);
-        self.unsent = self.quorums.owners;
+        self.ask(self.quorums.owners);
         self.replaced = self.quorums.owners & self.suspected;
         self.untried = self.quorums.stand_ins - self.suspected;
+    }
+
+    #[inline(never)]
+    fn is_latest(&self, tag: &Tag) -> bool {
+        Some(*tag) >= tag_of(&self.latest)
+    }
+
+    #[inline(never)]
+    fn ask(&mut self, owners: MemberSet) {
+        self.unsent = owners;
+        self.timer.restart();
     }
 
     /// A stand-in to ask, and the owner that it stands for.

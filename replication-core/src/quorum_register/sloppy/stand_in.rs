@@ -4,6 +4,7 @@ use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
 
 use crate::quorum_register::{Message, Replica, Tag, Transmit, Version, pop};
+use crate::timer::Timer;
 
 /// What a stand-in stores.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -34,9 +35,8 @@ pub struct StandIn<V, const MEMBERS: usize> {
     owners: MemberSet,
     stored_owners: MemberSet,
     unsent: MemberSet,
-    patience: Duration,
-    /// When it offers the value again. It only moves forward.
-    timer: Instant,
+    /// When it offers the value again.
+    timer: Timer,
 }
 
 impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
@@ -49,8 +49,7 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
             owners,
             stored_owners: owners,
             unsent: MemberSet::EMPTY,
-            patience: patience.max(Duration::from_micros(1)),
-            timer: Instant::ZERO,
+            timer: Timer::new(Instant::ZERO, patience),
         }
     }
 
@@ -80,9 +79,8 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
-        if self.poll_timeout().is_some_and(|timeout| timeout <= now) {
+        if self.timer.fire(now, self.poll_timeout()) {
             self.unsent = self.owners & self.stored_owners;
-            self.timer = now.saturating_add(self.patience);
         }
     }
 
@@ -125,7 +123,7 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
     /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        (!(self.owners & self.stored_owners).is_empty()).then_some(self.timer)
+        (!(self.owners & self.stored_owners).is_empty()).then(|| self.timer.timeout(self.timer.due))
     }
 
     /// The owners that still lack the value. When there are none, the stand-in and what it has stored can be dropped.
