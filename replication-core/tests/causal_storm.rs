@@ -53,6 +53,25 @@ impl Process for Peer {
         (3 + chance.index(2), chance.chance(250))
     }
 
+    fn plan_for(_: Hazard, chance: &mut Random) -> (usize, bool) {
+        (3 + chance.index(2), false)
+    }
+
+    fn response(hazard: Hazard) -> Option<Response> {
+        Some(Response::CallersDuty(match hazard {
+            Hazard::WipedDisk | Hazard::RolledBackDisk => {
+                "Exclude the member on all others, for good."
+            }
+            Hazard::DamagedRecord => {
+                "Checksum each record, and treat a damaged one as a wiped disk."
+            }
+            Hazard::DuplicateId => "Run one process for each member index.",
+            Hazard::ForeignCluster => "Keep the messages of other groups away.",
+            Hazard::HungDisk => "Exclude a member that stays in `Broadcast::lagging`.",
+            _ => return Some(Response::Survives),
+        }))
+    }
+
     fn start(seat: Seat<'_, bool>) -> Self {
         let mut machine = Broadcast::new(member(seat.me), PATIENCE).unwrap();
         (seat.members..MEMBERS).for_each(|absent| machine.exclude(member(absent)));
@@ -140,6 +159,8 @@ impl Process for Peer {
 #[derive(Clone, Default)]
 pub(crate) struct Laws {
     wishes: u32,
+    /// Accepted broadcasts of each member.
+    accepted: [u64; MEMBERS],
 }
 
 impl Judge<Peer> for Laws {
@@ -170,9 +191,12 @@ impl Judge<Peer> for Laws {
         ]
     }
 
-    fn look(&mut self, _: &Group<'_, Peer>, event: &Event<'_, Peer>, court: &mut Court) {
+    fn look(&mut self, group: &Group<'_, Peer>, event: &Event<'_, Peer>, court: &mut Court) {
         match *event {
-            Event::Asked(..) => self.wishes += 1,
+            Event::Asked(me, _) => {
+                self.wishes += 1;
+                self.accepted[me] += 1;
+            }
             Event::Told(me, &Fact::Delivered((name, causes), before)) => {
                 let what = || {
                     format!("{me} delivers {name:b}, which follows {causes:b}, after {before:b}")
@@ -180,7 +204,12 @@ impl Judge<Peer> for Laws {
                 court.must("causes-first", causes & !before == 0, what);
                 court.must("once", name & before == 0, what);
             }
-            Event::Told(_, Fact::Full) => court.meet("senders that are pushed back", 1),
+            Event::Told(me, Fact::Full) => {
+                court.meet("senders that are pushed back", 1);
+                self.accepted[me] -= 1;
+                // An overload would use up the names at once, so a refused one is used again.
+                self.wishes -= u32::from(matches!(group.struck(), Some((Hazard::Overload, _))));
+            }
             Event::Told(me, Fact::Refused(why)) => {
                 court.must("always-room", false, || format!("{me}: {why}"))
             }
@@ -201,12 +230,15 @@ impl Judge<Peer> for Laws {
         (self.wishes < MESSAGES_MAX && !group.is_calm() && chance.chance(400)).then_some(wish)
     }
 
+    fn answered(&self, group: &Group<'_, Peer>) -> Vec<u64> {
+        self.accepted[..group.len()].to_vec()
+    }
+
     /// All have stored the same messages. They are silent too, unless two of them cannot hear that.
     fn is_well(&self, group: &Group<'_, Peer>) -> bool {
-        let all = group
-            .members()
-            .fold(0, |all, (_, it, _)| all | bits(&it.log));
-        group.members().all(|(_, it, _)| {
+        let healthy = || group.members().filter(|it| !group.is_faulty(it.0));
+        let all = healthy().fold(0, |all, (_, it, _)| all | bits(&it.log));
+        healthy().all(|(_, it, _)| {
             bits(&it.log) == all
                 && it.stored == it.log.len()
                 && (it.is_split || it.poll_timeout().is_none())
@@ -227,6 +259,11 @@ fn each_law_of_causal_broadcast_notices_its_fault_alone() {
         ("always-room", Fault::ReportsEarly),
         ("ends", Fault::Own(NO_RELAY)),
     ]);
+}
+
+#[test]
+fn causal_broadcast_meets_each_hazard_as_declared() {
+    proof::hazards::<Peer, Laws>("causal broadcast", 50);
 }
 
 #[test]

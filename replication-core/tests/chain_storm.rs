@@ -1,12 +1,16 @@
 //! A chain in storms and small worlds of the proof kit. Member 0 stands for the Raft group: it alone changes the view.
 
-use proof_kit::search::small::{Bounds, Timers};
+mod judge;
+mod search;
+
 use proof_kit::*;
 use replication_core::chain::{
-    Change, Config, Message, Node, ReadError, Record, Snapshot, Step, Ticket, View,
+    Change, Config, Health, Message, Node, ProposeError, ReadError, Record, Snapshot, Step, Ticket,
+    View, ViewError,
 };
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::judge::Laws;
 use crate::proof::{self, PATIENCE, member};
 
 const MEMBERS: usize = 5;
@@ -17,6 +21,14 @@ const NO_LEASE: &str = "reads-without-lease";
 const DIRTY: &str = "reads-when-dirty";
 /// A member removes a silent one by itself, without the group.
 const SELF_MADE: &str = "decides-alone";
+/// A member does not require the copies that the plan asks for.
+const ANY_LENGTH: &str = "requires-no-copies";
+/// No fault: member 1 is never removed, so it stays the head. No disk hazard strikes it.
+const HEAD_STAYS: &str = "head-stays";
+/// No fault: the head queues one command of each client, and proposes them in order of arrival.
+const QUEUES: &str = "queues";
+/// A command belongs to the client with its number modulo this. The window holds four commands.
+const CLIENTS: usize = 16;
 /// The files of a member.
 const LOG: u8 = 0;
 const STATE: u8 = 1;
@@ -24,12 +36,20 @@ const STATE: u8 = 1;
 /// Commands are numbers. The odd ones write one key, the even ones another.
 type Chain = Node<u32, MEMBERS, 4>;
 
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Plan {
+    /// In a small world only wishes remove and append members, and time moves by whole leases.
+    is_small: bool,
+    copies_min: usize,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 enum Packet {
     Chain(Message<u32>),
-    /// To the group, which answers with its view.
-    Ask(Option<Change>),
-    View(View<MEMBERS>),
+    Propose(Change),
+    /// Asks the group for the views after this epoch, as a Raft member replays its log.
+    Fetch(u64),
+    Views(Vec<View<MEMBERS>>),
     State(Snapshot, Vec<u32>),
 }
 
@@ -47,6 +67,8 @@ pub(crate) enum Fact {
     Reads,
     /// The key, and how many commands the state held that answered.
     Read(u32, usize),
+    /// The node reports that it has lost something.
+    Lost(String),
     Met(&'static str),
 }
 
@@ -55,12 +77,16 @@ pub(crate) struct Peer {
     me: usize,
     members: usize,
     fault: &'static str,
-    /// In a small world only wishes remove and append members, and time moves by whole leases.
     is_small: bool,
     /// The group's view, or the latest that a member has heard of.
     view: View<MEMBERS>,
+    /// All views of the group; empty at a member.
+    views: Vec<View<MEMBERS>>,
     node: Chain,
+    /// Why its records were refused. The next one replaces them.
+    refusal: Option<String>,
     state: Vec<u32>,
+    queue: Vec<u32>,
     writing: Option<Ticket>,
     /// A key, and the index that the answer waits for.
     reading: Option<(u32, u64)>,
@@ -69,17 +95,44 @@ pub(crate) struct Peer {
 
 impl Peer {
     fn decide(&mut self, change: Change, out: &mut Out<Fact>) {
-        if self.view.apply(change).is_ok() {
-            out.keep(STATE, &self.view);
-            (1..self.members).for_each(|to| out.say(to, &Packet::View(self.view.clone())));
+        if self.fault == HEAD_STAYS && change.step == Step::Remove(member(1)) {
+            return;
         }
+        // A refused change has no effect, and the log goes on.
+        if self.view.apply(change).is_ok() {
+            self.views.push(self.view.clone());
+            out.keep(STATE, &self.views);
+            let packet = Packet::Views(vec![self.view.clone()]);
+            (1..self.members).for_each(|to| out.say(to, &packet));
+        }
+    }
+
+    fn on_view(&mut self, now: Instant, view: View<MEMBERS>, out: &mut Out<Fact>) {
+        if view.epoch() <= self.view.epoch() {
+            return;
+        }
+        match self.node.handle_view(now, &view) {
+            Ok(()) => {}
+            Err(ViewError::Forgotten) => {
+                out.tell(Fact::Lost(format!("{view:?} counts on it")));
+                out.say(
+                    0,
+                    &Packet::Propose(view.change(Step::Remove(member(self.me)))),
+                );
+            }
+            Err(error) => panic!("{error}"),
+        }
+        self.view = view;
     }
 
     fn on_packet(&mut self, now: Instant, from: usize, packet: Packet, out: &mut Out<Fact>) {
         match (packet, self.me) {
-            (Packet::Ask(Some(change)), 0) => self.decide(change, out),
-            (Packet::Ask(None), 0) => out.say(from, &Packet::View(self.view.clone())),
-            (Packet::Ask(_), _) | (_, 0) => {}
+            (Packet::Propose(change), 0) => self.decide(change, out),
+            (Packet::Fetch(epoch), 0) => {
+                let later = self.views.iter().filter(|it| it.epoch() > epoch);
+                out.say(from, &Packet::Views(later.cloned().collect()));
+            }
+            (Packet::Propose(_) | Packet::Fetch(_), _) | (_, 0) => {}
             (Packet::Chain(message), _) => {
                 if message.epoch < self.node.view().epoch()
                     && !self.view.members().contains(&member(from))
@@ -87,12 +140,12 @@ impl Peer {
                     out.tell(Fact::Met("messages of removed members"));
                 }
                 self.node.handle_message(now, member(from), &message);
-            }
-            (Packet::View(view), _) => {
-                // With a seeded fault it may be refused.
-                if self.node.handle_view(now, &view).is_ok() {
-                    self.view = self.node.view().clone();
+                if self.node.health() == Health::StorageLost {
+                    out.tell(Fact::Lost(format!("{message:?} of {from}")));
                 }
+            }
+            (Packet::Views(views), _) => {
+                views.into_iter().for_each(|it| self.on_view(now, it, out));
             }
             (Packet::State(snapshot, state), _) => {
                 if self.node.can_install(snapshot) {
@@ -109,7 +162,7 @@ impl Peer {
         let index = match (self.node.read(now, |it| it % 2 == key), self.fault) {
             (Ok(_), DIRTY) | (Err(ReadError::NoLease), NO_LEASE) => 0,
             (Ok(index), _) => index,
-            (Err(_), _) => return,
+            (Err(ReadError::NoLease | ReadError::Outside), _) => return,
         };
         if index > self.state.len() as u64 {
             out.tell(Fact::Met("reads that wait"));
@@ -119,6 +172,10 @@ impl Peer {
     }
 
     fn work(&mut self, now: Instant, out: &mut Out<Fact>) {
+        if let Some(why) = self.refusal.clone().filter(|_| self.view.epoch() == 0) {
+            out.tell(Fact::Lost(why));
+            out.keep(STATE, &self.state);
+        }
         self.node.handle_timeout(now);
         while let Some((index, command)) = self.node.poll_committed() {
             self.state.push(*command);
@@ -128,11 +185,17 @@ impl Peer {
                 self.node.compact(index);
             }
         }
+        while !self.queue.is_empty() && self.node.propose(self.queue[0]).is_ok() {
+            self.queue.remove(0);
+        }
         if let Some((key, _)) = self.reading.take_if(|it| it.1 <= self.state.len() as u64) {
             out.tell(Fact::Read(key, self.state.len()));
         }
         if let Some(record) = self.node.poll_persist().filter(|_| self.writing.is_none()) {
-            out.append(LOG, &write(&record));
+            match self.refusal {
+                Some(_) => out.store(LOG, &record),
+                None => out.append(LOG, &write(&record)),
+            }
             self.writing = Some(record.ticket());
         }
         while let Some(it) = self.node.poll_transmit() {
@@ -149,35 +212,90 @@ impl Peer {
             .poll_change()
             .filter(|it| !self.is_small || it.step == Step::Confirm)
         {
-            out.say(0, &Packet::Ask(Some(change)));
-            if self.fault == SELF_MADE && self.view.apply(change).is_ok() {
-                let _ = self.node.handle_view(now, &self.view);
+            out.say(0, &Packet::Propose(change));
+            let mut own = self.view.clone();
+            if self.fault == SELF_MADE && own.apply(change).is_ok() {
+                self.on_view(now, own, out);
             }
         }
-        if now >= self.asks && self.is_small {
+        self.ask(now, out);
+    }
+
+    fn ask(&mut self, now: Instant, out: &mut Out<Fact>) {
+        // A deadline further away than a lease comes from a wrong clock reading.
+        if now < self.asks && self.asks <= now.saturating_add(LEASE) {
+            return;
+        }
+        if self.is_small {
             self.asks = now.saturating_add(LEASE);
-        } else if now >= self.asks {
-            self.asks = now.saturating_add(PATIENCE.saturating_mul(2));
-            out.say(0, &Packet::Ask(None));
-            if !self.view.members().contains(&member(self.me)) {
-                let change = self.view.change(Step::Append(member(self.me)));
-                out.say(0, &Packet::Ask(Some(change)));
-            }
+            return;
+        }
+        self.asks = now.saturating_add(PATIENCE.saturating_mul(2));
+        out.say(0, &Packet::Fetch(self.view.epoch()));
+        let can_work = self.writing.is_none() && self.node.health() != Health::StorageStalled;
+        if can_work && !self.view.members().contains(&member(self.me)) {
+            let change = self.view.change(Step::Append(member(self.me)));
+            out.say(0, &Packet::Propose(change));
         }
     }
 }
 
+/// The node and the state that a disk holds, or why they do not fit together.
+fn recover(config: Config, seat: &Seat<'_, Plan>) -> Result<(Chain, Vec<u32>), String> {
+    let state: Vec<u32> = seat
+        .disk
+        .last(STATE)
+        .filter(|_| seat.me > 0)
+        .unwrap_or_default();
+    let mut node = Chain::restore(config, state.len() as u64, seat.now);
+    for record in seat.disk.records(LOG) {
+        let record: Record<Vec<u32>, MEMBERS> = read(record).ok_or("a record is unreadable")?;
+        node.recover(&record).map_err(|error| error.to_string())?;
+    }
+    Ok((node, state))
+}
+
 impl Process for Peer {
-    /// Whether the world is small.
-    type Plan = bool;
+    type Plan = Plan;
     type Wish = Wish;
     type Fact = Fact;
 
-    fn plan(chance: &mut Random) -> (usize, bool) {
-        (3 + chance.index(3), false)
+    const FAULTS: &'static [&'static str] = &[DIRTY, HEAD_STAYS, QUEUES];
+
+    fn plan(chance: &mut Random) -> (usize, Plan) {
+        let (members, is_small) = (3 + chance.index(3), false);
+        // With two members and a hung disk there is no second copy.
+        let copies_min = 1 + usize::from(members > 3 && chance.chance(500));
+        (
+            members,
+            Plan {
+                is_small,
+                copies_min,
+            },
+        )
     }
 
-    fn start(seat: Seat<'_, bool>) -> Self {
+    fn response(hazard: Hazard) -> Option<Response> {
+        Some(Response::CallersDuty(match hazard {
+            Hazard::WipedDisk | Hazard::RolledBackDisk => {
+                "Remove the member, then start it with `Node::join` and an empty state."
+            }
+            Hazard::DamagedRecord => {
+                "Checksum each record, and treat a damaged one as a wiped disk."
+            }
+            Hazard::DuplicateId => "Run one process for each member index.",
+            Hazard::ForeignCluster => "Keep the messages of other chains away.",
+            Hazard::Overload => "Queue the commands that `propose` refuses, in order of arrival.",
+            _ => return Some(Response::Survives),
+        }))
+    }
+
+    fn is_exposed(_: &Plan, hazard: Hazard, node: usize) -> bool {
+        let loses_data = matches!(hazard, Hazard::WipedDisk | Hazard::RolledBackDisk);
+        node > usize::from(loses_data)
+    }
+
+    fn start(seat: Seat<'_, Plan>) -> Self {
         let first: Vec<_> = (1..seat.members.min(4)).map(member).collect();
         let first = View::new(&first).unwrap();
         let config = Config {
@@ -186,30 +304,33 @@ impl Process for Peer {
             drift: 50_000,
             life: seat.seed,
         };
-        let state: Vec<u32> = seat
-            .disk
-            .last(STATE)
-            .filter(|_| seat.me > 0)
-            .unwrap_or_default();
-        let mut node = Chain::restore(config, state.len() as u64, seat.now);
-        for record in seat.disk.records(LOG) {
-            // Only a seeded fault makes this fail, and that is for the laws to notice.
-            let _ = node.recover(&read::<Record<Vec<u32>, MEMBERS>>(record).unwrap());
+        let (mut node, state, refusal) = match recover(config, &seat) {
+            Ok((node, state)) if node.view().epoch() > 0 => (node, state, None),
+            Ok(_) if first.is_confirmed(config.me) => (
+                Chain::found(config, first.clone(), seat.now),
+                Vec::new(),
+                None,
+            ),
+            blank => (Chain::join(config, seat.now), Vec::new(), blank.err()),
+        };
+        if seat.fault != ANY_LENGTH {
+            node.require_copies(seat.plan.copies_min);
         }
-        if node.view().epoch() == 0 {
-            node = Chain::found(config, first.clone(), seat.now);
-        }
+        let views = match seat.me {
+            0 => seat.disk.last(STATE).unwrap_or(vec![first]),
+            _ => Vec::new(),
+        };
         Peer {
             me: seat.me,
             members: seat.members,
             fault: seat.fault,
-            is_small: *seat.plan,
-            view: match seat.me {
-                0 => seat.disk.last(STATE).unwrap_or(first),
-                _ => node.view().clone(),
-            },
+            is_small: seat.plan.is_small,
+            view: views.last().unwrap_or(node.view()).clone(),
+            views,
+            refusal,
             node,
             state,
+            queue: Vec::new(),
             writing: None,
             reading: None,
             asks: seat.now,
@@ -224,11 +345,21 @@ impl Process for Peer {
                 }
             }
             Input::Wish(Wish::Change(step)) => self.decide(self.view.change(*step), out),
-            Input::Wish(Wish::Write(command)) => _ = self.node.propose(*command),
+            Input::Wish(Wish::Write(command)) if self.fault == QUEUES => {
+                let is_own = |it: &u32| it.abs_diff(*command).is_multiple_of(CLIENTS as u32);
+                if self.is_leader() && !self.queue.iter().any(is_own) {
+                    self.queue.push(*command);
+                }
+            }
+            Input::Wish(Wish::Write(command)) => match self.node.propose(*command) {
+                // The client tries again, here or at the head.
+                Ok(_) | Err(ProposeError::NotHead(_) | ProposeError::Full(_)) => {}
+            },
             Input::Wish(Wish::Read(key)) => self.on_read(now, *key, out),
             Input::Written(_, is_stored) => {
                 if let Some(ticket) = self.writing.take().filter(|_| is_stored) {
                     self.node.handle_persisted(ticket);
+                    self.refusal = None;
                 }
             }
             Input::Time => {}
@@ -257,100 +388,6 @@ impl Process for Peer {
     }
 }
 
-#[derive(Clone, Default, Hash)]
-pub(crate) struct Laws {
-    /// The commands that any member has applied.
-    order: Vec<u32>,
-    /// How many there were when each member began its read.
-    began: [usize; MEMBERS],
-    writes: u32,
-    has_written_in_calm: bool,
-    has_read_in_calm: bool,
-}
-
-impl Judge<Peer> for Laws {
-    fn laws() -> Vec<Law> {
-        vec![
-            law(
-                "one-order",
-                "All members apply the same command at each index",
-                Fault::Own(SELF_MADE),
-            ),
-            law(
-                "fresh-reads",
-                "A read sees every write of its key that was applied anywhere before",
-                Fault::Own(NO_LEASE),
-            ),
-        ]
-    }
-
-    fn cases() -> &'static [&'static str] {
-        &[
-            "snapshots",
-            "reads that wait",
-            "messages of removed members",
-            "old heads that take a command",
-        ]
-    }
-
-    fn look(&mut self, group: &Group<'_, Peer>, event: &Event<'_, Peer>, court: &mut Court) {
-        match *event {
-            Event::Asked(me, Wish::Write(_)) if !*group.plan => {
-                self.writes += 1;
-                let leads = |at| {
-                    group
-                        .member(at)
-                        .map(|it| it.view.head() == Some(member(me)))
-                };
-                let is_old = leads(me) == Some(true) && leads(0) == Some(false);
-                court.meet("old heads that take a command", u64::from(is_old));
-            }
-            Event::Told(me, &Fact::Applied(index, command)) => {
-                if self.order.len() as u64 + 1 == index {
-                    self.order.push(command);
-                    self.has_written_in_calm = group.is_calm();
-                }
-                let first = self.order.get(index as usize - 1);
-                let what = || format!("{me} applies {command} at {index}, another one {first:?}");
-                court.must("one-order", first == Some(&command), what);
-            }
-            Event::Told(me, Fact::Reads) => self.began[me] = self.order.len(),
-            Event::Told(me, &Fact::Read(key, len)) => {
-                let before = &self.order[..std::mem::take(&mut self.began[me])];
-                let missed = before.iter().skip(len).find(|it| *it % 2 == key);
-                court.must("fresh-reads", missed.is_none(), || {
-                    format!("{me} misses {missed:?}")
-                });
-                self.has_read_in_calm = group.is_calm();
-            }
-            Event::Told(_, Fact::Met(case)) => court.meet(case, 1),
-            _ => {}
-        }
-    }
-
-    fn wish(&self, group: &Group<'_, Peer>, chance: &mut Random) -> Option<(usize, Wish)> {
-        let me = 1 + chance.index(group.len() - 1);
-        Some(match chance.below(60) {
-            // An operator may remove any member at any time.
-            0 if !group.is_calm() => (0, Wish::Change(Step::Remove(member(me)))),
-            ..30 if !self.has_written_in_calm => (me, Wish::Write(self.writes + 1)),
-            _ => (me, Wish::Read(chance.below(2) as u32)),
-        })
-    }
-
-    /// All members are back in the chain and hold all that was ever applied; writes and reads succeed again.
-    fn is_well(&self, group: &Group<'_, Peer>) -> bool {
-        let is_whole = |(me, it, _): (usize, &Peer, _)| {
-            me == 0 || it.view.is_confirmed(member(me)) && it.state == self.order
-        };
-        self.has_written_in_calm && self.has_read_in_calm && group.members().all(is_whole)
-    }
-
-    fn print(&self, print: &mut Print<'_>) {
-        print.value(self);
-    }
-}
-
 #[test]
 fn laws_of_the_chain_hold_in_storms() {
     proof::storms::<Peer, Laws>(500);
@@ -365,64 +402,28 @@ fn each_law_of_the_chain_notices_its_fault_alone() {
     ]);
 }
 
-/// Members 1 and 2 are the chain.
-fn small_world(
-    wishes: [&[Wish]; 3],
-    timers: Timers,
-    crashes: u8,
-    fault: Fault,
-) -> Result<(), String> {
-    let bounds = Bounds {
-        wishes: wishes.map(Vec::from).into(),
-        timers,
-        crashes,
+#[test]
+fn chain_meets_each_hazard_as_declared() {
+    proof::hazards::<Peer, Laws>("chain", 50);
+}
+
+#[test]
+fn member_behind_an_intact_head_may_start_from_a_wiped_or_older_disk() {
+    let options = storm::Options {
+        fault: Fault::Own(HEAD_STAYS),
+        ..Default::default()
+    };
+    for hazard in [Hazard::WipedDisk, Hazard::RolledBackDisk] {
+        proof::withstands::<Peer, Laws>(hazard, 100, options);
+    }
+}
+
+#[test]
+fn head_that_queues_under_the_overload_hazard_serves_every_client() {
+    let fault = Fault::Own(QUEUES);
+    let options = storm::Options {
         fault,
-        ..Bounds::default()
+        ..Default::default()
     };
-    proof::search::<Peer, Laws>((3, true), bounds)
-}
-
-const THE_HEAD_IS_REPLACED: [&[Wish]; 3] = [
-    &[Wish::Change(Step::Remove(member(1)))],
-    &[Wish::Read(1)],
-    &[Wish::Write(3)],
-];
-
-#[test]
-fn an_old_primary_is_fenced_in_every_state_of_small_worlds() {
-    let removes = |index| [Wish::Change(Step::Remove(member(index)))];
-    small_world(
-        [&removes(2), &[Wish::Write(1)], &[Wish::Read(1)]],
-        Timers::Never,
-        0,
-        Fault::None,
-    )
-    .unwrap();
-    small_world(
-        [&removes(1), &[Wish::Write(1)], &[Wish::Write(3)]],
-        Timers::Never,
-        1,
-        Fault::None,
-    )
-    .unwrap();
-    let timers = Timers::InTime {
-        moments: 1,
-        drift: 0,
-    };
-    small_world(THE_HEAD_IS_REPLACED, timers, 0, Fault::None).unwrap();
-    let story = small_world(THE_HEAD_IS_REPLACED, timers, 0, Fault::Own(NO_LEASE)).unwrap_err();
-    assert!(story.contains("fresh-reads"), "{story}");
-}
-
-#[test]
-#[ignore = "a million states"]
-fn a_head_that_comes_back_agrees_in_every_state_of_a_larger_world() {
-    let changes = [Step::Remove(member(1)), Step::Append(member(1))].map(Wish::Change);
-    small_world(
-        [&changes, &[Wish::Write(1)], &[Wish::Write(3)]],
-        Timers::Never,
-        0,
-        Fault::None,
-    )
-    .unwrap();
+    proof::withstands::<Peer, Laws>(Hazard::Overload, 2, options);
 }

@@ -1,7 +1,10 @@
 //! How the machines are put before the proof kit. `STORMS=100` makes a hundred times as many storms.
 
 use proof_kit::search::small::Bounds;
-use proof_kit::{Fault, Judge, Process, Seeds, Word, laws, noticed, run};
+use proof_kit::storm::Options;
+use proof_kit::{
+    Fault, Hazard, Judge, Process, Seeds, Word, determinism, hazard, laws, noticed, restarts, run,
+};
 use replication_core::{Duration, Instant, Member};
 
 pub(crate) const PATIENCE: Duration = Duration::from_millis(100);
@@ -15,11 +18,48 @@ pub(crate) const fn member(index: usize) -> Member {
     Member::new(index).unwrap()
 }
 
+fn scaled(count: u64) -> u64 {
+    count * std::env::var("STORMS").map_or(1, |times| times.parse().expect("a number"))
+}
+
+/// Runs the restart schedule and every hazard, and compares the result with docs/faults.md.
+pub(crate) fn hazards<P: Process, J: Judge<P>>(machine: &str, count: u64) {
+    let count = scaled(count);
+    restarts::check::<P, J>(&Seeds::first(count)).unwrap_or_else(|it| panic!("{it}"));
+    determinism::check::<P, J>(&Seeds::first(2)).unwrap_or_else(|it| panic!("{it}"));
+    let verdicts = hazard::check::<P, J>(count).unwrap_or_else(|it| panic!("{it}"));
+    verdicts
+        .iter()
+        .for_each(|it| println!("{it}: {:?}", it.violation));
+    let name = format!("`replication-core`: {machine}");
+    harness::fault_table::check(&hazard::rows(&name, &verdicts));
+}
+
+/// What still holds when the caller breaks a duty: no run with these options violates anything.
+pub(crate) fn withstands<P: Process, J: Judge<P>>(hazard: Hazard, count: u64, options: Options) {
+    let mut struck = 0;
+    for seed in 1..=scaled(count) {
+        let history = hazard::run::<P, J>(hazard, seed, options);
+        assert!(
+            history.breach.is_none(),
+            "{hazard:?}, seed {seed}, {options:?}: {:?}",
+            history.breach
+        );
+        struck += u64::from(
+            history
+                .court
+                .met()
+                .iter()
+                .any(|it| it.0 == "hazard injected"),
+        );
+    }
+    assert!(struck > count / 4, "{hazard:?} struck {struck} runs");
+}
+
 /// Runs one word of the kit on so many seeds. Every law must hold.
 pub(crate) fn holds<P: Process, J: Judge<P>>(word: fn(Seeds) -> Word, count: u64) -> String {
-    let times = std::env::var("STORMS").map_or(1, |times| times.parse().expect("a number"));
     let word = word(Seeds {
-        seeds: Some(count * times),
+        seeds: Some(scaled(count)),
         first: 1,
         seconds: None,
     });

@@ -1,5 +1,7 @@
 //! Both registers in storms and small worlds of the proof kit.
 
+mod judge;
+
 use proof_kit::linear::{self, Action, Operation, Verdict};
 use proof_kit::search::small::{Bounds, Timers};
 use proof_kit::*;
@@ -8,6 +10,7 @@ use replication_core::MemberSet;
 use replication_core::quorum_register::sloppy::{self, Hint, Quorums, StandIn};
 use replication_core::quorum_register::{Client, Message, Outcome, Replica, Writer};
 
+pub(crate) use self::judge::Laws;
 use crate::proof::{self, PATIENCE, member};
 
 /// The driver pretends that every write-back is stored, and sends none.
@@ -20,7 +23,6 @@ const MISREADS: &str = "misreads";
 const NO_HAND_OFF: &str = "no-hand-off";
 /// The value that a sloppy read finds is not sent to anybody.
 const NO_REPAIR: &str = "no-repair";
-const OPERATIONS_MAX: usize = 30;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
@@ -51,9 +53,11 @@ macro_rules! either {
     };
 }
 
+/// `IS_SLOPPY` chooses the register that the hazards strike.
 #[derive(Clone, Hash)]
-pub(crate) struct Peer {
+pub(crate) struct Peer<const IS_SLOPPY: bool = false> {
     me: usize,
+    writer: Writer,
     fault: &'static str,
     asker: Asker,
     keeper: Keeper,
@@ -63,11 +67,11 @@ pub(crate) struct Peer {
 
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Fact {
-    Began(Option<u64>),
-    Ended(Outcome<u64>),
+    Began(Writer, Option<u64>),
+    Ended(Writer, Outcome<u64>),
 }
 
-impl Peer {
+impl<const IS_SLOPPY: bool> Peer<IS_SLOPPY> {
     fn on_message(&mut self, now: Instant, from: usize, message: &Message<u64>) {
         match &mut self.keeper {
             Keeper::Owner(replica) => replica.handle_message(member(from), message),
@@ -86,9 +90,10 @@ impl Peer {
             (Asker::Sloppy(client), Some(value)) => client.write(now, value, value, until).is_ok(),
             (asker, None) => either!(asker, it => it.read(now, until).is_ok()),
         };
+        // A busy client refuses, and its user tries again.
         if has_begun {
             self.is_reading = wish.is_none();
-            out.tell(Fact::Began(wish));
+            out.tell(Fact::Began(self.writer, wish));
         }
     }
 
@@ -112,12 +117,15 @@ impl Peer {
             }
         }
         if let Some(outcome) = either!(&mut self.asker, it => it.poll_outcome()) {
-            out.tell(Fact::Ended(match outcome {
-                Outcome::Read(Some(value)) if self.fault == MISREADS => {
-                    Outcome::Read(Some(value + 1))
-                }
-                outcome => outcome,
-            }));
+            out.tell(Fact::Ended(
+                self.writer,
+                match outcome {
+                    Outcome::Read(Some(value)) if self.fault == MISREADS => {
+                        Outcome::Read(Some(value + 1))
+                    }
+                    outcome => outcome,
+                },
+            ));
         }
         if self.writing.is_none() {
             self.writing = match &self.keeper {
@@ -132,7 +140,7 @@ impl Peer {
     }
 }
 
-impl Process for Peer {
+impl<const IS_SLOPPY: bool> Process for Peer<IS_SLOPPY> {
     type Plan = Plan;
     /// A write, or a read.
     type Wish = Option<u64>;
@@ -152,6 +160,36 @@ impl Process for Peer {
         (members, Plan { sizes, owners })
     }
 
+    fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, Plan) {
+        loop {
+            let (members, plan) = Self::plan(chance);
+            let is_suitable = match hazard {
+                // A write that needs every member cannot end while a disk hangs.
+                Hazard::HungDisk => plan.sizes.write < members,
+                // An owner that is a quorum by itself is faster than any remote client.
+                Hazard::Overload => plan.sizes.read.min(plan.sizes.write) > 1,
+                _ => true,
+            };
+            if is_suitable && IS_SLOPPY == (plan.owners < members) {
+                return (members, plan);
+            }
+        }
+    }
+
+    fn response(hazard: Hazard) -> Option<Response> {
+        Some(Response::CallersDuty(match hazard {
+            Hazard::WipedDisk | Hazard::RolledBackDisk => {
+                "Never start a member under its old index without its latest record."
+            }
+            Hazard::DamagedRecord => {
+                "Checksum each record, and treat a damaged one as a wiped disk."
+            }
+            Hazard::DuplicateId => "Run one process for each member index.",
+            Hazard::ForeignCluster => "Keep the messages of other registers away.",
+            _ => return Some(Response::Survives),
+        }))
+    }
+
     fn start(seat: Seat<'_, Plan>) -> Self {
         let Plan { sizes, owners } = *seat.plan;
         // In a search the members share their seeds.
@@ -161,6 +199,7 @@ impl Process for Peer {
         let quorums = Quorums::new(owners, all, sizes).unwrap();
         Peer {
             me: seat.me,
+            writer,
             fault: seat.fault,
             asker: match all == owners && seat.fault != SLOPPY {
                 true => Asker::Strict(Client::new(writer, sizes.among(all).unwrap(), PATIENCE)),
@@ -221,163 +260,6 @@ impl Process for Peer {
     }
 }
 
-/// What the clients were told. Time is counted in ends of operations, which is all that the order needs.
-#[derive(Clone, Default)]
-pub(crate) struct Laws {
-    history: Vec<Operation>,
-    open: [Option<usize>; 5],
-    ends: u64,
-    /// The highest value whose write has ended.
-    written: u64,
-    has_read_in_calm: bool,
-}
-
-fn stored(group: &Group<'_, Peer>, me: usize) -> Option<Hint<u64>> {
-    group.disk(me)?.last(0)
-}
-
-impl Laws {
-    fn on_ended(
-        &mut self,
-        group: &Group<'_, Peer>,
-        place: usize,
-        outcome: Outcome<u64>,
-        court: &mut Court,
-    ) {
-        let is_strict = group.plan.owners == group.len();
-        match (outcome, self.history[place].action) {
-            (Outcome::Read(value), _) => {
-                let is_written = |value| {
-                    self.history
-                        .iter()
-                        .any(|it| it.action == Action::Write(value))
-                };
-                court.must("only-written", value.is_none_or(is_written), || {
-                    format!("{value:?} was read")
-                });
-                let is_stale = !is_strict && value.unwrap_or(0) < self.written;
-                court.meet("sloppy reads that miss a write", u64::from(is_stale));
-                self.history[place].action = Action::Read(value.unwrap_or(0));
-                self.has_read_in_calm = group.is_calm();
-            }
-            (Outcome::Written, Action::Write(value)) if !is_strict => {
-                let has_it =
-                    |me: &usize| stored(group, *me).is_some_and(|it| it.version.value >= value);
-                let copies = (0..group.len()).filter(has_it).count();
-                court.must("copies", copies >= group.plan.sizes.write, || {
-                    format!("{copies} have {value}")
-                });
-                let is_hinted =
-                    (0..group.plan.owners).filter(has_it).count() < group.plan.sizes.write;
-                court.meet("writes that needed a stand-in", u64::from(is_hinted));
-                self.written = self.written.max(value);
-            }
-            (Outcome::Written, _) => {}
-            (Outcome::TimedOut | Outcome::Exhausted, _) => {
-                return court.meet("operations that timed out", 1);
-            }
-        }
-        self.ends += 1;
-        self.history[place].end = Some(2 * self.ends);
-        // A search never closes its history.
-        if self.history.len() <= 4 {
-            self.close(group, court);
-        }
-    }
-}
-
-impl Judge<Peer> for Laws {
-    fn laws() -> Vec<Law> {
-        vec![
-            law(
-                "linearizable",
-                "One order of all operations explains what strict clients saw",
-                Fault::Own(NO_WRITE_BACK),
-            ),
-            law(
-                "only-written",
-                "A read returns a value that was written",
-                Fault::Own(MISREADS),
-            ),
-            law(
-                "copies",
-                "A sloppy write that has ended is stored on enough members",
-                Fault::ReportsEarly,
-            ),
-        ]
-    }
-
-    fn cases() -> &'static [&'static str] {
-        &[
-            "operations that timed out",
-            "writes that needed a stand-in",
-            "sloppy reads that miss a write",
-        ]
-    }
-
-    fn look(&mut self, group: &Group<'_, Peer>, event: &Event<'_, Peer>, court: &mut Court) {
-        match *event {
-            Event::Told(me, Fact::Began(wish)) => {
-                self.open[me] = Some(self.history.len());
-                self.history.push(Operation {
-                    key: 0,
-                    action: wish.map_or(Action::Read(0), Action::Write),
-                    call: 2 * self.ends + 1,
-                    end: None,
-                });
-            }
-            Event::Told(me, Fact::Ended(outcome)) => {
-                let place = self.open[me]
-                    .take()
-                    .expect("one outcome for each operation");
-                self.on_ended(group, place, *outcome, court);
-            }
-            _ => {}
-        }
-    }
-
-    fn wish(&self, group: &Group<'_, Peer>, chance: &mut Random) -> Option<(usize, Option<u64>)> {
-        let (me, count) = (chance.index(group.len()), self.history.len());
-        let write = chance.chance(350).then_some(count as u64 + 1);
-        match group.is_calm() {
-            true => Some((me, None)),
-            false => (count < OPERATIONS_MAX).then_some((me, write)),
-        }
-    }
-
-    /// Reads end again. Of a sloppy register, all hints are handed off, and reads have brought the latest write to every owner.
-    fn is_well(&self, group: &Group<'_, Peer>) -> bool {
-        let is_settled = |me| match group.member(me).map(|it| &it.keeper) {
-            // Its disk may still name an owner, after a write that was reported as failed. That only repeats a hand-off.
-            Some(Keeper::StandIn(stand_in)) => stand_in.owners().is_empty(),
-            _ => stored(group, me).map_or(0, |it| it.version.value) >= self.written,
-        };
-        self.has_read_in_calm && (0..group.len()).all(is_settled)
-    }
-
-    fn close(&mut self, group: &Group<'_, Peer>, court: &mut Court) {
-        if group.plan.owners == group.len() {
-            let mut history = self.history.clone();
-            history.retain(|it| it.end.is_some() || matches!(it.action, Action::Write(_)));
-            let verdict = linear::search::check(&history, linear::search::STEPS_MAX);
-            court.must("linearizable", verdict == Verdict::Linearizable, || {
-                format!("{verdict:?}: {history:?}")
-            });
-        }
-    }
-
-    fn print(&self, print: &mut Print<'_>) {
-        let mut history: Vec<_> = self
-            .history
-            .iter()
-            .map(|it| (it.action, it.call, it.end))
-            .collect();
-        let open = self.open.map(|it| it.map(|place| history[place]));
-        history.sort();
-        print.value(&(history, open));
-    }
-}
-
 #[test]
 fn laws_of_both_registers_hold_in_storms() {
     proof::storms::<Peer, Laws>(1_000);
@@ -391,6 +273,16 @@ fn each_law_of_the_registers_notices_its_fault_alone() {
         ("ends", Fault::Own(NO_HAND_OFF)),
         ("ends", Fault::Own(NO_REPAIR)),
     ]);
+}
+
+#[test]
+fn linearizable_register_meets_each_hazard_as_declared() {
+    proof::hazards::<Peer, Laws>("ABD register", 100);
+}
+
+#[test]
+fn sloppy_register_meets_each_hazard_as_declared() {
+    proof::hazards::<Peer<true>, Laws>("sloppy register", 100);
 }
 
 fn small_world(wishes: [&[Option<u64>]; 3], crashes: u8, fault: Fault) -> Result<(), String> {

@@ -2,6 +2,8 @@
 //!
 //! Each member also has fixed keys that nobody repairs, so that every session has a known difference to find.
 
+mod judge;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use proof_kit::*;
@@ -9,6 +11,8 @@ use replication_core::Member;
 use replication_core::crdt::{AddWins, Crdt, Delta, Escrow};
 use replication_core::reconcile::{Key, Range, Session, Step, answer, digest, is_question};
 use serde::{Deserialize, Serialize};
+
+use self::judge::Laws;
 
 const PATIENCE: Duration = Duration::from_millis(100);
 const SETS: u8 = 3;
@@ -18,6 +22,9 @@ const STOCK: u8 = SETS;
 const SAME_SEED: &str = "same-seed";
 const SPENDS_FOREIGN_RIGHTS: &str = "spends-foreign-rights";
 const OVERWRITES: &str = "overwrites";
+const INVENTS_STOCK: &str = "invents-stock";
+/// The model of a set is cubic in the changes, so an overload makes no more than these.
+const OVERLOAD_CHANGES_MAX: usize = 150;
 
 type Set = AddWins<u8, 3, 2>;
 
@@ -102,7 +109,9 @@ impl Peer {
         let is_granted = match wish {
             Wish::Insert(key, it) => sets[usize::from(key)].insert(me, &it).is_ok(),
             Wish::Remove(key, it) => sets[usize::from(key)].remove(me, &it) == Ok(true),
-            Wish::Supply => stock.increment(me, 1).is_ok(),
+            Wish::Supply => stock
+                .increment(me, 1 + u64::from(self.fault == INVENTS_STOCK))
+                .is_ok(),
             Wish::Spend if self.fault == SPENDS_FOREIGN_RIGHTS => {
                 (0..3).any(|it| stock.decrement(Member::new(it).unwrap(), 1).is_ok())
             }
@@ -151,6 +160,8 @@ impl Peer {
     }
 
     fn reconcile(&mut self, now: Instant, out: &mut Out<Fact>) {
+        // A pause longer than a timeout comes from a wrong clock reading.
+        self.rests_until = self.rests_until.min(now.saturating_add(PATIENCE));
         if self.session.is_none() && now >= self.rests_until {
             let from = Key::new(&self.progress.from).unwrap();
             if !from.is_empty() {
@@ -210,6 +221,20 @@ impl Process for Peer {
         (3, chance.pick(&[Session::<1, 6>::FRAME_MIN, 64, 400]))
     }
 
+    fn response(hazard: Hazard) -> Option<Response> {
+        Some(Response::CallersDuty(match hazard {
+            Hazard::WipedDisk | Hazard::RolledBackDisk => {
+                "Give the replica a new place, and retire the old one."
+            }
+            Hazard::DamagedRecord => {
+                "Checksum each record, and treat a damaged one as a wiped disk."
+            }
+            Hazard::DuplicateId => "Give each replica its own place.",
+            Hazard::ForeignCluster => "Keep the states and frames of other groups away.",
+            _ => return Some(Response::Survives),
+        }))
+    }
+
     fn start(seat: Seat<'_, usize>) -> Self {
         Peer {
             me: seat.me,
@@ -252,140 +277,6 @@ impl Process for Peer {
     }
 }
 
-/// A change of a set: its wish, its member, and how many changes of each member it includes, with itself.
-type Change = (Wish, usize, [u64; 3]);
-
-#[derive(Clone, Default)]
-struct Laws {
-    changes: Vec<Change>,
-    latest: BTreeMap<usize, Data>,
-    stock: i64,
-}
-
-impl Laws {
-    /// The elements with an addition that is known, and that no known removal has seen.
-    fn expected(&self, key: u8, seen: &[u64; 3]) -> BTreeSet<u8> {
-        let includes = |seen: &[u64; 3], (_, me, own): &Change| own[*me] <= seen[*me];
-        let known = || self.changes.iter().filter(|it| includes(seen, it));
-        let is_removed = |element, addition| {
-            known().any(|it| it.0 == Wish::Remove(key, element) && includes(&it.2, addition))
-        };
-        let added = known().filter_map(|it| match it.0 {
-            Wish::Insert(own, element) if own == key && !is_removed(element, it) => Some(element),
-            _ => None,
-        });
-        added.collect()
-    }
-
-    fn on_data(&mut self, me: usize, data: &Data, court: &mut Court) {
-        let old = self.latest.insert(me, data.clone()).unwrap_or_default();
-        for (key, (set, old)) in (0..).zip(data.sets.iter().zip(&old.sets)) {
-            let what = || format!("{me} has {set:?} after {old:?}");
-            court.must("only-grows", set.context() >= old.context(), what);
-            let shown: BTreeSet<_> = set.iter().copied().collect();
-            let is_right = set == old || shown == self.expected(key, set.context().counters());
-            court.must("add-wins", is_right, what);
-        }
-    }
-}
-
-impl Judge<Peer> for Laws {
-    fn laws() -> Vec<Law> {
-        vec![
-            law(
-                "only-grows",
-                "A replica never loses a change",
-                Fault::Own(OVERWRITES),
-            ),
-            law(
-                "add-wins",
-                "A set has what was added and not removed since",
-                Fault::Forgets,
-            ),
-            law(
-                "in-stock",
-                "No more is spent than was supplied",
-                Fault::Own(SPENDS_FOREIGN_RIGHTS),
-            ),
-            law(
-                "exact",
-                "A session reports each difference once, and no other key",
-                Fault::Own(SAME_SEED),
-            ),
-        ]
-    }
-
-    fn cases() -> &'static [&'static str] {
-        &[
-            "full quotas",
-            "gaps",
-            "deltas",
-            "resumed sessions",
-            "whole sessions",
-        ]
-    }
-
-    fn look(&mut self, _: &Group<'_, Peer>, event: &Event<'_, Peer>, court: &mut Court) {
-        let Event::Told(me, fact) = *event else {
-            return;
-        };
-        match fact {
-            Fact::Did(wish @ (Wish::Insert(key, _) | Wish::Remove(key, _)), before) => {
-                let mut seen = *before.sets[usize::from(*key)].context().counters();
-                seen[me] += 1;
-                self.changes.push((*wish, me, seen));
-            }
-            Fact::Did(wish, _) => {
-                self.stock += i64::from(*wish == Wish::Supply) - i64::from(*wish == Wish::Spend);
-                court.must("in-stock", self.stock >= 0, || {
-                    format!("{me} spends too much")
-                });
-            }
-            Fact::Has(data) => self.on_data(me, data, court),
-            Fact::Compared(peer, found) => {
-                let [own, theirs] = [me, *peer].map(|it| fixed(it).collect::<BTreeSet<_>>());
-                let keys: BTreeSet<_> = (&own ^ &theirs).iter().map(|it| it.0[0]).collect();
-                let what = || format!("{me} and {peer} differ in {keys:?}, not {found:?}");
-                court.must("exact", keys.iter().eq(found), what);
-                court.meet("whole sessions", 1);
-            }
-            Fact::Met(case) => court.meet(case, 1),
-        }
-    }
-
-    fn wish(&self, group: &Group<'_, Peer>, chance: &mut Random) -> Option<(usize, Wish)> {
-        let (key, element) = (chance.below(SETS.into()) as u8, chance.below(5) as u8);
-        let (insert, remove) = (Wish::Insert(key, element), Wish::Remove(key, element));
-        let give = Wish::Give(chance.index(3));
-        let wishes = [
-            insert,
-            insert,
-            remove,
-            remove,
-            Wish::Supply,
-            Wish::Spend,
-            Wish::Spend,
-            give,
-        ];
-        (!group.is_calm()).then(|| (chance.index(3), chance.pick(&wishes)))
-    }
-
-    /// All have the same, and that includes every change.
-    fn is_well(&self, group: &Group<'_, Peer>) -> bool {
-        let Some(Peer { data, .. }) = group.member(0) else {
-            return false;
-        };
-        let changes = data.sets.iter().flat_map(|set| *set.context().counters());
-        (1..3).all(|me| group.member(me).is_some_and(|it| it.data == *data))
-            && changes.sum::<u64>() == self.changes.len() as u64
-            && data.stock.value() as i64 == self.stock
-    }
-
-    fn print(&self, print: &mut Print<'_>) {
-        print.value(&write(&self.changes));
-    }
-}
-
 #[test]
 fn replicas_converge_after_every_storm() {
     crate::proof::storms::<Peer, Laws>(100);
@@ -394,4 +285,22 @@ fn replicas_converge_after_every_storm() {
 #[test]
 fn each_law_of_replicas_notices_its_fault_alone() {
     crate::proof::faults::<Peer, Laws>(&[]);
+}
+
+#[test]
+fn replicas_meet_each_hazard_as_declared() {
+    crate::proof::hazards::<Peer, Laws>("CRDTs and reconciliation", 20);
+}
+
+#[test]
+fn replicas_that_lost_changes_converge_and_show_no_invented_stock() {
+    for only in ["real-stock", "ends"].map(Some) {
+        let options = storm::Options {
+            only,
+            ..Default::default()
+        };
+        for hazard in [Hazard::WipedDisk, Hazard::RolledBackDisk] {
+            crate::proof::withstands::<Peer, Laws>(hazard, 20, options);
+        }
+    }
 }
