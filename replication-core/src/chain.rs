@@ -73,6 +73,7 @@
 //!   loss of a head's command that is still in flight, or of the only copy.
 //! - Under load, queue the commands that [`Node::propose`] refuses, in order of arrival. A node
 //!   knows no clients, so free room goes to the command that is proposed next.
+//! - Compact within four leases after the window has filled, or the member is removed.
 //! - Append a member only while its writes complete.
 //! - Run one process for each [`Member`], and keep the messages of other chains away. A message
 //!   names neither its chain nor the process that sent it.

@@ -217,7 +217,11 @@ where
     }
 
     fn command_bytes_max(&self) -> usize {
-        let of_group = self.raft().map_or(0, Raft::payload_bytes_max);
+        // A witness holds no commands, so its own window says nothing about the group's limit.
+        let of_group = self.raft().map_or(0, |raft| match raft.is_witness() {
+            true => usize::MAX,
+            false => raft.payload_bytes_max(),
+        });
         of_group.min(F.saturating_sub(COMMAND_HEADER_BYTES))
     }
 

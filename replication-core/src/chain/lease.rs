@@ -81,9 +81,12 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
         // Pongs to earlier pings carry times of the other scale. A step this large does not reach
         // the incarnation of a later start, even if the caller counts its starts.
         self.life = self.life.wrapping_add(1 << 48);
+        // If the clock returns from a short step back, that is not taken for another jump.
+        let is_near = !self.is_jump(now, before);
         for peer in &mut self.peers {
             (peer.heard, peer.held_until) = (now, Instant::ZERO);
             peer.promised_until = match peer.promised_until > before {
+                true if is_near => peer.promised_until.max(now.saturating_add(self.lease)),
                 true => now.saturating_add(self.lease),
                 false => Instant::ZERO,
             };

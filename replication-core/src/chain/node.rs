@@ -299,8 +299,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         if !self.is_view_stored || self.storage.is_stalled() {
             return None;
         }
-        // A pong tells a joining member what it must store, so only a complete copy may send one.
-        let may_grant = self.is_complete() || self.view.joining().is_none();
+        // A pong tells a joining member what it must store, so of the others only a complete copy sends one.
+        let may_grant = self.is_complete() || self.view.joining().is_none_or(|it| it == self.me);
         let lease = self.leases.poll(self.heartbeat.now(), may_grant);
         let (to, body) = lease
             .or_else(|| self.next_entry())
@@ -458,7 +458,10 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         if self.heartbeat.due != Instant::MAX {
             let is_writing = !self.is_view_stored || self.log.stored < self.log.last();
             self.storage.on_heartbeat(is_writing);
-            self.leases.on_heartbeat();
+            // A member that sends no pings can expect no pongs.
+            if self.is_view_stored && !self.storage.is_stalled() {
+                self.leases.on_heartbeat();
+            }
         }
         (self.is_change_due, self.is_snapshot_due) = (true, true);
         if let Some(progress) = &mut self.successor {

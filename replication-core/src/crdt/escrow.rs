@@ -126,10 +126,10 @@ impl<const N: usize> Escrow<N> {
 
     /// Gives all rights of a replica that is gone for good to `heir`, and returns their amount.
     ///
-    /// Stop the replica and join the states of all others first. What it has spent without this
-    /// state knowing can be spent again, and shows as its [`overdraft`](Self::overdraft) if the
-    /// news arrives. Any replica may repeat the call, to collect a transfer that was in flight, but
-    /// all must name the same heir.
+    /// Stop the replica and join the states of all others first. What it has spent or transferred
+    /// without this state knowing can be spent again, and shows as its
+    /// [`overdraft`](Self::overdraft) if the news arrives. Any replica may repeat the call,
+    /// to collect a transfer that was in flight, but all must name the same heir.
     ///
     /// # Errors
     ///

@@ -190,9 +190,10 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
     /// Retires the place of a replica that is gone for good, as a change of `me`, and says whether
     /// it was still open. [`forget`](Self::forget) no longer waits for it.
     ///
-    /// Its entries that are known here stay. Any others are dropped wherever this change arrives,
-    /// so a late addition cannot bring a forgotten element back. A late removal loses its mark in
-    /// the same way. So stop the replica and join the states of all others first.
+    /// Its changes that are known here stay. A change that arrives later loses its own entry, so
+    /// it cannot bring a forgotten element back. But it still removes the entries that it replaced:
+    /// a late addition can remove its element, and a late removal another replica's mark. So stop
+    /// the replica, join the states of all others first, and accept no state from it afterwards.
     ///
     /// # Errors
     ///

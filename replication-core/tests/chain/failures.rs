@@ -15,6 +15,7 @@ struct Cluster {
     is_cut: fn(usize, usize) -> bool,
     hung_disk: Option<usize>,
     never_compacts: Option<usize>,
+    is_transfer_slow: bool,
     /// A host whose proposals do not reach the Raft group.
     without_raft: Option<usize>,
 }
@@ -34,6 +35,7 @@ impl Cluster {
             is_cut: |_, _| false,
             hung_disk: None,
             never_compacts: None,
+            is_transfer_slow: false,
             without_raft: None,
         }
     }
@@ -80,7 +82,8 @@ impl Cluster {
         if self.never_compacts != Some(me) {
             node.compact(u64::MAX);
         }
-        if let Some(to) = node.poll_snapshot().map(Member::index) {
+        let to = node.poll_snapshot().filter(|_| !self.is_transfer_slow);
+        if let Some(to) = to.map(Member::index) {
             let snapshot = node.snapshot();
             assert!(self.nodes[to].can_install(snapshot));
             self.texts[to] = self.texts[me].clone();
@@ -425,4 +428,55 @@ fn joining_member_is_not_confirmed_by_a_predecessor_that_has_not_caught_up_itsel
     let body = Body::Pong(2, at(100));
     node.handle_message(at(100), member(0), &Message { body, ..ping });
     assert!(grants(node));
+}
+
+#[test]
+fn joining_member_that_sent_no_pongs_was_removed_and_blocked_reads() {
+    let mut cluster = Cluster::new(&[0, 1]);
+    cluster.write("abc");
+    cluster.is_transfer_slow = true;
+    cluster.append(2);
+    cluster.run(10 * LEASE_MILLIS);
+    assert_eq!((cluster.views.len(), cluster.read(0)), (2, Some("abc")));
+    cluster.is_transfer_slow = false;
+    cluster.run(2 * LEASE_MILLIS);
+    assert_eq!(cluster.read(2), Some("abc"));
+}
+
+#[test]
+fn stalled_member_counted_pings_that_it_never_sent() {
+    let mut cluster = Cluster::new(&[0, 1]);
+    cluster.write("a");
+    (cluster.hung_disk, cluster.without_raft) = (Some(1), Some(0));
+    cluster.nodes[0].propose('b').unwrap();
+    for _ in 0..LEASE_MILLIS {
+        cluster.millis += 10;
+        for me in [0, 1] {
+            cluster.without_raft = Some(me);
+            cluster.step(me);
+        }
+    }
+    assert_eq!(cluster.nodes[1].health(), Health::StorageStalled);
+    (cluster.hung_disk, cluster.without_raft) = (None, Some(0));
+    cluster.is_cut = |from, _| from == 0;
+    cluster.run(LEASE_MILLIS / 2);
+    assert_eq!(cluster.members(), [0, 1]);
+}
+
+#[test]
+fn short_step_back_and_forth_ended_a_promise() {
+    let (mut nodes, mut view) = three();
+    for millis in [10_000, 20_000] {
+        settle(&mut nodes, &[0, 1, 2], millis);
+    }
+    nodes[0].propose('a').unwrap();
+    for removed in [1, 2] {
+        decide(&mut view, Step::Remove(member(removed)), &mut nodes[..1]);
+    }
+    for millis in [20_000, 9_800, 9_801, 20_100] {
+        work(&mut nodes[0], millis);
+        assert_eq!(applied(&mut nodes[0]), "", "{millis}");
+    }
+    work(&mut nodes[0], 20_900);
+    assert_eq!(applied(&mut nodes[0]), "a");
 }
