@@ -9,6 +9,7 @@ const MEMBERS: usize = 3;
 const STEPS_MAX: usize = 400;
 /// Frames on their way, at most: the oldest is lost.
 const FRAMES_MAX: usize = 50;
+const PACKET: usize = 40;
 const SECOND: Duration = Duration::from_secs(1);
 
 type Member = Swim<u8, 3, u8>;
@@ -29,6 +30,8 @@ struct World {
     frames: Vec<(u8, Vec<u8>)>,
     joined: usize,
     starts: u64,
+    /// Bytes in a packet.
+    packet: usize,
 }
 
 impl World {
@@ -57,10 +60,10 @@ impl World {
 
     fn drain(&mut self) {
         for member in &mut self.members {
-            let mut buffer = [0; 40];
+            let buffer = &mut [0; PACKET][..self.packet];
             for count in 0.. {
                 assert!(count <= 8, "it talks without end");
-                let Some((to, frame)) = member.poll_transmit(&mut buffer) else {
+                let Some((to, frame)) = member.poll_transmit(buffer) else {
                     break;
                 };
                 self.frames.push((to, frame.to_vec()));
@@ -105,6 +108,7 @@ fn play(data: &[u8]) -> usize {
         frames: Vec::new(),
         joined: 0,
         starts: 3,
+        packet: PACKET,
     };
     let mut has_lied = false;
     for _ in 0..STEPS_MAX {
@@ -139,6 +143,13 @@ fn play(data: &[u8]) -> usize {
             }
             (8, _) => world.members[me].publish(bytes.u8()),
             (9, _) if step > 200 => world.members[me].leave(),
+            (9, _) if step > 180 => world.packet = Member::FRAME_MIN + bytes.below(12),
+            // One reading of the clock is wrong.
+            (9, _) if step > 160 => {
+                let wrong = Instant::from_micros(bytes.number(u64::MAX));
+                let far = world.now.saturating_add(Duration::from_secs(100_000));
+                world.members[me].handle_timeout(wrong.max(far));
+            }
             _ => {
                 let passes = Duration::from_millis(bytes.u16().into());
                 world.now = world.now.saturating_add(passes);

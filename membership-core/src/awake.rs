@@ -11,11 +11,19 @@
 //! so that time does not count for others. Only if it oversleeps twice in a row does time go on, up to the moment that it waited
 //! for: a loop that is always late still finds out who is gone, only later.
 //!
+//! A reading far in the future looks like such a pause. When [`Latest`] finds that the clock was
+//! corrected, time continues from where it was, so the detectors never see the jump back.
+//!
 //! # Bounds
 //!
-//! 32 bytes; additions and comparisons.
+//! 40 bytes; additions and comparisons.
+
+use clocks::{Latest, Reading};
 
 use crate::{Duration, Instant};
+
+/// A loop with nothing to wait for counts as due here, so that no reading can use up all time.
+const HORIZON: Instant = Instant::from_micros(1 << 63);
 
 /// Time in which the own process was awake. Detectors that are fed with it do not take a pause here for silence there.
 ///
@@ -37,9 +45,9 @@ use crate::{Duration, Instant};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Awake {
     /// The latest time that was read from the clock.
-    latest: Instant,
-    /// How much of it does not count.
-    slept: Duration,
+    latest: Latest,
+    /// The time without pauses at that reading.
+    now: Instant,
     tolerance: Duration,
     /// The next pause that begins before, in time without pauses, counts in part.
     rested: Instant,
@@ -51,8 +59,8 @@ impl Awake {
     #[must_use]
     pub const fn new(now: Instant, tolerance: Duration) -> Self {
         Self {
-            latest: now,
-            slept: Duration::ZERO,
+            latest: Latest::new(now),
+            now,
             tolerance,
             rested: Instant::ZERO,
         }
@@ -61,31 +69,44 @@ impl Awake {
     /// Time goes on to what the clock shows, and the caller wanted to look at `due`: a time without pauses, or
     /// [`Instant::MAX`] if there was nothing to wait for. Returns the time without pauses, which never runs back.
     pub fn pass(&mut self, now: Instant, due: Instant) -> Instant {
-        let before = self.now();
-        self.latest = self.latest.max(now);
-        let after = self.now();
-        let due = due.max(before);
-        if after.saturating_since(due) <= self.tolerance {
-            return after;
+        let (before, read) = (self.now, self.latest.now());
+        if self.latest.observe(now) != Reading::Current {
+            return before;
         }
-        let counted = if before < self.rested { due } else { before };
-        let soon = self.tolerance.saturating_add(Duration::from_micros(1));
-        self.rested = before.saturating_add(soon);
-        self.slept = self.latest.saturating_since(counted);
-        counted
+        self.now = before.saturating_add(now.saturating_since(read));
+        let due = if due == Instant::MAX { HORIZON } else { due }.max(before);
+        if self.now.saturating_since(due) > self.tolerance {
+            self.now = if before < self.rested { due } else { before };
+            let soon = self.tolerance.saturating_add(Duration::from_micros(1));
+            self.rested = before.saturating_add(soon);
+        }
+        self.now
     }
 
     /// The time without pauses when the clock was last read.
     #[inline]
     #[must_use]
     pub const fn now(&self) -> Instant {
-        self.latest.saturating_sub(self.slept)
+        self.now
     }
 
     /// What the clock will show at a time without pauses, if there are no more.
+    ///
+    /// After a reading far behind the latest one it is a moment later than that reading, because
+    /// only the next one shows whether the clock was corrected.
     #[inline]
     #[must_use]
     pub const fn alarm(&self, at: Instant) -> Instant {
-        at.saturating_add(self.slept)
+        if let Some(again) = self.latest.poll_timeout() {
+            return again;
+        }
+        if at.as_micros() == u64::MAX {
+            return at;
+        }
+        let ahead = self
+            .latest
+            .now()
+            .saturating_add(at.saturating_since(self.now));
+        ahead.saturating_sub(self.now.saturating_since(at))
     }
 }

@@ -169,7 +169,10 @@ impl Monitor {
 
     /// The heartbeat with this number came. Numbers may begin anywhere and go on at 0 after the last one.
     ///
-    /// One that is not newer than the latest says nothing, unless the deadline has passed: then the sender has started again.
+    /// A lower number is an old heartbeat or the first one after a restart. It is ignored while the
+    /// next heartbeat is not yet due and the schedule can wait for one more, and otherwise counts
+    /// as a restart. A repeated number is ignored until the deadline. So a heartbeat that was
+    /// overtaken can delay the detection of a crash, by no more than it was delayed itself.
     pub fn handle_heartbeat(&mut self, now: Instant, number: u32) {
         let Schedule {
             interval,
@@ -178,7 +181,14 @@ impl Monitor {
         let before = self.number.unwrap_or(number);
         let missing = number.wrapping_sub(before).wrapping_sub(1);
         let is_newer = missing < u32::MAX / 2;
-        if !is_newer && self.number.is_some() && now < self.deadline() {
+        let is_ignored = if number == before {
+            self.number.is_some() && now < self.deadline()
+        } else {
+            // A quarter of the allowance is left for the delay of that one.
+            let spare = allowance.as_micros() - allowance.as_micros() / 4;
+            !is_newer && now < self.expected && spare >= interval.as_micros()
+        };
+        if is_ignored {
             return;
         }
         self.number = Some(number);

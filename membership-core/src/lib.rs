@@ -56,8 +56,8 @@
 //! # Limits
 //!
 //! Frames are neither encrypted nor authenticated. The member table has a fixed capacity. A frame
-//! buffer needs room for a member record beyond [`Swim::FRAME_MIN`]; twice that size is enough. Φ
-//! understates the false-positive rate at high thresholds. The README has the full list.
+//! buffer below [`Swim::GOSSIP_FRAME_MIN`] has no room for gossip, so news spreads slowly. Above 8,
+//! Φ understates the false-positive rate. The README has the full list.
 
 /// The examples of the README run as doctests.
 #[cfg(doctest)]

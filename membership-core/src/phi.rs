@@ -8,8 +8,8 @@
 //! # The idea
 //!
 //! The intervals between heartbeats are learned. Φ is the negative decimal logarithm of the chance that a heartbeat comes still
-//! later than this one, if intervals are normally distributed `[Hayashibara04]`. Nominally, Φ = 8
-//! is wrong once in 10^8 heartbeats; here it is about 5 times in 10^7 even for such intervals. A
+//! later than this one, if intervals are normally distributed `[Hayashibara04]`. For such intervals,
+//! Φ = 8 is wrong at most once in 10^8 heartbeats. A
 //! loop that sleeps does not want to ask again and again, so there is the inverse too:
 //! [`Monitor::deadline`] says when Φ reaches a threshold.
 //!
@@ -18,15 +18,21 @@
 //!
 //! # Deviations
 //!
-//! The paper keeps the last 1,000 intervals. Here each new one moves the mean, and the mean distance from it, by a 32nd: 32 bytes
+//! The paper keeps the last 1,000 intervals. Here each new one moves the mean, and the mean distance from it, by a 32nd: 40 bytes
 //! for each peer instead of 8 KB, no sum that drifts, no difference of large squares. An interval counts as no farther from the
 //! mean than 8 times the usual distance, so that an outage does not make the monitor patient; if the pace has really changed, it
 //! follows within some tens of heartbeats.
+//!
+//! So short a memory often underestimates the deviation by a tenth, and those moments cause most
+//! false positives. The learned deviation therefore counts a fifth more. Up to Φ = 8, false
+//! positives are then rarer than Φ says, and at Φ = 12 they are several times as frequent.
 //!
 //! # Bounds
 //!
 //! Constant time, no loop but a search among 61 numbers. What is learned is right to 32 microseconds. A silence of 71 minutes is the most
 //! suspicious there is, however rare heartbeats are.
+
+use clocks::{Latest, Reading};
 
 use crate::{Duration, Instant};
 
@@ -52,8 +58,8 @@ const CURVE_END: u32 = 15;
 /// A standard deviation is divided by with so many bits, so that 32 are enough for all.
 const PRECISION: u32 = 18;
 
-/// A suspicion level: nominally, 1 is a false positive in one case of 10, and 8 in one of 10^8. At
-/// high levels the real rate is higher; see the [module](self).
+/// A suspicion level: with normally distributed intervals, 1 is a false positive in at most one
+/// case of 10, and 8 in at most one of 10^8. The [module](self) describes higher levels.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -171,7 +177,7 @@ impl Config {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Monitor {
     /// When the latest heartbeat came, or the monitor began.
-    heard: Instant,
+    heard: Latest,
     /// In microseconds, as all that follows: the mean interval, and the mean distance from it.
     mean: u32,
     distance: u32,
@@ -186,7 +192,7 @@ impl Monitor {
     #[must_use]
     pub const fn new(now: Instant, config: Config) -> Self {
         Self {
-            heard: now,
+            heard: Latest::new(now),
             mean: micros(config.interval),
             distance: micros(config.interval) / 4,
             deviation_min: micros(config.deviation_min),
@@ -195,11 +201,11 @@ impl Monitor {
         }
     }
 
-    /// A heartbeat came.
+    /// A heartbeat came. After a reading far in the future, the second one corrects the time.
     pub fn handle_heartbeat(&mut self, now: Instant) {
-        let interval = micros(now.saturating_since(self.heard));
-        self.heard = self.heard.max(now);
-        if !core::mem::replace(&mut self.has_heard, true) {
+        let interval = micros(now.saturating_since(self.heard.now()));
+        let is_current = self.heard.observe(now) == Reading::Current;
+        if !(core::mem::replace(&mut self.has_heard, true) && is_current) {
             return;
         }
         let usual = self.distance.max(self.deviation_min).max(1);
@@ -220,7 +226,7 @@ impl Monitor {
     /// How suspicious the silence is. It does not fall until the next heartbeat.
     #[must_use]
     pub fn phi(&self, now: Instant) -> Phi {
-        let Ok(silence) = u32::try_from(now.saturating_since(self.heard).as_micros()) else {
+        let Ok(silence) = u32::try_from(now.saturating_since(self.heard.now()).as_micros()) else {
             return Phi::MAX;
         };
         let Some(late) = silence.checked_sub(self.expected()) else {
@@ -239,14 +245,14 @@ impl Monitor {
     #[must_use]
     pub fn deadline(&self, threshold: Phi) -> Instant {
         if threshold == Phi::default() {
-            return self.heard;
+            return self.heard.now();
         }
         let (deviation, shift) = self.deviation();
         let steps = u64::from(threshold.steps()) * u64::from(deviation);
         let late = (steps + ((1 << FINENESS) - 1)) >> FINENESS << shift;
         let silence = late + u64::from(self.expected());
         let silence = Duration::from_micros(silence.min(1 << u32::BITS));
-        self.heard.saturating_add(silence)
+        self.heard.now().saturating_add(silence)
     }
 
     /// The longest silence that means nothing.
@@ -256,9 +262,10 @@ impl Monitor {
 
     /// The standard deviation: so much, times two to the power of the second.
     ///
-    /// Of a normal distribution it is 1.2533 times the mean distance; 5/4 is near enough.
+    /// Of a normal distribution it is 1.2533 times the mean distance; 3/2 adds the margin for the
+    /// error of that estimate.
     fn deviation(&self) -> (u32, u32) {
-        let learned = self.distance.saturating_add(self.distance / 4);
+        let learned = self.distance.saturating_add(self.distance / 2);
         let deviation = learned.max(self.deviation_min).max(1);
         let shift = (u32::BITS - PRECISION).saturating_sub(deviation.leading_zeros());
         ((deviation >> shift).max(1), shift)

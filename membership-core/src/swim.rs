@@ -21,7 +21,7 @@
 //!
 //! # When the table is full
 //!
-//! A newcomer takes the place of the member that has been gone for longest. If nobody is gone, it is refused, and its frames give
+//! A newcomer takes the place of the member that has been gone for longest, a seed node last. If nobody is gone, it is refused, and its frames give
 //! [`Refused::Full`]. Members whose place was taken are unknown, not dead: they are welcome when they say something. Choose a
 //! table for all who may be there at once, and some more if many come and go.
 //!
@@ -34,6 +34,8 @@
 //!   answer, and each that does not makes the asking member slower. Here it is enough if one does: where half of a group has crashed, the others
 //!   would take themselves for slow, and find out after minutes.
 //! - News is told in turn, not the newest first. Each is told so often that all hear it.
+//! - If a frame has no room for a member record, the table is sent one name at a time in the
+//!   header, and the receiver pings each member that it does not know.
 //! - Time in which the own process was suspended does not count, see [`Awake`](crate::Awake).
 //!
 //! # Bounds

@@ -10,6 +10,10 @@ use super::standing::Standing;
 
 const VERSION: u8 = 1;
 
+/// The number of a [`Kind::Table`] frame whose other member is the next one that is present. A
+/// sender without room for a record names it, so that the receiver can ping it.
+pub(super) const NAMES_NEXT: u16 = 2;
+
 /// What a frame wants. Each says what its number and its other member are.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

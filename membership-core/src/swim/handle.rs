@@ -3,7 +3,7 @@
 use clocks::Canonical;
 
 use super::event::Refused;
-use super::frame::{Head, Kind, Record};
+use super::frame::{Head, Kind, NAMES_NEXT, Record};
 use super::machine::{Looked, Swim};
 use super::standing::Standing;
 use crate::Instant;
@@ -148,7 +148,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
 
     /// What the frame asks for.
     #[inline]
-    fn answer(&mut self, head: &Head<I, T>, last: Option<I>) {
+    fn answer(&mut self, head: &Head<I, T>, mut last: Option<I>) {
         let Head {
             kind,
             number,
@@ -156,7 +156,14 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             other,
             ..
         } = *head;
-        // Frames go to members only, whatever a stranger asks for.
+        if kind == Kind::Table && number == NAMES_NEXT && last.is_none() {
+            // The ping and its answer carry what the records would have said.
+            if other != self.me && self.member(other).is_none() {
+                self.owe(Kind::Ping, other, 0, self.me);
+            }
+            last = Some(other);
+        }
+        // Frames are relayed to members only, whatever a stranger asks for.
         let knows_other = || self.table.find(other).is_ok();
         match kind {
             Kind::Ping => self.owe(Kind::Pong, from, number, other),

@@ -131,9 +131,15 @@ pub struct Swim<I, const N: usize, T = [u8; 0]> {
 }
 
 impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I, N, T> {
-    /// The size of a frame's header in bytes. With a smaller buffer nothing is sent. Members learn
-    /// of each other only if a member record fits as well; twice this size is always enough.
+    /// The size of a frame's header in bytes. With a smaller buffer nothing is sent.
+    ///
+    /// A group works with frames of this size, but without gossip: each member learns of a change
+    /// only from its own probes. That takes up to two intervals per member, plus the longest
+    /// suspicion timeout for a failure, and a member that leaves may be reported as failed.
     pub const FRAME_MIN: usize = Head::<I, T>::LEN;
+
+    /// The smallest buffer with room for gossip: the header and one member record.
+    pub const GOSSIP_FRAME_MIN: usize = Self::FRAME_MIN + I::LEN_MAX + 4 + T::LEN_MAX;
 
     /// A member that knows nobody yet. Give each start another `seed`.
     ///
@@ -172,6 +178,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     ///
     /// Call it once for each of some members that are usually there. As long as none answers, one of them is asked in each interval,
     /// and later, now and then, one of those that are gone: so the halves of a group find each other after a partition.
+    /// That includes a `contact` that has left, so it can restart without a contact of its own.
     ///
     /// # Errors
     ///
@@ -180,9 +187,10 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         if contact == self.me {
             return Err(Refused::Namesake);
         }
-        if self.table.get(contact).is_none() && self.add(contact, self.note).is_none() {
-            return Err(Refused::Full);
-        }
+        let place = self.table.find(contact).ok();
+        let place = place.or_else(|| self.add(contact, self.note));
+        let seed = place.and_then(|place| self.table.members.get_mut(place));
+        seed.ok_or(Refused::Full)?.is_seed = true;
         let now = self.awake.pass(now, self.due());
         if self.standing.has_left() {
             self.standing = self.standing.renewed();
@@ -204,7 +212,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         self.announce();
     }
 
-    /// Leaves the group. Send what [`poll_transmit`](Self::poll_transmit) still has, and nobody will look for this member.
+    /// Leaves the group. Send what [`poll_transmit`](Self::poll_transmit) still has. After that, only
+    /// the members that named this one in [`join`](Self::join) look for it.
     pub fn leave(&mut self) {
         self.standing = self.standing.left();
         (self.turn, self.patience) = (Instant::MAX, Instant::MAX);
@@ -246,6 +255,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             is_accused: false,
             is_told: false,
             has_news: false,
+            is_seed: false,
         })
     }
 

@@ -26,6 +26,8 @@ pub struct Member<I, T> {
     pub(super) is_told: bool,
     /// Whether the application does not know its note yet.
     pub(super) has_news: bool,
+    /// Whether the application has named it in `join`.
+    pub(super) is_seed: bool,
 }
 
 impl<I: Copy, T> Member<I, T> {
@@ -48,7 +50,7 @@ impl<I: Copy, T> Member<I, T> {
         match wanted {
             Wanted::Present => self.standing.is_here(),
             Wanted::Unasked(round) => self.round != round && self.standing.is_here(),
-            Wanted::Gone => !self.standing.is_here() && !self.standing.has_left(),
+            Wanted::Gone => !self.standing.is_here() && (self.is_seed || !self.standing.has_left()),
         }
     }
 
@@ -93,11 +95,14 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
     }
 
     /// Who gives way to a newcomer: the one that has been gone for longest, if the application knows.
+    /// Seed nodes go last, because they may be the only way back to the others.
     fn dispensable(&self) -> Option<I> {
         let mut longest: Option<&Member<I, T>> = None;
         for member in &self.members {
             let is_gone = !member.standing.is_here() && !member.is_told;
-            if is_gone && longest.is_none_or(|it| member.since < it.since) {
+            if is_gone
+                && longest.is_none_or(|it| (member.is_seed, member.since) < (it.is_seed, it.since))
+            {
                 longest = Some(member);
             }
         }
@@ -163,6 +168,6 @@ pub(super) enum Wanted {
     Present,
     /// Present, and not asked in this round.
     Unasked(bool),
-    /// Gone without a word.
+    /// Failed, or a seed node that has left.
     Gone,
 }

@@ -5,8 +5,9 @@ use core::mem;
 use clocks::Canonical;
 
 use super::event::Event;
-use super::frame::{Head, Kind, put_record};
+use super::frame::{Head, Kind, NAMES_NEXT, put_record};
 use super::machine::{Errand, Swim};
+use super::member::Member;
 use super::standing::Standing;
 use crate::Instant;
 
@@ -14,7 +15,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// Writes the next frame to the front of `buffer`, and returns it with the member that it is for. Ask until there is none.
     ///
     /// No frame is longer than the buffer. Give it as many bytes as a packet has; what does not fit is told by later frames. It has to have
-    /// [`FRAME_MIN`](Self::FRAME_MIN), or nothing is sent.
+    /// [`FRAME_MIN`](Self::FRAME_MIN), or nothing is sent, and
+    /// [`GOSSIP_FRAME_MIN`](Self::GOSSIP_FRAME_MIN) for news to spread quickly.
     pub fn poll_transmit<'b>(&mut self, buffer: &'b mut [u8]) -> Option<(I, &'b [u8])> {
         let Errand {
             kind,
@@ -26,7 +28,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             .table
             .get(to)
             .map_or(Standing::UNKNOWN, |it| it.standing);
-        let head = Head {
+        let mut head = Head {
             kind,
             group: self.config.group,
             number,
@@ -37,9 +39,20 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             note: self.note,
         };
         let len = buffer.len();
+        let mut part: &[Member<I, T>] = &[];
+        if kind == Kind::Table {
+            part = self.table_part((number > 0).then_some(other));
+            if len < Self::GOSSIP_FRAME_MIN
+                && let Some(next) = part
+                    .iter()
+                    .find(|it| it.name != to && it.standing.is_here())
+            {
+                (head.number, head.other) = (NAMES_NEXT, next.name);
+            }
+        }
         let rest = head.put(buffer).ok()?;
         let left = if kind == Kind::Table {
-            self.put_table((number > 0).then_some(other), to, rest)
+            Self::put_table(part, to, rest)
         } else if self.table.to_tell > 0 {
             self.put_news(to, rest)
         } else {
@@ -48,15 +61,20 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         Some((to, buffer.get(..len.saturating_sub(left))?))
     }
 
-    /// Writes what fits of the table from behind a member on, and returns how many bytes are left.
-    fn put_table(&self, behind: Option<I>, to: I, mut rest: &mut [u8]) -> usize {
-        let mut left = rest.len();
+    /// The members after the one that is named, or all of them.
+    fn table_part(&self, behind: Option<I>) -> &[Member<I, T>] {
         let start = match behind.map(|behind| self.table.find(behind)) {
             None => 0,
             Some(Ok(place)) => place.saturating_add(1),
             Some(Err(place)) => place,
         };
-        for member in self.table.members.get(start..).unwrap_or_default() {
+        self.table.members.get(start..).unwrap_or_default()
+    }
+
+    /// Writes what fits of a part of the table, and returns how many bytes are left.
+    fn put_table(part: &[Member<I, T>], to: I, mut rest: &mut [u8]) -> usize {
+        let mut left = rest.len();
+        for member in part {
             // Contacts that nobody has heard are no news.
             if member.name == to || member.standing == Standing::CONTACT {
                 continue;

@@ -20,6 +20,9 @@ const PATIENCE: [u64; 4] = [6, 4, 2, 1];
 
 impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I, N, T> {
     /// Time has passed. Call it when [`poll_timeout`](Self::poll_timeout) says so; earlier it does nothing.
+    ///
+    /// A reading far in the future counts as a pause of this process, and accuses no member. The
+    /// timers run again after two readings of the corrected clock; see [`clocks::Latest`].
     pub fn handle_timeout(&mut self, now: Instant) {
         let due = self.due();
         let now = self.awake.pass(now, due);

@@ -74,3 +74,25 @@ fn pause_here_is_no_silence_there() {
     // The same without the correction: both would be wrong.
     assert!(at(65_000) >= strict.deadline() && learning.phi(at(65_000)) == Phi::MAX);
 }
+
+#[test]
+fn time_continues_after_a_reading_far_ahead() {
+    let day = at(86_400_000);
+    // The jump counts as a pause if something was due, and as time that has passed if nothing was.
+    for (wrong, due, counted) in [
+        (day, at(200), at(100)),
+        (day, Instant::MAX, day),
+        (Instant::MAX, Instant::MAX, at(100)),
+    ] {
+        let mut awake = Awake::new(at(100), Duration::from_millis(20));
+        let after = |millis| counted.saturating_add(Duration::from_millis(millis));
+        assert_eq!(awake.pass(wrong, due), counted);
+        assert_eq!(awake.pass(at(110), after(100)), counted);
+        assert_eq!(awake.alarm(after(100)), at(111));
+        assert_eq!(awake.pass(at(111), after(100)), counted);
+        assert_eq!(awake.alarm(after(100)), at(211));
+        assert_eq!(awake.alarm(Instant::MAX), Instant::MAX);
+        assert_eq!(awake.pass(at(211), after(100)), after(100));
+        assert_eq!(awake.alarm(after(40)), at(151));
+    }
+}

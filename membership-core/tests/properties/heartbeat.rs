@@ -202,3 +202,45 @@ fn time_that_runs_back_does_no_harm() {
     monitor.handle_heartbeat(at(1_200), 12);
     assert_eq!(monitor.deadline(), at(1_450));
 }
+
+#[test]
+fn heartbeat_with_a_time_far_ahead_does_not_hide_a_later_crash() {
+    let mut monitor = steady();
+    monitor.handle_heartbeat(at(86_400_000), 11);
+    monitor.handle_heartbeat(at(1_200), 12);
+    assert_eq!(monitor.deadline(), at(1_450));
+}
+
+#[test]
+fn sender_that_restarts_without_a_gap_is_never_taken_for_dead() {
+    for allowance in [20, 100, 110, 140, 250, 1_000].map(Duration::from_millis) {
+        // The time from the last heartbeat before the restart to the first one after it.
+        for gap in [1, 50, 99, 100] {
+            let mut monitor = Monitor::new(
+                at(0),
+                Schedule {
+                    allowance,
+                    ..SCHEDULE
+                },
+            );
+            let before = (1..100).map(|number| (100 * u64::from(number), number));
+            let after = (0..100).map(|number| {
+                let delay = u64::from(number % 2) * 15;
+                (9_900 + gap + 100 * u64::from(number) + delay, number)
+            });
+            for (now, number) in before.chain(after) {
+                assert!(at(now) < monitor.deadline(), "{allowance:?} {gap} {now}");
+                monitor.handle_heartbeat(at(now), number);
+            }
+        }
+    }
+}
+
+#[test]
+fn repeated_heartbeat_does_not_delay_the_detection_of_a_crash() {
+    let mut monitor = steady();
+    monitor.handle_heartbeat(at(1_249), 10);
+    assert_eq!(monitor, steady());
+    monitor.handle_heartbeat(at(1_250), 10);
+    assert_eq!(monitor.deadline(), at(1_500));
+}

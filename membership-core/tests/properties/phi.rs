@@ -131,8 +131,8 @@ fn deviation_is_learned() {
         }
     }
     let mean = waits.iter().sum::<u64>() / waits.len() as u64;
-    // A second, and 5.612 times 50 ms.
-    assert!((1_265_000..1_296_000).contains(&mean), "{mean}");
+    // A second, and 5.612 times 50 ms with the margin of a fifth.
+    assert!((1_321_000..1_352_000).contains(&mean), "{mean}");
 }
 
 /// Squares of hours less the square of their mean are noise, and a sum that is added to and taken from drifts away.
@@ -158,8 +158,8 @@ fn long_intervals_do_not_cancel_and_nothing_drifts() {
         .deadline(Phi::new(8))
         .saturating_since(now)
         .saturating_sub(hour);
-    // Half a millisecond to both sides of the mean: a deviation of 0.6 ms.
-    assert!((3_500..4_700).contains(&wait.as_micros()), "{wait:?}");
+    // Half a millisecond to both sides of the mean: a deviation of 0.75 ms with the margin.
+    assert!((4_200..5_400).contains(&wait.as_micros()), "{wait:?}");
 }
 
 #[test]
@@ -214,4 +214,50 @@ fn outage_does_not_make_it_patient_and_a_new_pace_is_learned() {
         was_doubted
     });
     assert!(false_alarms.count() < 40);
+}
+
+#[test]
+fn heartbeat_with_a_time_far_ahead_does_not_hide_a_later_crash() {
+    let second = Duration::from_secs(1);
+    let (mut monitor, _) = regular(second, 200, Config::new(second));
+    for now in [86_400_000, 202_000, 203_000] {
+        monitor.handle_heartbeat(at(now));
+    }
+    let deadline = monitor.deadline(Phi::new(8));
+    assert!(
+        (at(204_350)..at(204_400)).contains(&deadline),
+        "{deadline:?}"
+    );
+}
+
+/// Counting mistakes would take 10^9 heartbeats, so this adds up the probability of each one.
+#[test]
+fn error_of_the_learned_deviation_does_not_multiply_false_positives() {
+    const BEATS: u32 = 300_000;
+    const LEVELS: [u8; 5] = [1, 3, 5, 8, 12];
+    let mut chance = Jitter::new(1);
+    let mut uniform = || (chance.below(1 << 53) as f64 + 0.5) / (1_u64 << 53) as f64;
+    let tails: Vec<_> = (0..=300)
+        .map(|step| exact(f64::from(step) / 20.0))
+        .collect();
+    let mut monitor = Monitor::new(at(0), Config::new(Duration::from_secs(1)));
+    let (mut now, mut mistakes) = (at(0), [0.0; LEVELS.len()]);
+    for _ in 0..BEATS {
+        let normal = (-2.0 * uniform().ln()).sqrt() * (std::f64::consts::TAU * uniform()).cos();
+        now = now.saturating_add(Duration::from_micros((1e6 + 1e5 * normal) as u64));
+        monitor.handle_heartbeat(now);
+        for (level, sum) in LEVELS.into_iter().zip(&mut mistakes) {
+            let wait = monitor.deadline(Phi::new(level)).saturating_since(now);
+            // In twentieths of the true deviation, rounded down.
+            let steps = wait.as_micros().saturating_sub(1_000_000) / 5_000;
+            *sum += 10_f64.powf(f64::from(level) - tails[steps.min(300) as usize]);
+        }
+    }
+    // As multiples of the rate that each level promises.
+    let ratios = mistakes.map(|sum| sum / f64::from(BEATS));
+    assert!(
+        ratios[..4].iter().all(|it| (0.1..1.0).contains(it)),
+        "{ratios:?}"
+    );
+    assert!((2.0..10.0).contains(&ratios[4]), "{ratios:?}");
 }

@@ -150,9 +150,15 @@ fn late_timeout_is_safe() {
 #[test]
 fn time_never_runs_back() {
     let mut world = busy(3);
+    let earlier = world.now.saturating_sub(Duration::from_secs(9));
     let member = world.nodes[0].as_mut().unwrap();
-    let due = member.swim.poll_timeout();
+    let (due, before) = (member.swim.poll_timeout(), member.swim.clone());
+    member.swim.handle_timeout(earlier);
+    assert_eq!(member.swim, before);
+    // After a reading far behind, it asks for another one, and that restores the deadline.
     member.swim.handle_timeout(Instant::ZERO);
+    assert_eq!(member.swim.poll_timeout(), Some(crate::awake::at(1)));
+    member.swim.handle_timeout(earlier);
     assert_eq!(member.swim.poll_timeout(), due);
     assert!(member.swim.poll_transmit(&mut [0; 99]).is_none());
 }
@@ -222,6 +228,6 @@ fn frames_are_as_documented() {
 
 #[test]
 fn sizes_are_as_documented() {
-    assert_eq!(size_of::<Swim<u16, 16>>(), 600);
+    assert_eq!(size_of::<Swim<u16, 16>>(), 608);
     assert_eq!(size_of::<Swim<u16, 17>>() - size_of::<Swim<u16, 16>>(), 24);
 }

@@ -151,3 +151,92 @@ fn last_number_is_no_dead_end() {
         assert!(settle(&mut world, 60) <= 30);
     }
 }
+
+#[test]
+fn one_reading_far_ahead_does_not_stop_the_timers() {
+    for wrong in [Instant::from_micros(86_400_000_000), Instant::MAX] {
+        let mut world = group::<4>(2, 0, 1);
+        settle(&mut world, 20);
+        let mut now = world.now;
+        let swim = &mut world.nodes[0].as_mut().unwrap().swim;
+        swim.handle_timeout(wrong);
+        assert!(!swim.member(1).unwrap().is_suspected());
+        // The other member is silent from here on.
+        swim.handle_timeout(now);
+        while swim.member(1).is_some() {
+            now = swim.poll_timeout().unwrap();
+            assert!(now < Instant::from_micros(60_000_000), "{now:?}");
+            swim.handle_timeout(now);
+        }
+    }
+}
+
+/// The seed node has no seed of its own, so only the others can bring it back.
+#[test]
+fn seed_node_that_left_and_restarted_is_found_again() {
+    for (len, joins_again) in [(2, false), (4, false), (4, true)] {
+        let mut world = group::<8>(len, 0, 1);
+        settle(&mut world, 20);
+        leave(&mut world, 0);
+        if joins_again {
+            (1..len).for_each(|me| join(&mut world, me, 0));
+        }
+        world.run(Duration::from_secs(200));
+        world.start(0, Member::new(world.now, 0, 2));
+        settle(&mut world, 80);
+    }
+}
+
+#[test]
+fn member_that_left_and_is_no_seed_node_is_not_looked_for() {
+    let mut world = group::<8>(2, 0, 1);
+    settle(&mut world, 20);
+    leave(&mut world, 1);
+    assert_eq!(world.nodes[0].as_ref().unwrap().swim.poll_timeout(), None);
+}
+
+#[test]
+fn newcomer_replaces_a_seed_node_last() {
+    let members = (0..4).map(|me| Member::<2>::new(Instant::ZERO, me, 1));
+    let mut world = World::new(members.collect(), weather(0), 1);
+    world.crash(3);
+    join(&mut world, 1, 0);
+    join(&mut world, 2, 0);
+    settle(&mut world, 20);
+    leave(&mut world, 0);
+    leave(&mut world, 2);
+    world.start(3, Member::new(world.now, 3, 2));
+    join(&mut world, 3, 1);
+    settle(&mut world, 20);
+    world.start(0, Member::new(world.now, 0, 2));
+    settle(&mut world, 80);
+}
+
+/// The member leaves and stops, and the others have time to hear of it.
+fn leave<const N: usize>(world: &mut World<Member<N>>, me: usize) {
+    world.tend(me, |member, now, sent| {
+        member.swim.leave();
+        member.drain(now, sent);
+    });
+    world.crash(me);
+    world.run(Duration::from_secs(5));
+}
+
+/// A BLE packet has 20 bytes, which is the header and half of a record.
+#[test]
+fn group_works_with_frames_that_have_no_room_for_a_record() {
+    let sizes = Swim::<u16, 8>::FRAME_MIN..=Swim::<u16, 8>::GOSSIP_FRAME_MIN;
+    assert_eq!(sizes, 17..=23);
+    for packet in sizes {
+        let member = |me| Member::<8> {
+            packet,
+            ..Member::new(Instant::ZERO, me, 1)
+        };
+        let mut world = World::new((0..7).map(member).collect(), weather(50), packet as u64);
+        (1..7).for_each(|me| join(&mut world, me, 0));
+        settle(&mut world, 80);
+        world.crash(3);
+        settle(&mut world, 80);
+        assert!(failures(&world).iter().all(|it| it.1 == Event::Failed(3)));
+    }
+}

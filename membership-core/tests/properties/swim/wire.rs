@@ -138,3 +138,25 @@ fn statuses_have_the_released_bytes() {
         bytes("15 0102 0000 0001 00000010 00000008 0004 a1  0002 0000000e a2  0003 00000017 a3");
     assert!(sent(&mut member, 100).contains(&(4, table)));
 }
+
+/// Members of commit a278bbd8 read such a frame as the end of the table.
+#[test]
+fn table_without_room_for_a_record_names_the_next_member() {
+    let fixture = include_str!("../../specimens/table-names-next.hex").trim();
+    let mut sender = member();
+    receive(&mut sender, "14 0102 0000 0002 00000008 00000008 0002 a2");
+    assert_eq!(sent(&mut sender, HEAD_BYTES + 6), [(2, bytes(fixture))]);
+    receive(&mut sender, "14 0102 0001 0002 00000008 00000008 0003 a2");
+    let end = bytes("15 0102 0001 0001 00000008 00000008 0003 a1");
+    assert_eq!(sent(&mut sender, HEAD_BYTES), [(2, end)]);
+
+    let config = Config {
+        group: 0x0102,
+        ..Config::default()
+    };
+    let mut receiver = Member::new(NOW, 2, 0xa2, config, 1);
+    receive(&mut receiver, fixture);
+    let pull = bytes("14 0102 0001 0002 00000008 00000008 0003 a2");
+    let ping = bytes("10 0102 0000 0002 00000008 00000000 0002 a2");
+    assert_eq!(sent(&mut receiver, HEAD_BYTES), [(1, pull), (3, ping)]);
+}
