@@ -1,10 +1,10 @@
 //! Calls to a service that does anything, while clocks show anything.
 
 use clocks::atomic::Words32;
-use resilience_core::atomic::{AtomicBreaker, AtomicBucket};
+use resilience_core::atomic::{AtomicBreaker, AtomicBucket, AtomicSteadyClock};
 use resilience_core::breaker::{Breaker, Permit};
 use resilience_core::client::{Attempt, Call, Client, Rules};
-use resilience_core::{Bucket, Deadline, Duration, Instant, Rate, breaker, retry};
+use resilience_core::{Bucket, Deadline, Duration, Instant, Rate, SteadyClock, breaker, retry};
 
 use crate::Bytes;
 
@@ -54,7 +54,8 @@ pub fn service_calls(data: &[u8]) {
                         deadline,
                         latest: None,
                     }),
-                    Err(_) => assert_eq!(client, before),
+                    // A reading far behind counts towards a correction of the clock.
+                    Err(_) => assert!(client == before || now < latest),
                 }
             }
             2 if !errands.is_empty() => {
@@ -68,6 +69,9 @@ pub fn service_calls(data: &[u8]) {
                 {
                     client.handle_failure(time, &mut errand.call, attempt, least);
                 }
+            }
+            5 if operation >= 128 && !errands.is_empty() => {
+                client.cancel(time, errands.swap_remove(index).call);
             }
             // Nobody will report.
             5 if !errands.is_empty() => drop(errands.swap_remove(index)),
@@ -114,6 +118,8 @@ struct Pair {
     permit: Option<Permit>,
     bucket: Bucket,
     shared_bucket: AtomicBucket,
+    clock: SteadyClock,
+    shared_clock: AtomicSteadyClock<Words32>,
 }
 
 impl Default for Pair {
@@ -124,6 +130,8 @@ impl Default for Pair {
             permit: None,
             bucket: Bucket::new(),
             shared_bucket: AtomicBucket::new(),
+            clock: SteadyClock::new(),
+            shared_clock: AtomicSteadyClock::new(),
         }
     }
 }
@@ -131,6 +139,16 @@ impl Default for Pair {
 impl Pair {
     fn operate(&mut self, operation: u8, now: Instant, rules: &Rules) {
         let (count, rate, rules) = (u32::from(operation >> 5), &rules.rate, &rules.breaker);
+        assert_eq!(self.shared_clock.observe(now), self.clock.observe(now));
+        if operation % 16 == 15 {
+            let old = Rate::within(
+                Duration::from_micros(now.as_micros()),
+                operation.into(),
+                count,
+            );
+            self.bucket.change_rate(now, &old, rate);
+            assert_eq!(self.shared_bucket.change_rate(now, &old, rate), Ok(()));
+        }
         let taken = self.bucket.take(now, count, rate);
         assert_eq!(self.shared_bucket.take(now, count, rate), taken);
         match (operation >> 4, self.permit.take()) {

@@ -1,18 +1,20 @@
-//! An atomic circuit breaker and token bucket, shared by threads and interrupt handlers.
+//! An atomic circuit breaker, token bucket and steady clock, shared by threads and interrupt handlers.
 //!
 //! They follow the same rules as [`Breaker`](crate::Breaker) and [`Bucket`](crate::Bucket), whose state is one number, and replace it
 //! in one step. Nobody waits for anybody: an attempt is repeated only because somebody else succeeded. The storage is that of
 //! [`clocks::atomic`], which has one for each kind of processor, those without compare-and-swap included.
 //!
 //! Each call brings its own `now`, and it need not be in order: a thread that was interrupted after it had read the clock is late. What
-//! is late can only be refused.
+//! is late can only be refused. To recover from a reading far ahead, take `now` from an
+//! [`AtomicSteadyClock`].
 //!
 //! Where a processor compares and swaps 32 bits, [`CONTEXTS_MAX`](clocks::atomic::CONTEXTS_MAX) threads and handlers can be in the
 //! middle of a call at once. One more is told to try again at once, and what it reports is lost: a probe then counts as failed.
 
-use clocks::Instant;
 use clocks::atomic::{Native, Refused, Storage};
+use clocks::{Instant, Latest};
 
+use crate::SteadyClock;
 use crate::breaker::{self, Open, Permit};
 use crate::rate::{self, Rate};
 
@@ -53,6 +55,33 @@ pub struct AtomicBucket<S = Native>(S);
 #[derive(Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct AtomicBreaker<S = Native>(S);
+
+/// A [`SteadyClock`] that threads and interrupt handlers share.
+///
+/// Two threads that pass in their readings more than [`Latest::FAR`] late look like a corrected
+/// clock. Steady time then jumps ahead by that delay, which can refill a bucket once.
+///
+/// ```
+/// use resilience_core::atomic::{AtomicBucket, AtomicSteadyClock};
+/// use resilience_core::{Instant, Rate};
+///
+/// const RATE: Rate = Rate::per_second(10, 1);
+/// static CLOCK: AtomicSteadyClock = AtomicSteadyClock::new();
+/// static ALARMS: AtomicBucket = AtomicBucket::new();
+///
+/// let reading = Instant::ZERO;
+/// assert!(ALARMS.take(CLOCK.observe(reading), 1, &RATE).is_ok());
+/// ```
+#[derive(Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct AtomicSteadyClock<S = Native> {
+    /// The steady time, which only grows.
+    now: S,
+    /// The steady time minus the latest reading, wrapping. It changes only when the clock jumps.
+    offset: S,
+    /// One more than the previous reading if that was far behind, and otherwise 0.
+    behind: S,
+}
 
 /// Replaces the number, unless that changes nothing. Gives the new one.
 #[inline]
@@ -96,6 +125,18 @@ impl<S: Storage> AtomicBucket<S> {
     pub fn take(&self, now: Instant, count: u32, rate: &Rate) -> Result<(), rate::Refused> {
         let crowded = || rate::Refused::Until(now);
         let next = |full_at| rate::book(full_at, now, now, count, rate);
+        replace(&self.0, crowded, next).map(|_| ())
+    }
+
+    /// As [`Bucket::change_rate`](crate::Bucket::change_rate). One thread calls it, once for each
+    /// change. What another thread still takes at the old rate is refilled at the old rate.
+    ///
+    /// # Errors
+    ///
+    /// [`rate::Refused::Until`] if too many threads are in the middle of a call; nothing changed.
+    pub fn change_rate(&self, now: Instant, old: &Rate, new: &Rate) -> Result<(), rate::Refused> {
+        let crowded = || rate::Refused::Until(now);
+        let next = |full_at| Ok(rate::convert(full_at, now, old, new));
         replace(&self.0, crowded, next).map(|_| ())
     }
 }
@@ -153,6 +194,69 @@ impl<S: Storage> AtomicBreaker<S> {
     #[inline]
     fn change(&self, next: impl Fn(u64) -> u64) -> Option<u64> {
         replace(&self.0, || (), |word| Ok(next(word))).ok()
+    }
+}
+
+impl<S: Storage> AtomicSteadyClock<S> {
+    /// Starts at [`Instant::ZERO`].
+    #[cfg(not(loom))]
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            now: S::ZERO,
+            offset: S::ZERO,
+            behind: S::ZERO,
+        }
+    }
+
+    /// Starts at [`Instant::ZERO`].
+    #[cfg(loom)]
+    pub fn new() -> Self {
+        Self {
+            now: S::zero(),
+            offset: S::zero(),
+            behind: S::zero(),
+        }
+    }
+
+    /// As [`SteadyClock::observe`]. If too many threads are in the middle of a call, the reading is
+    /// lost and the time is an earlier one, which can only cause refusals.
+    pub fn observe(&self, reading: Instant) -> Instant {
+        Instant::from_micros(self.try_observe(reading).unwrap_or(0))
+    }
+
+    fn try_observe(&self, reading: Instant) -> Result<u64, ()> {
+        let load = |storage: &S| storage.load().map_err(|_| ());
+        // The time is read before the offset and written after it. So a time is never combined with
+        // an offset from before the jump that led to it.
+        let now = load(&self.now)?;
+        let offset = load(&self.offset)?;
+        let mut clock = SteadyClock {
+            latest: Latest::new(Instant::from_micros(now.wrapping_sub(offset))),
+            now: Instant::from_micros(now),
+        };
+        let behind = load(&self.behind)?.checked_sub(1).map(Instant::from_micros);
+        if let Some(behind) = behind.filter(|behind| *behind < clock.latest.now()) {
+            clock.observe(behind);
+        }
+        let next = clock.observe(reading).as_micros();
+        let moved = next.wrapping_sub(clock.latest.now().as_micros());
+        // Of the threads that see the same jump, only one applies it.
+        let apply = |known| (known == offset).then_some(moved).ok_or(());
+        if replace(&self.offset, || (), apply).is_err() {
+            return load(&self.now);
+        }
+        let behind = clock.latest.poll_timeout();
+        let behind = behind.map_or(0, |_| reading.as_micros().saturating_add(1));
+        replace(&self.behind, || (), |_| Ok(behind))?;
+        replace(&self.now, || (), |now| Ok(now.max(next)))
+    }
+}
+
+#[cfg(not(loom))]
+impl<S: Storage> Default for AtomicSteadyClock<S> {
+    fn default() -> Self {
+        Self::new()
     }
 }
 

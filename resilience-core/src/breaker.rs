@@ -66,6 +66,9 @@ impl Default for Rules {
 
 /// A circuit breaker, which decides whether a call may go ahead.
 ///
+/// Take its time from a [`SteadyClock`](crate::SteadyClock), or one reading far ahead can keep it
+/// open until that time.
+///
 /// ```
 /// use resilience_core::breaker::{Breaker, Open, Rules};
 /// use resilience_core::{Duration, Instant};
@@ -143,6 +146,16 @@ impl Breaker {
     #[inline]
     pub fn handle_failure(&mut self, now: Instant, permit: Permit, rules: &Rules) {
         self.0 = fail(self.0, now, &permit, rules);
+    }
+
+    /// The call says nothing about the service. If it was the probe, the next call is one.
+    pub(crate) fn release(&mut self, now: Instant, permit: &Permit, rules: &Rules) {
+        let word = self.0;
+        let now = reported(word, now, rules);
+        if *permit == Permit::of(word) && kind(word) == PROBING && now < time(word) {
+            // Not at once, or the next probe would have the name of this one.
+            self.0 = join(after(now, Duration::ZERO), OPEN | within(word));
+        }
     }
 
     /// Opens it as failures would: the application knows that the service is down. Nothing happens if it is open already.

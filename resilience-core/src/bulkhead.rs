@@ -27,6 +27,9 @@ const TURN: u64 = (1 << REST_BITS) - 1;
 
 /// A concurrency limit of `PLACES` calls in flight.
 ///
+/// Take its time from a [`SteadyClock`](crate::SteadyClock), or one reading far ahead can keep the
+/// slots of dropped calls taken until that time.
+///
 /// ```
 /// use resilience_core::{Bulkhead, Deadline, Duration, Instant};
 ///

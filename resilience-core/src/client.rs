@@ -13,26 +13,43 @@
 //! 1. the deadline: nothing is sent when it has come;
 //! 2. the bulkhead: a call has its place from its beginning to its end, retries included;
 //! 3. the breaker: if it is open, the call fails at once, and something else can be tried;
-//! 4. the rate: a call waits for its turn, unless that comes too late;
+//! 4. the rate: calls wait in order of arrival, unless a turn leaves too little time for an answer;
 //! 5. the budget for retries, after an attempt has failed.
 //!
 //! Whoever refuses leaves all others as they were.
 //!
+//! An attempt that the caller's deadline cuts short is no failure of the service, unless it had
+//! time enough: twice as long as recent answers took, and a 16th of [`Rules::attempt_time`] or
+//! 100 ms, whichever is less. So impatient callers do not open the breaker, and a service that
+//! hangs opens it even if deadlines are shorter than `attempt_time`.
+//!
 //! # Bounds
 //!
-//! 8 bytes for each call that can be under way, and 150 for the rest, most of them rules. Each function is constant time but for
-//! the bulkhead, which looks at all places. A call that is dropped keeps its place until its deadline, and its permit until the
-//! breaker takes it for a failure.
+//! 8 bytes for each call that can be under way, and 184 for the rest, most of them rules. A function
+//! takes time in proportion to `CALLS` at most. A call that is dropped keeps its slot until its
+//! deadline, but for no more than 10 seconds after its [`Call::poll_timeout`], and its permit until
+//! the breaker takes it for a failure. [`Client::cancel`] frees both at once.
+//!
+//! A clock reading far ahead ends the calls whose deadlines it passes. Later calls are served as
+//! usual; see [`SteadyClock`].
+
+mod latency;
+mod now;
 
 use core::{fmt, mem};
 
 use clocks::{Duration, Instant};
 
-use crate::Deadline;
+use self::latency::Latency;
+use self::now::Now;
 use crate::breaker::{self, Breaker, Open, Permit};
 use crate::bulkhead::{Bulkhead, Full, Place};
-use crate::rate::{self, Bucket, Rate};
+use crate::rate::{Bucket, Rate};
 use crate::retry::{self, Retries};
+use crate::{Deadline, SteadyClock};
+
+/// A call that is not polled for this long after its timeout counts as dropped.
+const GRACE: Duration = Duration::from_secs(10);
 
 /// How calls to a service go.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -67,7 +84,7 @@ impl Default for Rules {
 
 /// Calls to one service, at most `CALLS` at a time.
 ///
-/// - Something is wanted: [`call`](Self::call), [`call_once`](Self::call_once).
+/// - Something is wanted: [`call`](Self::call), [`call_once`](Self::call_once), [`cancel`](Self::cancel).
 /// - Something is to be done: [`poll_attempt`](Self::poll_attempt), and at [`Call::poll_timeout`] again.
 /// - Something happened: [`handle_success`](Self::handle_success), [`handle_failure`](Self::handle_failure).
 ///
@@ -104,8 +121,11 @@ impl Default for Rules {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Client<const CALLS: usize> {
     rules: Rules,
-    /// The latest time that anybody has told.
-    now: Instant,
+    /// The parts below run on its time.
+    clock: SteadyClock,
+    latency: Latency,
+    /// How many calls wait for the rate.
+    queued: usize,
     bulkhead: Bulkhead<CALLS>,
     breaker: Breaker,
     bucket: Bucket,
@@ -117,7 +137,12 @@ pub struct Client<const CALLS: usize> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "ask the client what to do for it"]
 pub struct Call {
+    /// The deadline and the end of the stage, by the caller's clock.
     deadline: Deadline,
+    timeout: Instant,
+    /// The same two in steady time.
+    ends: Deadline,
+    until: Instant,
     place: Place,
     retries: u8,
     retries_max: u8,
@@ -127,10 +152,12 @@ pub struct Call {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Stage {
-    /// The next attempt begins then, or later.
-    Waiting(Instant),
-    /// An attempt is under way, for as long as that.
-    Trying(Permit, Deadline),
+    /// The next attempt begins when the stage ends, or later.
+    Waiting,
+    /// The same, and the call counts among those that wait for the rate.
+    Queued,
+    /// An attempt has been under way since then.
+    Trying(Permit, Instant),
     Over(NoAnswer),
 }
 
@@ -152,7 +179,7 @@ pub struct Attempt {
 pub enum NoAnswer {
     /// Its deadline has come, or would come before the next attempt.
     Late,
-    /// Too many calls are under way, and this one did not begin.
+    /// Too many calls are under way, and this one did not begin, or was polled so late that it lost its slot.
     Full(Full),
     /// The service does not work, and nobody calls for a while.
     Open(Open),
@@ -179,8 +206,7 @@ impl Call {
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
         match self.stage {
-            Stage::Waiting(until) => Some(until),
-            Stage::Trying(_, until) => Some(until.at()),
+            Stage::Waiting | Stage::Queued | Stage::Trying(..) => Some(self.timeout),
             Stage::Over(_) => None,
         }
     }
@@ -196,7 +222,9 @@ impl<const CALLS: usize> Client<CALLS> {
         }
         Self {
             rules,
-            now: Instant::ZERO,
+            clock: SteadyClock::new(),
+            latency: Latency(Duration::ZERO),
+            queued: 0,
             bulkhead: Bulkhead::new(),
             breaker: Breaker::new(),
             bucket: Bucket::new(),
@@ -208,7 +236,8 @@ impl<const CALLS: usize> Client<CALLS> {
     ///
     /// # Errors
     ///
-    /// [`NoAnswer::Late`], [`NoAnswer::Full`]; nothing changed.
+    /// [`NoAnswer::Late`], [`NoAnswer::Full`]; nothing changed, except that a reading far behind
+    /// counts towards a correction of the clock.
     pub fn call(&mut self, now: Instant, deadline: Deadline) -> Result<Call, NoAnswer> {
         self.begin(now, deadline, self.rules.retry.retries_max)
     }
@@ -233,33 +262,48 @@ impl<const CALLS: usize> Client<CALLS> {
         now: Instant,
         call: &mut Call,
     ) -> Result<Option<Attempt>, NoAnswer> {
-        let now = self.pass(now);
-        if let Stage::Trying(_, until) = call.stage
-            && until.is_over(now)
-        {
+        let now = &Now::observe(&mut self.clock, now);
+        // A call that began at a wrong low reading must not outlast its deadline.
+        call.ends = call
+            .ends
+            .min(Deadline::new(now.to_steady(call.deadline.at())));
+        if now.steady >= call.until {
             self.fail(now, call, Duration::ZERO);
         }
+        let is_due =
+            now.steady >= call.until && matches!(call.stage, Stage::Waiting | Stage::Queued);
+        if is_due && let Err(why) = self.begin_attempt(now, call) {
+            self.enter(now, call, Stage::Over(why));
+        }
+        call.timeout = now.to_reading(call.until);
         match call.stage {
-            Stage::Waiting(until) if now >= until => match self.begin_attempt(now, call) {
-                Ok(attempt) => Ok(attempt),
-                Err(why) => {
-                    self.end(call, why);
-                    Err(why)
-                }
-            },
-            Stage::Waiting(_) | Stage::Trying(..) => Ok(None),
+            Stage::Trying(..) if is_due => Ok(Some(Attempt {
+                until: Deadline::new(call.timeout),
+                number: call.retries,
+            })),
+            Stage::Waiting | Stage::Queued | Stage::Trying(..) => Ok(None),
             Stage::Over(why) => Err(why),
         }
     }
 
     /// The service has answered, if only to say no: it works.
-    pub fn handle_success(&mut self, now: Instant, call: Call) {
-        let now = self.pass(now);
-        if let Stage::Trying(permit, _) = call.stage {
+    pub fn handle_success(&mut self, now: Instant, mut call: Call) {
+        let now = &Now::observe(&mut self.clock, now);
+        if let Stage::Trying(permit, began) = &call.stage {
+            let took = now.steady.min(call.until).saturating_since(*began);
+            self.latency.note(took);
             self.breaker
-                .handle_success(now, permit, &self.rules.breaker);
+                .handle_success(now.steady, permit.clone(), &self.rules.breaker);
         }
-        self.bulkhead.leave(call.place);
+        self.enter(now, &mut call, Stage::Over(NoAnswer::Failed));
+    }
+
+    /// The caller no longer wants an answer. The call's slot is free at once, and if it was the
+    /// breaker's probe, a later call takes its place. It counts neither for nor against the service,
+    /// so report a timeout with [`handle_failure`](Self::handle_failure) first.
+    pub fn cancel(&mut self, now: Instant, mut call: Call) {
+        let now = &Now::observe(&mut self.clock, now);
+        self.enter(now, &mut call, Stage::Over(NoAnswer::Failed));
     }
 
     /// An attempt has failed. If the service says for how long to stay away, that is `least`: the next attempt comes later still.
@@ -272,7 +316,7 @@ impl<const CALLS: usize> Client<CALLS> {
         attempt: Attempt,
         least: Duration,
     ) {
-        let now = self.pass(now);
+        let now = &Now::observe(&mut self.clock, now);
         if attempt.number == call.retries {
             self.fail(now, call, least);
         }
@@ -281,12 +325,8 @@ impl<const CALLS: usize> Client<CALLS> {
     /// Whether a call would be refused now because the service does not work.
     #[must_use]
     pub fn is_open(&self, now: Instant) -> bool {
-        self.breaker.is_open(now, &self.rules.breaker)
-    }
-
-    fn pass(&mut self, now: Instant) -> Instant {
-        self.now = self.now.max(now);
-        self.now
+        let now = Now::observe(&mut self.clock.clone(), now);
+        self.breaker.is_open(now.steady, &self.rules.breaker)
     }
 
     fn begin(
@@ -295,92 +335,145 @@ impl<const CALLS: usize> Client<CALLS> {
         deadline: Deadline,
         retries_max: u8,
     ) -> Result<Call, NoAnswer> {
-        let now = self.now.max(now);
-        if deadline.is_over(now) {
+        let mut clock = self.clock.clone();
+        let now = &Now::observe(&mut clock, now);
+        // Otherwise a client that refuses every call would never see that the clock was corrected.
+        if now.reading < self.clock.latest.now() {
+            self.clock = clock.clone();
+        }
+        if deadline.is_over(now.reading) {
             return Err(NoAnswer::Late);
         }
-        let place = self.bulkhead.enter(now, deadline);
-        let place = place.map_err(NoAnswer::Full)?;
-        self.now = now;
+        let ends = Deadline::new(now.to_steady(deadline.at()));
+        let place = self.lease(now, ends, now.steady)?;
+        self.clock = clock;
         self.retries.handle_call();
         Ok(Call {
             deadline,
+            timeout: now.reading,
+            ends,
+            until: now.steady,
             place,
             retries: 0,
             retries_max,
-            stage: Stage::Waiting(now),
+            stage: Stage::Waiting,
         })
     }
 
     /// Asks everybody, and tells them only when all agree.
-    fn begin_attempt(
-        &mut self,
-        now: Instant,
-        call: &mut Call,
-    ) -> Result<Option<Attempt>, NoAnswer> {
-        if call.deadline.is_over(now) {
+    fn begin_attempt(&mut self, now: &Now, call: &mut Call) -> Result<(), NoAnswer> {
+        if call.ends.is_over(now.steady) {
             return Err(NoAnswer::Late);
         }
-        let mut breaker = self.breaker.clone();
-        let permit = breaker.admit(now, &self.rules.breaker);
-        let permit = permit.map_err(NoAnswer::Open)?;
-        match self.bucket.take(now, 1, &self.rules.rate) {
-            Ok(()) => {}
-            Err(rate::Refused::Until(at)) if !call.deadline.is_over(at) => {
-                call.stage = Stage::Waiting(at);
-                return Ok(None);
+        let (breaker, permit) = self.admit(now, now.steady)?;
+        let ahead = match call.stage {
+            Stage::Queued => 0,
+            // Calls that were dropped in the queue leave it when they lose their slots.
+            Stage::Waiting | Stage::Trying(..) | Stage::Over(_) => {
+                let others = self.bulkhead.calls(now.steady).saturating_sub(1);
+                self.queued = self.queued.min(others);
+                self.queued
             }
-            Err(_) => return Err(NoAnswer::Late),
+        };
+        let turn = self.bucket.turn(now.steady, ahead, &self.rules.rate);
+        if turn > now.steady {
+            if call.ends.is_over(turn.saturating_add(self.latency.0)) {
+                return Err(NoAnswer::Late);
+            }
+            call.until = turn;
+            self.enter(now, call, Stage::Queued);
+            return Ok(());
         }
-        self.breaker = breaker;
         let time = self.rules.attempt_time.max(Duration::from_micros(1));
-        let until = call.deadline.within(now, time);
-        call.stage = Stage::Trying(permit, until);
-        Ok(Some(Attempt {
-            until,
-            number: call.retries,
-        }))
+        call.until = call.ends.within(now.steady, time).at();
+        self.enter(now, call, Stage::Trying(permit, now.steady));
+        if matches!(call.stage, Stage::Trying(..)) {
+            self.bucket.spend(now.steady, &self.rules.rate);
+            self.breaker = breaker;
+        }
+        Ok(())
+    }
+
+    /// What the breaker would be after it has admitted a call at that time.
+    fn admit(&self, now: &Now, at: Instant) -> Result<(Breaker, Permit), NoAnswer> {
+        let mut breaker = self.breaker.clone();
+        match breaker.admit(at, &self.rules.breaker) {
+            Ok(permit) => Ok((breaker, permit)),
+            Err(Open { until }) => Err(NoAnswer::Open(Open {
+                until: now.to_reading(until),
+            })),
+        }
     }
 
     /// The attempt that is under way has failed, if there is one.
-    fn fail(&mut self, now: Instant, call: &mut Call, least: Duration) {
-        let Stage::Trying(permit, _) = mem::replace(&mut call.stage, Stage::Waiting(now)) else {
+    fn fail(&mut self, now: &Now, call: &mut Call, least: Duration) {
+        let Stage::Trying(permit, began) = &call.stage else {
             return;
         };
-        self.breaker
-            .handle_failure(now, permit, &self.rules.breaker);
-        match self.retry(now, call, least) {
+        let had = call.until.saturating_since(*began);
+        if now.steady >= call.until && self.latency.excuses(had, self.rules.attempt_time) {
+            // After one slow answer, a service that hangs must not be excused for good.
+            self.latency.note(Duration::ZERO);
+        } else {
+            self.breaker
+                .handle_failure(now.steady, permit.clone(), &self.rules.breaker);
+        }
+        let stage = match self.retry(now, call, least) {
             Ok(at) => {
                 call.retries += 1;
-                call.stage = Stage::Waiting(at);
+                call.until = at;
+                Stage::Waiting
             }
-            Err(why) => self.end(call, why),
-        }
+            Err(why) => Stage::Over(why),
+        };
+        self.enter(now, call, stage);
     }
 
     /// When the next attempt of a call begins, if there is one.
-    fn retry(&mut self, now: Instant, call: &Call, least: Duration) -> Result<Instant, NoAnswer> {
+    fn retry(&mut self, now: &Now, call: &Call, least: Duration) -> Result<Instant, NoAnswer> {
         if call.retries >= call.retries_max {
             return Err(NoAnswer::Failed);
         }
         let pause = self.retries.pause(call.retries, least, &self.rules.retry);
-        let at = now.saturating_add(pause);
-        if call.deadline.is_over(at) {
+        let at = now.steady.saturating_add(pause);
+        if call.ends.is_over(at) {
             return Err(NoAnswer::Late);
         }
         // To wait for what will be refused helps nobody.
-        let _ = self
-            .breaker
-            .clone()
-            .admit(at, &self.rules.breaker)
-            .map_err(NoAnswer::Open)?;
+        let _ = self.admit(now, at)?;
         let spent = self.retries.spend(&self.rules.retry);
         spent.map_err(|_| NoAnswer::Failed)?;
         Ok(at)
     }
 
-    fn end(&mut self, call: &mut Call, why: NoAnswer) {
-        call.stage = Stage::Over(why);
+    /// Moves a call to a stage that lasts until `call.until`, and renews or ends its lease.
+    fn enter(&mut self, now: &Now, call: &mut Call, mut stage: Stage) {
         self.bulkhead.leave(call.place.clone());
+        if !matches!(stage, Stage::Over(_)) {
+            match self.lease(now, call.ends, call.until) {
+                Ok(place) => call.place = place,
+                Err(why) => stage = Stage::Over(why),
+            }
+        }
+        self.queued += usize::from(matches!(stage, Stage::Queued));
+        call.timeout = now.to_reading(call.until);
+        match mem::replace(&mut call.stage, stage) {
+            Stage::Queued => self.queued = self.queued.saturating_sub(1),
+            // A permit that was reported is of no use any more, and this changes nothing.
+            Stage::Trying(permit, _) => {
+                self.breaker
+                    .release(now.steady, &permit, &self.rules.breaker);
+            }
+            Stage::Waiting | Stage::Over(_) => {}
+        }
+    }
+
+    /// A slot for a call that has to be polled at `until`.
+    fn lease(&mut self, now: &Now, ends: Deadline, until: Instant) -> Result<Place, NoAnswer> {
+        let place = self.bulkhead.enter(now.steady, ends.within(until, GRACE));
+        place.map_err(|Full { until }| {
+            let until = now.to_reading(until);
+            NoAnswer::Full(Full { until })
+        })
     }
 }

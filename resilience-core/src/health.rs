@@ -102,6 +102,9 @@ impl Check {
 /// Feed the watchdog of the processor while [`is_alive`](Self::is_alive), and not in a timer's interrupt, which goes on when
 /// everything else hangs. Before the reset, [`missing`](Self::missing) says whose fault it was.
 ///
+/// Take its time from a [`SteadyClock`](crate::SteadyClock), or one reading far ahead can hide a
+/// task that hangs until that time.
+///
 /// ```
 /// use resilience_core::health::Liveness;
 /// use resilience_core::{Duration, Instant};

@@ -49,22 +49,22 @@
 //! - [`Rate`] and [`Bucket`]: a token-bucket rate limiter.
 //! - [`Retries`]: exponential backoff with jitter and a retry budget.
 //! - [`health::Check`] and [`health::Liveness`]: readiness and liveness.
+//! - [`SteadyClock`]: the time for those that are used alone; it recovers from a wrong reading.
 //!
 //! # Features
 //!
 //! None is on by default.
 //!
-//! - `atomic`: the module `atomic`, with a breaker and a bucket that threads and interrupt handlers
-//!   can share.
+//! - `atomic`: the module `atomic`, with a breaker, a bucket and a steady clock that threads and
+//!   interrupt handlers can share.
 //! - `serde`: `Serialize` and `Deserialize`.
 //! - `defmt`: `defmt::Format`, for logging on microcontrollers.
 //!
 //! # Limits
 //!
-//! Retry only idempotent requests. Give every call a finite deadline, because a dropped call keeps
-//! its bulkhead slot until then. An attempt that its deadline cuts short counts as a failure of the
-//! service, so calls that queue behind a client's own rate limit can open its breaker. The README
-//! has the full list.
+//! Retry only idempotent requests. A bucket, a breaker, a bulkhead or a liveness check that is used
+//! alone recovers from a wrong clock only if its time comes from a [`SteadyClock`]. The README has
+//! the full list.
 
 /// The examples of the README run as doctests.
 #[cfg(doctest)]
@@ -79,6 +79,7 @@ mod deadline;
 pub mod health;
 pub mod rate;
 pub mod retry;
+pub mod steady;
 
 pub mod client;
 
@@ -94,3 +95,4 @@ pub use client::Client;
 pub use deadline::Deadline;
 pub use rate::{Bucket, Rate};
 pub use retry::Retries;
+pub use steady::SteadyClock;

@@ -29,6 +29,9 @@ const FINE: u64 = 1 << FINE_BITS;
 
 /// How many pass, in the long run and at once.
 ///
+/// A full bucket grants its burst on top of what it gains meanwhile. For a limit that must hold in
+/// every window of time, use [`Rate::within`].
+///
 /// ```
 /// use resilience_core::{Duration, Rate};
 ///
@@ -68,6 +71,26 @@ impl Rate {
         Self::new(SECOND.div_ceil(count) as u64, burst as u64)
     }
 
+    /// At most `count` in any `window`, the burst included. `count` is at least 1, and `burst` from
+    /// 1 to `count`. The larger the burst, the less is left for the long run.
+    ///
+    /// ```
+    /// use resilience_core::{Duration, Rate};
+    ///
+    /// // A radio may send for 36 s in any hour, and a token is a millisecond on the air. One second
+    /// // is kept back for a frame that began just before the hour.
+    /// const AIRTIME: Rate = Rate::within(Duration::from_secs(3_600), 35_000, 2_000);
+    /// ```
+    #[must_use]
+    pub const fn within(window: Duration, count: u32, burst: u32) -> Self {
+        let burst = if burst < count { burst } else { count };
+        let burst = if burst > 1 { burst } else { 1 };
+        // One token more than the rest of the count must take longer than the window.
+        let too_many = count.saturating_sub(burst) as u64 + 1;
+        let interval = window.as_micros().saturating_mul(FINE) / too_many;
+        Self::new(interval.saturating_add(1), burst as u64)
+    }
+
     const fn new(interval: u64, mut burst: u64) -> Self {
         // An empty bucket that takes longer to fill than time lasts is as good as a smaller one.
         while interval.checked_mul(burst).is_none() {
@@ -94,8 +117,11 @@ impl From<Rate> for (u64, u64) {
     }
 }
 
-/// A token bucket: what is left of a [`Rate`]. Each call may pass another rate, but tokens that
-/// were taken earlier are still refilled at the old one.
+/// A token bucket: what is left of a [`Rate`]. When the rate changes, call
+/// [`change_rate`](Self::change_rate), or the tokens that were taken are refilled at the old one.
+///
+/// Take its time from a [`SteadyClock`](crate::SteadyClock), or one reading far ahead can keep it
+/// empty until that time.
 ///
 /// ```
 /// use resilience_core::rate::{Bucket, Rate, Refused};
@@ -170,6 +196,54 @@ impl Bucket {
         self.0 = book(self.0, now, latest, count, rate)?;
         Ok(usable(self.0, rate).max(now))
     }
+
+    /// From `now` on, the tokens that are missing are refilled at the `new` rate. If more are
+    /// missing than its burst, the bucket is empty. Reserved tokens stay reserved.
+    ///
+    /// ```
+    /// use resilience_core::{Bucket, Duration, Instant, Rate};
+    ///
+    /// const FREE: Rate = Rate::every(Duration::from_secs(60), 60);
+    /// const PAID: Rate = Rate::per_second(100, 100);
+    /// let (mut bucket, now) = (Bucket::new(), Instant::ZERO);
+    /// bucket.take(now, 60, &FREE)?;
+    /// bucket.change_rate(now, &FREE, &PAID);
+    /// bucket.take(now, 40, &PAID)?;
+    /// # Ok::<(), resilience_core::rate::Refused>(())
+    /// ```
+    pub fn change_rate(&mut self, now: Instant, old: &Rate, new: &Rate) {
+        self.0 = convert(self.0, now, old, new);
+    }
+
+    /// When there is a token for a caller that lets `ahead` others take theirs first.
+    pub(crate) fn turn(&self, now: Instant, ahead: usize, rate: &Rate) -> Instant {
+        let mut bucket = self.clone();
+        // A multiplication that saturates takes a small processor more room.
+        for _ in 0..ahead.saturating_add(1) {
+            bucket.spend(now, rate);
+        }
+        usable(bucket.0, rate)
+    }
+
+    /// Takes one token for a caller whose [`turn`](Self::turn) has come.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    pub(crate) fn spend(&mut self, now: Instant, rate: &Rate) {
+        self.0 = self.0.max(fine(now)).saturating_add(rate.interval);
+    }
+}
+
+/// When the bucket is full again after a change of its rate.
+pub(crate) fn convert(full_at: u64, now: Instant, old: &Rate, new: &Rate) -> u64 {
+    if old == new {
+        return full_at;
+    }
+    let missing = match old.interval {
+        0 => 0,
+        interval => full_at.saturating_sub(fine(now)).div_ceil(interval),
+    };
+    let reserved = missing.saturating_sub(old.burst);
+    let missing = missing.min(new.burst.saturating_add(reserved));
+    fine(now).saturating_add(missing.saturating_mul(new.interval))
 }
 
 /// A bucket that is full since the beginning of time.

@@ -10,10 +10,12 @@ mod example;
 mod golden;
 mod health;
 mod laws;
+mod load;
 mod rate;
 mod retry;
 #[cfg(feature = "serde")]
 mod rules;
+mod steady;
 mod storm;
 
 use resilience_core::{Duration, Instant};

@@ -40,7 +40,7 @@ fn zero_results_count_as_one() {
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-struct Task(usize);
+pub(crate) struct Task(pub(crate) usize);
 
 impl TimerKey for Task {
     const COUNT: usize = 3;

@@ -10,7 +10,7 @@ use clocks::atomic::{Storage, Word64, Words32};
 use loom::sync::Arc;
 use loom::sync::atomic::{AtomicU64, Ordering};
 use loom::thread;
-use resilience_core::atomic::{AtomicBreaker, AtomicBucket};
+use resilience_core::atomic::{AtomicBreaker, AtomicBucket, AtomicSteadyClock};
 use resilience_core::breaker::Rules;
 use resilience_core::{Duration, Instant, Rate};
 
@@ -141,6 +141,71 @@ fn what_a_late_thread_reports_changes_no_later_period() {
         breaker.handle_success(ms(21), probe, &RULES);
         late.join().expect("reports");
         assert!(!breaker.is_open(ms(21), &RULES), "it is closed for good");
+    }
+    explore(model::<Word64>);
+    explore(model::<Words32>);
+}
+
+const DAY: u64 = 86_400_000;
+
+/// Applied twice, a correction would move steady time ahead by another day.
+#[test]
+fn threads_that_see_the_same_correction_apply_it_once() {
+    fn model<S: Shared>() {
+        let clock = Arc::new(AtomicSteadyClock::<S>::new());
+        clock.observe(ms(DAY));
+        clock.observe(ms(1));
+        let there = thread::spawn({
+            let clock = clock.clone();
+            move || clock.observe(ms(2))
+        });
+        let times = [clock.observe(ms(3)), there.join().expect("observes")];
+        assert!(times.iter().all(|it| (ms(DAY)..=ms(DAY + 1)).contains(it)));
+        let later = clock.observe(ms(103));
+        assert!(
+            (ms(DAY + 100)..=ms(DAY + 101)).contains(&later),
+            "{later:?}"
+        );
+    }
+    explore(model::<Word64>);
+    explore(model::<Words32>);
+}
+
+/// One thread passes in a wrong reading while another one goes on with right ones.
+#[test]
+fn steady_time_runs_again_wherever_the_wrong_reading_falls() {
+    for wrong in [ms(DAY), Instant::MAX] {
+        explore(move || {
+            let clock = Arc::new(AtomicSteadyClock::<Word64>::new());
+            let there = thread::spawn({
+                let clock = clock.clone();
+                move || clock.observe(wrong)
+            });
+            let here = [1, 2].map(|reading| clock.observe(ms(reading)));
+            let there = there.join().expect("observes");
+            let later = [3, 4, 104].map(|reading| clock.observe(ms(reading)));
+            assert!([&here[..], &later].concat().is_sorted() && there <= later[0]);
+            assert_eq!(
+                later[2].saturating_since(later[1]),
+                Duration::from_millis(100)
+            );
+        });
+    }
+}
+
+#[test]
+fn token_that_is_taken_during_a_change_of_rate_is_not_lost() {
+    fn model<S: Shared>() {
+        const WIDER: Rate = Rate::every(Duration::from_micros(INTERVAL), 3);
+        let bucket = Arc::new(AtomicBucket::<S>::new());
+        bucket.take(ms(0), 1, &RATE).expect("it is full");
+        let there = thread::spawn({
+            let bucket = bucket.clone();
+            move || bucket.take(ms(0), 1, &RATE)
+        });
+        assert_eq!(bucket.change_rate(ms(0), &RATE, &WIDER), Ok(()));
+        assert_eq!(there.join().expect("takes"), Ok(()));
+        assert!(bucket.take(ms(0), 2, &WIDER).is_err());
     }
     explore(model::<Word64>);
     explore(model::<Words32>);

@@ -165,3 +165,60 @@ fn ends_of_all_values_are_safe() {
     assert_eq!(bucket.take(Instant::MAX, 1, &RATE), Err(Refused::Never));
     assert_eq!(size_of::<Bucket>(), 8);
 }
+
+#[test]
+fn changed_rate_refills_the_missing_tokens_at_the_new_pace() {
+    let (slow, fast) = (Rate::every(ms(60_000), 60), Rate::every(ms(10), 100));
+    let until = |millis| Err(Refused::Until(at(millis)));
+    // After a minute 59 are missing.
+    let mut bucket = Bucket::new();
+    bucket.take(at(0), 60, &slow).unwrap();
+    bucket.change_rate(at(60_000), &slow, &fast);
+    assert_eq!(bucket.take(at(60_000), 41, &fast), Ok(()));
+    assert_eq!(bucket.take(at(60_000), 1, &fast), until(60_010));
+    let before = bucket.clone();
+    bucket.change_rate(at(60_005), &fast, &fast);
+    assert_eq!(bucket, before);
+    // A smaller bucket is empty, and owes only what was reserved.
+    bucket.reserve(at(60_000), Instant::MAX, 2, &fast).unwrap();
+    bucket.change_rate(at(60_000), &fast, &slow);
+    assert_eq!(bucket.take(at(60_000), 1, &slow), until(240_000));
+    bucket.change_rate(at(60_000), &Rate::UNLIMITED, &slow);
+    assert_eq!(bucket.take(at(60_000), 60, &slow), Ok(()));
+}
+
+#[cfg(feature = "atomic")]
+#[test]
+fn shared_bucket_changes_its_rate_too() {
+    let (slow, fast) = (Rate::every(ms(60_000), 60), Rate::every(ms(10), 100));
+    let bucket = <resilience_core::atomic::AtomicBucket>::new();
+    bucket.take(at(0), 60, &slow).unwrap();
+    bucket.change_rate(at(0), &slow, &fast).unwrap();
+    assert_eq!(bucket.take(at(0), 41, &fast), Err(Refused::Until(at(10))));
+}
+
+#[test]
+fn radio_of_the_documentation_keeps_to_one_percent_in_its_first_hour() {
+    const AIRTIME: Rate = Rate::within(Duration::from_secs(3_600), 35_000, 2_000);
+    let mut bucket = Bucket::new();
+    let tenths = (0..=36_000).map(|tenth| at(tenth * 100));
+    let frames = tenths.filter(|now| bucket.take(*now, 100, &AIRTIME).is_ok());
+    assert_eq!(frames.count(), 350);
+}
+
+proptest! {
+    /// A caller that takes each token as early as it can gets the count, and not one more.
+    #[test]
+    fn burst_counts_towards_the_limit_of_a_window(
+        window in 1_000..100_000u64, count in 0..20u32, burst in 0..25u32,
+    ) {
+        let rate = Rate::within(ms(window), count, burst);
+        let mut bucket = Bucket::new();
+        let take = |_| bucket.reserve(at(0), Instant::MAX, 1, &rate).unwrap();
+        let times: Vec<_> = (0..60).map(take).collect();
+        let count = count.max(1) as usize;
+        prop_assert!(times[count - 1] <= at(window));
+        prop_assert!(times.windows(count + 1).all(|it| it[count].saturating_since(it[0]) >= ms(window)));
+        prop_assert!(times[count] > at(window));
+    }
+}

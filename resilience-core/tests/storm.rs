@@ -50,6 +50,8 @@ enum Fact {
         now: Instant,
         deadline: Deadline,
         is_retry: bool,
+        /// Its deadline leaves it less than the time of an attempt, so it may not count as a failure.
+        is_short: bool,
     },
     Answered,
     Ended {
@@ -104,6 +106,8 @@ impl Peer {
                 now,
                 deadline,
                 is_retry,
+                is_short: !deadline.is_over(now)
+                    && deadline < Deadline::after(now, RULES.attempt_time),
             };
             loop {
                 match client.poll_attempt(now, &mut errand.call) {
@@ -236,6 +240,8 @@ struct Record {
     tried: VecDeque<Instant>,
     /// Attempts since the last answer, but for those that were cancelled.
     unanswered: u64,
+    /// When the latest of those began.
+    unanswered_at: Option<Instant>,
     is_served: bool,
 }
 
@@ -243,7 +249,7 @@ struct Record {
 struct Laws(Vec<Record>);
 
 impl Record {
-    fn tried(&mut self, now: Instant, court: &mut Court) {
+    fn tried(&mut self, now: Instant, is_short: bool, court: &mut Court) {
         self.tried.push_back(now);
         if self.tried.len() > 40 {
             self.tried.pop_front();
@@ -256,16 +262,18 @@ impl Record {
         let is_within = (0..).zip(&self.tried).all(within);
         court.must("fast", is_within, || format!("{:?}", self.tried));
 
-        self.unanswered += 1;
         let failures = u64::from(RULES.breaker.failures) + CALLS as u64;
-        let mut latest = self.tried.iter().rev();
-        if let (Some(now), Some(before)) = (latest.next(), latest.next())
-            && self.unanswered > failures
+        if let Some(before) = self.unanswered_at
+            && self.unanswered >= failures
         {
             court.meet("attempts while nobody answers", 1);
-            let pause = now.saturating_since(*before);
+            let pause = now.saturating_since(before);
             let is_long = pause >= RULES.breaker.open_min;
             court.must("restless", is_long, || format!("{pause:?}"));
+        }
+        if !is_short {
+            self.unanswered += 1;
+            self.unanswered_at = Some(now);
         }
     }
 }
@@ -313,6 +321,7 @@ impl Judge<Peer> for Laws {
                 now,
                 deadline,
                 is_retry,
+                is_short,
             } => {
                 let is_over = deadline.is_over(*now);
                 court.must("late", !is_over, || format!("{now:?}, {deadline:?}"));
@@ -320,7 +329,7 @@ impl Judge<Peer> for Laws {
                 let (calls, retries) = (record.calls, record.retries);
                 let is_in_budget = retries <= 10 + calls / 10;
                 court.must("eager", is_in_budget, || format!("{retries} of {calls}"));
-                record.tried(*now, court);
+                record.tried(*now, *is_short, court);
             }
             Fact::Answered => {
                 record.unanswered = 0;
@@ -397,7 +406,7 @@ fn search(moments: u8, fault: Fault) -> Result<String, String> {
 #[test]
 fn laws_hold_in_every_state_of_a_small_world() {
     let report = search(4, Fault::None).unwrap();
-    assert!(report.contains("all 136124 states"), "{report}");
+    assert!(report.contains("all 173090 states"), "{report}");
     for law in <Laws as Judge<Peer>>::laws() {
         let found = search(5, law.seeded).expect_err(law.name);
         assert!(found.contains(law.name), "{found}");

@@ -282,6 +282,7 @@ assert_all! { [Format]
     resilience_core::Client<8>,
     resilience_core::atomic::AtomicBreaker<Native>,
     resilience_core::atomic::AtomicBucket<Native>,
+    resilience_core::atomic::AtomicSteadyClock<Native>,
     resilience_core::health::Liveness<Timer, 1>,
     coordination_core::commit::Coordinator<8>,
     coordination_core::commit::Participant<8>,

@@ -24,6 +24,13 @@ pub(super) const PIECES: &[Piece] = &[
     .rest(),
     piece(
         "resilience-core",
+        "Bucket",
+        &["change_rate", "Rate::within"],
+    )
+    .noted(", changing rates and windows"),
+    piece("resilience-core", "SteadyClock", &["new", "observe"]),
+    piece(
+        "resilience-core",
         "Retries",
         &["new", "handle_call", "spend", "pause"],
     ),
@@ -71,7 +78,17 @@ pub(super) const PIECES: &[Piece] = &[
             "client::Call::poll_timeout",
         ],
     ),
+    piece("resilience-core", "Client<4>", &["cancel"]).rest(),
+    piece(
+        "resilience-core",
+        "atomic::AtomicSteadyClock",
+        &["new", "observe"],
+    )
+    .with(CRITICAL_SECTION),
     piece("resilience-core", "atomic::AtomicBucket", &["new", "take"]).with(CRITICAL_SECTION),
+    piece("resilience-core", "atomic::AtomicBucket", &["change_rate"])
+        .with(CRITICAL_SECTION)
+        .rest(),
     piece(
         "resilience-core",
         "atomic::AtomicBreaker",

@@ -1,0 +1,36 @@
+//! Conversion between the steady time of a client and the clock of its caller.
+
+use clocks::Instant;
+
+use crate::SteadyClock;
+
+/// The present on both scales, which converts the times that lie ahead.
+pub(super) struct Now {
+    pub(super) steady: Instant,
+    pub(super) reading: Instant,
+}
+
+impl Now {
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    pub(super) fn observe(clock: &mut SteadyClock, reading: Instant) -> Self {
+        let steady = clock.observe(reading);
+        // A caller whose clock is far behind has made its deadline from that clock.
+        let reading = match clock.latest.poll_timeout() {
+            Some(_) => reading,
+            None => clock.latest.now(),
+        };
+        Self { steady, reading }
+    }
+
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    pub(super) fn to_steady(&self, at: Instant) -> Instant {
+        self.steady
+            .saturating_add(at.saturating_since(self.reading))
+    }
+
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    pub(super) fn to_reading(&self, at: Instant) -> Instant {
+        self.reading
+            .saturating_add(at.saturating_since(self.steady))
+    }
+}
