@@ -107,7 +107,6 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
         if let Some(place) = self.add(name, note) {
             self.learn(now, place, standing, note);
-            self.begin(now);
         }
     }
 
@@ -138,8 +137,12 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         member.tell = tell;
         member.standing = standing;
         self.has_events |= member.has_news || member.is_told != standing.is_here();
+        let since = member.since;
+        // Probing has stopped if all others had left.
+        if standing.is_here() {
+            self.begin(now);
+        }
         if is_suspected {
-            let since = member.since;
             let wait = self.wait(standing.suspects(), self.table.present);
             let end = since.saturating_add(wait);
             self.verdict = self.verdict.min(self.last_words(end));
@@ -176,12 +179,17 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             Kind::Passed if other == from => self.note_help(number),
             Kind::Passed => self.note_answer(other, number),
             Kind::Pull => self.owe(Kind::Table, from, number, other),
-            Kind::Table => match last {
-                Some(last) => {
+            // A duplicate must not cause another pull, or the frames would multiply with each part.
+            Kind::Table => match (self.looked, last) {
+                (Looked::Until(known) | Looked::Ended(known), Some(last)) if last <= known => {}
+                (_, Some(last)) => {
                     self.looked = Looked::Until(last);
                     self.look_through(from);
                 }
-                None => self.looked = Looked::All,
+                (Looked::Until(known) | Looked::Ended(known), None) => {
+                    self.looked = Looked::Ended(known);
+                }
+                (Looked::Nothing | Looked::All, None) => self.looked = Looked::All,
             },
             Kind::Pong | Kind::Ask => {}
         }

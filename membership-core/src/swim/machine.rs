@@ -50,7 +50,15 @@ pub(super) struct Errand<I> {
 pub(super) enum Looked<I> {
     Nothing,
     Until(I),
+    /// A table has ended with this member. A longer one may still go on.
+    Ended(I),
     All,
+}
+
+impl<I> Looked<I> {
+    pub(super) const fn is_done(&self) -> bool {
+        matches!(self, Self::Ended(_) | Self::All)
+    }
 }
 
 /// The sign of life that is waited for.

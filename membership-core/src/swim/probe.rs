@@ -88,7 +88,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         self.turns = self.turns.saturating_add(1);
         let is_due = self.turns > TABLE_TURNS + self.table.members.len() / 8;
         // If a part was lost, it goes on with somebody else.
-        if target.is_none() || is_due || self.looked != Looked::All {
+        if target.is_none() || is_due || !self.looked.is_done() {
             self.look_for_others(target.is_none());
         }
     }
@@ -120,7 +120,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             // Nobody who could be accused too early.
             self.slowness = 0;
         }
-        if self.looked == Looked::All {
+        if self.looked.is_done() {
             self.looked = Looked::Nothing;
             self.turns = 0;
             self.wants_gone = !self.wants_gone;
@@ -146,7 +146,9 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     pub(super) fn look_through(&mut self, name: I) {
         match self.looked {
             Looked::Until(last) => self.owe(Kind::Pull, name, 1, last),
-            Looked::Nothing | Looked::All => self.owe(Kind::Pull, name, 0, self.me),
+            Looked::Nothing | Looked::Ended(_) | Looked::All => {
+                self.owe(Kind::Pull, name, 0, self.me)
+            }
         }
     }
 

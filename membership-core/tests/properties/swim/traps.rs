@@ -196,6 +196,18 @@ fn member_that_left_and_is_no_seed_node_is_not_looked_for() {
 }
 
 #[test]
+fn probing_resumes_when_a_member_returns_after_all_have_left() {
+    let mut world = group::<8>(2, 0, 1);
+    settle(&mut world, 20);
+    leave(&mut world, 1);
+    world.start(1, Member::new(world.now, 1, 2));
+    join(&mut world, 1, 0);
+    settle(&mut world, 20);
+    world.crash(1);
+    settle(&mut world, 20);
+}
+
+#[test]
 fn newcomer_replaces_a_seed_node_last() {
     let members = (0..4).map(|me| Member::<2>::new(Instant::ZERO, me, 1));
     let mut world = World::new(members.collect(), weather(0), 1);

@@ -160,3 +160,19 @@ fn table_without_room_for_a_record_names_the_next_member() {
     let ping = bytes("10 0102 0000 0002 00000008 00000000 0002 a2");
     assert_eq!(sent(&mut receiver, HEAD_BYTES), [(1, pull), (3, ping)]);
 }
+
+#[test]
+fn duplicated_part_of_a_table_causes_no_further_pull() {
+    let mut member = member();
+    let first = "15 0102 0000 0002 00000008 00000008 0001 a2  0004 00000008 a4";
+    let second = "15 0102 0001 0002 00000008 00000008 0004 a2  0005 00000008 a5";
+    let third = "15 0102 0001 0002 00000008 00000008 0005 a2  0006 00000008 a6";
+    let end = "15 0102 0001 0002 00000008 00000008 0006 a2";
+    // After the end of one table, the next part of a longer one still counts.
+    let frames = [first, first, second, first, end, third, end, second];
+    let pulls = frames.map(|frame| {
+        receive(&mut member, frame);
+        sent(&mut member, HEAD_BYTES).len()
+    });
+    assert_eq!(pulls, [1, 0, 1, 0, 0, 1, 0, 0]);
+}
