@@ -25,7 +25,7 @@
 //!
 //! # Bounds
 //!
-//! 8 bytes for each call that can be under way, and 184 for the rest, most of them rules. A function
+//! 8 bytes for each call that can be under way, and 192 for the rest, most of them rules. A function
 //! takes time in proportion to `CALLS` at most. A call that is dropped keeps its slot until its
 //! deadline, but for no more than 10 seconds after its [`Call::poll_timeout`], and its permit until
 //! the breaker takes it for a failure. [`Client::cancel`] frees both at once.
@@ -40,7 +40,7 @@ use core::{fmt, mem};
 
 use clocks::{Duration, Instant};
 
-use self::latency::Latency;
+use self::latency::{Latency, Wait};
 use self::now::Now;
 use crate::breaker::{self, Breaker, Open, Permit};
 use crate::bulkhead::{Bulkhead, Full, Place};
@@ -157,7 +157,7 @@ enum Stage {
     /// The same, and the call counts among those that wait for the rate.
     Queued,
     /// An attempt has been under way since then.
-    Trying(Permit, Instant),
+    Trying(Permit, Instant, Wait),
     Over(NoAnswer),
 }
 
@@ -223,7 +223,7 @@ impl<const CALLS: usize> Client<CALLS> {
         Self {
             rules,
             clock: SteadyClock::new(),
-            latency: Latency(Duration::ZERO),
+            latency: Latency::UNKNOWN,
             queued: 0,
             bulkhead: Bulkhead::new(),
             breaker: Breaker::new(),
@@ -289,9 +289,9 @@ impl<const CALLS: usize> Client<CALLS> {
     /// The service has answered, if only to say no: it works.
     pub fn handle_success(&mut self, now: Instant, mut call: Call) {
         let now = &Now::observe(&mut self.clock, now);
-        if let Stage::Trying(permit, began) = &call.stage {
+        if let Stage::Trying(permit, began, _) = &call.stage {
             let took = now.steady.min(call.until).saturating_since(*began);
-            self.latency.note(took);
+            self.latency.note_answer(took);
             self.breaker
                 .handle_success(now.steady, permit.clone(), &self.rules.breaker);
         }
@@ -366,18 +366,18 @@ impl<const CALLS: usize> Client<CALLS> {
             return Err(NoAnswer::Late);
         }
         let (breaker, permit) = self.admit(now, now.steady)?;
-        let ahead = match call.stage {
-            Stage::Queued => 0,
+        let (wait, ahead) = match call.stage {
+            Stage::Queued => (Wait::Queued, 0),
             // Calls that were dropped in the queue leave it when they lose their slots.
             Stage::Waiting | Stage::Trying(..) | Stage::Over(_) => {
                 let others = self.bulkhead.calls(now.steady).saturating_sub(1);
                 self.queued = self.queued.min(others);
-                self.queued
+                (Wait::None, self.queued)
             }
         };
         let turn = self.bucket.turn(now.steady, ahead, &self.rules.rate);
         if turn > now.steady {
-            if call.ends.is_over(turn.saturating_add(self.latency.0)) {
+            if call.ends.is_over(turn.saturating_add(self.latency.reserve)) {
                 return Err(NoAnswer::Late);
             }
             call.until = turn;
@@ -386,7 +386,7 @@ impl<const CALLS: usize> Client<CALLS> {
         }
         let time = self.rules.attempt_time.max(Duration::from_micros(1));
         call.until = call.ends.within(now.steady, time).at();
-        self.enter(now, call, Stage::Trying(permit, now.steady));
+        self.enter(now, call, Stage::Trying(permit, now.steady, wait));
         if matches!(call.stage, Stage::Trying(..)) {
             self.bucket.spend(now.steady, &self.rules.rate);
             self.breaker = breaker;
@@ -407,14 +407,13 @@ impl<const CALLS: usize> Client<CALLS> {
 
     /// The attempt that is under way has failed, if there is one.
     fn fail(&mut self, now: &Now, call: &mut Call, least: Duration) {
-        let Stage::Trying(permit, began) = &call.stage else {
+        let Stage::Trying(permit, began, wait) = &call.stage else {
             return;
         };
         let had = call.until.saturating_since(*began);
-        if now.steady >= call.until && self.latency.excuses(had, self.rules.attempt_time) {
-            // After one slow answer, a service that hangs must not be excused for good.
-            self.latency.note(Duration::ZERO);
-        } else {
+        let time = self.rules.attempt_time;
+        let is_cut_short = now.steady >= call.until && had < time;
+        if !(is_cut_short && self.latency.note_cut(had, time, *wait)) {
             self.breaker
                 .handle_failure(now.steady, permit.clone(), &self.rules.breaker);
         }
@@ -460,7 +459,7 @@ impl<const CALLS: usize> Client<CALLS> {
         match mem::replace(&mut call.stage, stage) {
             Stage::Queued => self.queued = self.queued.saturating_sub(1),
             // A permit that was reported is of no use any more, and this changes nothing.
-            Stage::Trying(permit, _) => {
+            Stage::Trying(permit, ..) => {
                 self.breaker
                     .release(now.steady, &permit, &self.rules.breaker);
             }

@@ -213,6 +213,6 @@ fn the_budget_is_that_of_all_calls() {
 
 #[test]
 fn it_takes_as_much_as_its_page_says() {
-    assert!(size_of::<Client<0>>() <= 184, "{}", size_of::<Client<0>>());
+    assert!(size_of::<Client<0>>() <= 192, "{}", size_of::<Client<0>>());
     assert_eq!(size_of::<Client<9>>() - size_of::<Client<8>>(), 8);
 }

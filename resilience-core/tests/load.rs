@@ -50,6 +50,21 @@ fn own_rate_limit_does_not_open_the_breaker_of_a_healthy_service() {
     }
 }
 
+/// The queue leaves each attempt 70 ms, which was enough for the only answer so far.
+#[test]
+fn queue_shortens_when_it_leaves_too_little_time_for_an_answer() {
+    let mut client = Client::<1>::new(LIMITED, 1);
+    ask(&mut client, 0, 100, Some(40));
+    let mut call = client.call_once(at(40), Deadline::new(at(170))).unwrap();
+    assert_eq!(client.poll_attempt(at(40), &mut call), Ok(None));
+    client.poll_attempt(at(100), &mut call).unwrap().unwrap();
+    assert!(client.poll_attempt(at(170), &mut call).is_err());
+    for (deadline, polled) in [(340, Err(NoAnswer::Late)), (341, Ok(None))] {
+        let mut call = client.call(at(170), Deadline::new(at(deadline))).unwrap();
+        assert_eq!(client.poll_attempt(at(170), &mut call), polled);
+    }
+}
+
 #[test]
 fn attempt_that_had_too_little_time_is_no_failure_of_the_service() {
     let slow = Duration::MAX;
