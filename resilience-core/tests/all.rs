@@ -11,6 +11,7 @@ mod golden;
 mod health;
 mod laws;
 mod load;
+mod parts;
 mod rate;
 mod retry;
 #[cfg(feature = "serde")]

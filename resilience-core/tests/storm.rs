@@ -1,5 +1,7 @@
 //! Clients of a server that gets sick, crashes and is cut off, in storms of the proof kit.
 
+mod invariants;
+
 use std::collections::VecDeque;
 
 use proof_kit::law::{ENDS, laws};
@@ -9,6 +11,7 @@ use resilience_core::client::{Attempt, Call, Client, NoAnswer, Rules};
 use resilience_core::{Deadline, Rate};
 use serde::{Deserialize, Serialize};
 
+use self::invariants::Laws;
 use crate::client::RULES as PATIENT;
 use crate::ms;
 
@@ -32,14 +35,44 @@ enum Say {
 
 #[derive(Serialize, Deserialize, Clone, Debug)]
 enum Want {
-    Call,
+    /// A call of this caller.
+    Call(usize),
+    CallWithoutDeadline,
     /// The user has left: nobody will report.
+    Drop,
     Cancel,
     GetSick,
     GetWell,
 }
 
-/// All times are those of the own clock.
+/// The time that a clock has shown to pass, for the checkers. Steps back do not count, nor do steps
+/// that are longer than a limit.
+#[derive(Clone)]
+pub(crate) struct Elapsed {
+    reading: Instant,
+    sum: Instant,
+    step_max: Duration,
+}
+
+impl Elapsed {
+    pub(crate) fn new(reading: Instant, step_max: Duration) -> Self {
+        Self {
+            reading,
+            sum: reading,
+            step_max,
+        }
+    }
+
+    pub(crate) fn pass(&mut self, reading: Instant) -> Instant {
+        let step = reading.saturating_since(std::mem::replace(&mut self.reading, reading));
+        if step <= self.step_max {
+            self.sum = self.sum.saturating_add(step);
+        }
+        self.sum
+    }
+}
+
+/// All times are [`Elapsed`].
 #[derive(Clone, PartialEq, Debug)]
 enum Fact {
     Began {
@@ -53,16 +86,21 @@ enum Fact {
         /// Its deadline leaves it less than the time of an attempt, so it may not count as a failure.
         is_short: bool,
     },
-    Answered,
+    Answered(usize),
+    /// The breaker has refused a call.
+    Open,
     Ended {
         deadline: Deadline,
     },
+    Dropped,
     Cancelled,
 }
 
-/// A server, which is member 0, or a client of it.
+/// A server, which is member 0, or a client of it. The checker of a `STRICT` one does not count a
+/// jump of the clock as time that has passed.
 #[derive(Clone)]
-struct Peer {
+struct Peer<const STRICT: bool = false> {
+    elapsed: Elapsed,
     fault: &'static str,
     is_sick: bool,
     client: Client<CALLS>,
@@ -73,19 +111,22 @@ struct Peer {
 #[derive(Clone, Hash)]
 struct Errand {
     number: u64,
+    caller: usize,
     deadline: Deadline,
     call: Call,
     latest: Option<Attempt>,
 }
 
-impl Peer {
-    fn call(&mut self, now: Instant, out: &mut Out<Fact>) {
-        let deadline = Deadline::after(now, ms(100));
-        match self.client.call(now, deadline) {
+impl<const STRICT: bool> Peer<STRICT> {
+    fn call(&mut self, reading: Instant, (caller, time): (usize, Duration), out: &mut Out<Fact>) {
+        let now = self.elapsed.pass(reading);
+        let deadline = Deadline::after(now, time);
+        match self.client.call(reading, Deadline::after(reading, time)) {
             Ok(call) => {
                 self.next += 1;
                 self.calls.push_back(Errand {
                     number: self.next,
+                    caller,
                     deadline,
                     call,
                     latest: None,
@@ -93,12 +134,13 @@ impl Peer {
                 out.tell(Fact::Began { now, deadline });
             }
             Err(_) if self.fault == "crowded" => out.tell(Fact::Began { now, deadline }),
-            Err(_) => {}
+            Err(why) => assert!(matches!(why, NoAnswer::Full(_)), "{why}"),
         }
     }
 
     /// Does all that there is to do.
-    fn work(&mut self, now: Instant, out: &mut Out<Fact>) {
+    fn work(&mut self, reading: Instant, out: &mut Out<Fact>) {
+        let now = self.elapsed.pass(reading);
         let (client, fault) = (&mut self.client, self.fault);
         self.calls.retain_mut(|errand| {
             let deadline = errand.deadline;
@@ -110,7 +152,7 @@ impl Peer {
                     && deadline < Deadline::after(now, RULES.attempt_time),
             };
             loop {
-                match client.poll_attempt(now, &mut errand.call) {
+                match client.poll_attempt(reading, &mut errand.call) {
                     Ok(None) => return true,
                     Ok(Some(attempt)) => {
                         errand.latest = Some(attempt);
@@ -125,6 +167,9 @@ impl Peer {
                             NoAnswer::Open(_) => ["eager", "restless"].contains(&fault),
                             NoAnswer::Full(_) => false,
                         };
+                        if matches!(why, NoAnswer::Open(_)) {
+                            out.tell(Fact::Open);
+                        }
                         if goes_on {
                             out.tell(tried(fault == "eager"));
                         }
@@ -141,22 +186,50 @@ impl Peer {
     }
 }
 
-impl Process for Peer {
-    type Plan = ();
+impl<const STRICT: bool> Process for Peer<STRICT> {
+    type Plan = Duration; // the interval of the rate
     type Wish = Want;
     type Fact = Fact;
     const FAULTS: &'static [&'static str] = &[WEDGED];
 
-    fn plan(chance: &mut Random) -> (usize, ()) {
-        (2 + chance.index(3), ())
+    fn plan(chance: &mut Random) -> (usize, Duration) {
+        (2 + chance.index(3), INTERVAL)
     }
 
-    fn start(seat: Seat<'_, ()>) -> Self {
+    /// Under overload, calls wait for the rate until their deadlines are near.
+    fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, Duration) {
+        match hazard {
+            Hazard::Overload => (2, ms(chance.between(40, 55))),
+            _ => Self::plan(chance),
+        }
+    }
+
+    fn response(hazard: Hazard) -> Option<Response> {
+        Some(match hazard {
+            Hazard::ClockJump if STRICT => Response::CallersDuty(
+                "Allow for one more burst and one early probe after each jump, which looks like a pause.",
+            ),
+            _ => Response::Survives,
+        })
+    }
+
+    /// A client has no id and reads no packets, and the server is only a model.
+    fn is_exposed(_: &Duration, hazard: Hazard, node: usize) -> bool {
+        node > 0 && !matches!(hazard, Hazard::DuplicateId | Hazard::ForeignCluster)
+    }
+
+    fn start(seat: Seat<'_, Duration>) -> Self {
         let mut rules = RULES;
+        rules.rate = Rate::every(*seat.plan, BURST as u32);
+        if seat.fault == "blames" {
+            rules.attempt_time = ms(1);
+        }
         if seat.fault == WEDGED {
             rules.breaker.probe_time = Duration::MAX;
         }
+        let step_max = if STRICT { ms(3_600_000) } else { Duration::MAX };
         Peer {
+            elapsed: Elapsed::new(seat.now, step_max),
             fault: seat.fault,
             is_sick: false,
             client: Client::new(rules, seat.seed),
@@ -175,7 +248,7 @@ impl Process for Peer {
                 Some(Say::Answer(number)) => {
                     if let Some(errand) = self.find(number).and_then(|at| self.calls.remove(at)) {
                         self.client.handle_success(now, errand.call);
-                        out.tell(Fact::Answered);
+                        out.tell(Fact::Answered(errand.caller));
                         out.tell(Fact::Ended {
                             deadline: errand.deadline,
                         });
@@ -197,10 +270,16 @@ impl Process for Peer {
                 }
                 None => {}
             },
-            Input::Wish(Want::Call) => self.call(now, out),
-            Input::Wish(Want::Cancel) => {
-                if self.calls.pop_front().is_some() {
-                    out.tell(Fact::Cancelled);
+            Input::Wish(Want::Call(caller)) => self.call(now, (*caller, ms(100)), out),
+            Input::Wish(Want::CallWithoutDeadline) => self.call(now, (0, Duration::MAX), out),
+            Input::Wish(want @ (Want::Drop | Want::Cancel)) => {
+                if let Some(Errand { call, deadline, .. }) = self.calls.pop_front() {
+                    if matches!(want, Want::Cancel) {
+                        self.client.cancel(now, call);
+                        out.tell(Fact::Cancelled);
+                    }
+                    out.tell(Fact::Dropped);
+                    out.tell(Fact::Ended { deadline });
                 }
             }
             Input::Wish(Want::GetSick) => self.is_sick = true,
@@ -230,149 +309,6 @@ impl Process for Peer {
     }
 }
 
-/// What one client did since it started.
-#[derive(Clone, Default, Hash)]
-struct Record {
-    calls: u64,
-    retries: u64,
-    /// Deadlines of calls that have not ended.
-    open: Vec<Deadline>,
-    tried: VecDeque<Instant>,
-    /// Attempts since the last answer, but for those that were cancelled.
-    unanswered: u64,
-    /// When the latest of those began.
-    unanswered_at: Option<Instant>,
-    is_served: bool,
-}
-
-#[derive(Clone, Default, Hash)]
-struct Laws(Vec<Record>);
-
-impl Record {
-    fn tried(&mut self, now: Instant, is_short: bool, court: &mut Court) {
-        self.tried.push_back(now);
-        if self.tried.len() > 40 {
-            self.tried.pop_front();
-        }
-        let all = self.tried.len() as u64;
-        let within = |(before, from): (u64, &Instant)| {
-            let passed = now.saturating_since(*from).as_micros();
-            (all - before) * INTERVAL.as_micros() <= BURST * INTERVAL.as_micros() + passed
-        };
-        let is_within = (0..).zip(&self.tried).all(within);
-        court.must("fast", is_within, || format!("{:?}", self.tried));
-
-        let failures = u64::from(RULES.breaker.failures) + CALLS as u64;
-        if let Some(before) = self.unanswered_at
-            && self.unanswered >= failures
-        {
-            court.meet("attempts while nobody answers", 1);
-            let pause = now.saturating_since(before);
-            let is_long = pause >= RULES.breaker.open_min;
-            court.must("restless", is_long, || format!("{pause:?}"));
-        }
-        if !is_short {
-            self.unanswered += 1;
-            self.unanswered_at = Some(now);
-        }
-    }
-}
-
-impl Judge<Peer> for Laws {
-    fn laws() -> Vec<Law> {
-        [
-            ("late", "nothing is sent after the deadline"),
-            ("fast", "no more is sent than the rate allows"),
-            ("eager", "retries are a tenth of the calls, and ten more"),
-            ("restless", "while nobody answers, attempts are rare"),
-            (
-                "crowded",
-                "so many calls are under way at a time, and no more",
-            ),
-        ]
-        .map(|(name, says)| law(name, says, Fault::Own(name)))
-        .into()
-    }
-
-    fn cases() -> &'static [&'static str] {
-        &["attempts while nobody answers", "cancelled"]
-    }
-
-    fn look(&mut self, group: &Group<'_, Peer>, event: &Event<'_, Peer>, court: &mut Court) {
-        self.0.resize(group.len(), Record::default());
-        let (me, fact) = match event {
-            Event::Started(me) => {
-                self.0[*me] = Record::default();
-                return;
-            }
-            Event::Told(me, fact) => (*me, *fact),
-            _ => return,
-        };
-        let record = &mut self.0[me];
-        match fact {
-            Fact::Began { now, deadline } => {
-                record.calls += 1;
-                record.open.retain(|open| !open.is_over(*now));
-                record.open.push(*deadline);
-                let open = record.open.len();
-                court.must("crowded", open <= CALLS, || format!("{open} calls"));
-            }
-            Fact::Tried {
-                now,
-                deadline,
-                is_retry,
-                is_short,
-            } => {
-                let is_over = deadline.is_over(*now);
-                court.must("late", !is_over, || format!("{now:?}, {deadline:?}"));
-                record.retries += u64::from(*is_retry);
-                let (calls, retries) = (record.calls, record.retries);
-                let is_in_budget = retries <= 10 + calls / 10;
-                court.must("eager", is_in_budget, || format!("{retries} of {calls}"));
-                record.tried(*now, *is_short, court);
-            }
-            Fact::Answered => {
-                record.unanswered = 0;
-                record.is_served |= group.is_calm();
-            }
-            Fact::Ended { deadline } => {
-                let ended = record.open.iter().position(|open| open == deadline);
-                ended.map(|at| record.open.swap_remove(at));
-            }
-            Fact::Cancelled => {
-                court.meet("cancelled", 1);
-                record.unanswered = record.unanswered.saturating_sub(1);
-            }
-        }
-    }
-
-    fn wish(&self, group: &Group<'_, Peer>, chance: &mut Random) -> Option<(usize, Want)> {
-        let is_sick = group.member(0).is_some_and(|server| server.is_sick);
-        let client = 1 + chance.index(group.len() - 1);
-        if group.is_calm() {
-            return Some(match is_sick {
-                true => (0, Want::GetWell),
-                false => (client, Want::Call),
-            });
-        }
-        Some(match chance.below(20) {
-            0 if is_sick => (0, Want::GetWell),
-            0 => (0, Want::GetSick),
-            1..4 => (client, Want::Cancel),
-            _ => (client, Want::Call),
-        })
-    }
-
-    /// Whatever the storm has left behind, everybody is served again.
-    fn is_well(&self, _: &Group<'_, Peer>) -> bool {
-        self.0.iter().skip(1).all(|record| record.is_served)
-    }
-
-    fn print(&self, print: &mut Print<'_>) {
-        print.value(self);
-    }
-}
-
 #[test]
 fn laws_hold_in_storms() {
     let seeds = Seeds {
@@ -390,24 +326,23 @@ fn laws_hold_in_storms() {
 /// A server that gets sick, and a client that wants three calls: every order of packets that arrive, come twice or get lost.
 fn search(moments: u8, fault: Fault) -> Result<String, String> {
     let bounds = search::small::Bounds {
-        wishes: vec![
-            vec![Want::GetSick],
-            vec![Want::Call, Want::Call, Want::Call],
-        ],
+        wishes: vec![vec![Want::GetSick], vec![Want::Call(0); 3]],
         fault,
         ..search::small::Bounds::in_time(moments, 0)
     };
     run::<Peer, Laws>(
         &Word::Search { world: None },
-        &[("three-calls", (2, ()), bounds)],
+        &[("three-calls", (2, INTERVAL), bounds)],
     )
 }
 
 #[test]
 fn laws_hold_in_every_state_of_a_small_world() {
     let report = search(4, Fault::None).unwrap();
-    assert!(report.contains("all 173090 states"), "{report}");
-    for law in <Laws as Judge<Peer>>::laws() {
+    assert!(report.contains("all 173091 states"), "{report}");
+    // A small world has no overload.
+    let laws = <Laws as Judge<Peer>>::laws().into_iter();
+    for law in laws.filter(|law| law.name != "blames") {
         let found = search(5, law.seeded).expect_err(law.name);
         assert!(found.contains(law.name), "{found}");
     }
@@ -416,7 +351,7 @@ fn laws_hold_in_every_state_of_a_small_world() {
 #[test]
 fn each_law_notices_its_fault_alone() {
     for law in laws::<Peer, Laws>() {
-        let is_seeded = law.seeded != Fault::None;
+        let is_seeded = law.seeded != Fault::None && law.name != "blames";
         assert!(
             !is_seeded || noticed::<Peer, Laws>(&law, 300).is_some(),
             "{law:?}"
@@ -432,4 +367,32 @@ fn a_probe_that_is_never_given_up_is_noticed() {
     };
     let mut breaches = (1..=300).filter_map(|seed| storm::run::<Peer, Laws>(seed, options).breach);
     assert_eq!(breaches.next().map(|breach| breach.law), Some(ENDS.name));
+}
+
+/// Runs the schedule of restarts and every hazard, and compares the rows with the manual.
+pub(crate) fn check_hazards<P: Process, J: Judge<P>>(name: &str, seeds: u64) {
+    restarts::check::<P, J>(&Seeds::first(seeds)).unwrap_or_else(|it| panic!("{it}"));
+    determinism::check::<P, J>(&Seeds::first(2)).unwrap_or_else(|it| panic!("{it}"));
+    let verdicts = hazard::check::<P, J>(seeds).unwrap_or_else(|it| panic!("{it}"));
+    harness::fault_table::check(&hazard::rows(
+        &format!("`resilience-core`: {name}"),
+        &verdicts,
+    ));
+}
+
+#[test]
+fn client_responds_to_hazards_as_declared() {
+    check_hazards::<Peer, Laws>("`Client`", 100);
+    check_hazards::<Peer<true>, Laws>("`Client`, limits in real time", 10);
+}
+
+#[test]
+fn a_breaker_that_blames_a_healthy_service_is_noticed() {
+    let options = Options {
+        fault: Fault::Own("blames"),
+        only: Some("blames"),
+        ..Options::default()
+    };
+    let breach = hazard::run::<Peer, Laws>(Hazard::Overload, 1, options).breach;
+    assert_eq!(breach.map(|breach| breach.law), Some("blames"));
 }

@@ -5,21 +5,32 @@ use std::collections::BTreeSet;
 use membership_core::swim::{Config, Event, Refused, Swim};
 use proof_kit::search::small::Bounds;
 use proof_kit::{
-    Court, Duration, Fault, Group, Input, Instant, Judge, Law, Out, Print, Process, Random, Seat,
-    Seeds, Word, law, noticed, own_law, run,
+    Court, Duration, Fault, Group, Hazard, Input, Instant, Judge, Law, Out, Print, Process, Random,
+    Response, Seat, Seeds, Word, determinism, hazard, law, noticed, own_law, restarts, run,
 };
 use serde::{Deserialize, Serialize};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// Bytes in a packet. Some hold only one rumour.
+/// Bytes in a packet. Some hold only one rumour, or none.
 type Packet = usize;
-const PACKETS: [Packet; 3] = [Machine::FRAME_MIN + 6, 40, 200];
+const PACKETS: [Packet; 4] = [Machine::GOSSIP_FRAME_MIN, 40, 200, Machine::FRAME_MIN];
 type Machine = Swim<u8, 7, u8>;
 
-/// Publish this note.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Plan {
+    packet: Packet,
+    group: u16,
+    /// All join through member 0, which has no seed itself. Otherwise each joins its neighbours.
+    has_one_seed: bool,
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Publish(u8);
+pub(crate) enum Request {
+    Publish(u8),
+    /// Leave the group and restart.
+    Update,
+}
 
 /// What an application hears.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -27,6 +38,7 @@ pub(crate) enum Fact {
     Joined(u8),
     Gone(u8),
     Changed(u8),
+    Refused(Refused),
 }
 
 #[derive(Clone)]
@@ -35,6 +47,9 @@ pub(crate) struct Member {
     note: u8,
     members: usize,
     packet: Packet,
+    /// Tells two processes with one name apart.
+    process: u64,
+    has_left: bool,
     fault: &'static str,
 }
 
@@ -64,47 +79,75 @@ impl Member {
 }
 
 impl Process for Member {
-    type Plan = Packet;
-    type Wish = Publish;
+    type Plan = Plan;
+    type Wish = Request;
     type Fact = Fact;
 
-    fn plan(chance: &mut Random) -> (usize, Packet) {
-        (2 + chance.index(6), chance.pick(&PACKETS))
+    fn plan(chance: &mut Random) -> (usize, Plan) {
+        let plan = Plan {
+            packet: chance.pick(&PACKETS),
+            group: 7,
+            has_one_seed: chance.chance(300),
+        };
+        (2 + chance.index(6), plan)
     }
 
-    fn start(seat: Seat<'_, Packet>) -> Self {
+    fn foreign_plan(plan: &Plan) -> Plan {
+        Plan { group: 8, ..*plan }
+    }
+
+    fn response(_: Hazard) -> Option<Response> {
+        Some(Response::Survives)
+    }
+
+    fn has_stopped(&self) -> bool {
+        self.has_left
+    }
+
+    fn start(seat: Seat<'_, Plan>) -> Self {
         let config = Config {
-            group: 7,
+            group: seat.plan.group,
             interval: INTERVAL,
         };
         let name = |place: usize| u8::try_from(place % seat.members).expect("few members");
         let mut swim = Machine::new(seat.now, name(seat.me), 0, config, seat.seed);
-        // Two that are usually there.
-        for place in [seat.me + 1, seat.me + seat.members - 1] {
-            assert!(matches!(
-                swim.join(seat.now, name(place)),
-                Ok(()) | Err(Refused::Namesake)
-            ));
+        let seeds = match seat.plan.has_one_seed {
+            true => [0, 0],
+            false => [seat.me + 1, seat.me + seat.members - 1],
+        };
+        for seed in seeds
+            .map(name)
+            .into_iter()
+            .filter(|it| *it != name(seat.me))
+        {
+            swim.join(seat.now, seed).expect("there is room");
         }
         Member {
             swim,
             note: 0,
             members: seat.members,
-            packet: *seat.plan,
+            packet: seat.plan.packet,
+            process: seat.seed,
+            has_left: false,
             fault: seat.fault,
         }
     }
 
-    fn handle(&mut self, now: Instant, input: Input<'_, Publish>, out: &mut Out<Fact>) {
+    fn handle(&mut self, now: Instant, input: Input<'_, Request>, out: &mut Out<Fact>) {
         match input {
             Input::Packet(_, frame) => {
                 let before = self.swim.clone();
-                if self.swim.handle_frame(now, frame).is_err() {
+                if let Err(why) = self.swim.handle_frame(now, frame) {
                     assert!(self.swim == before, "refused, and changed");
+                    out.tell(Fact::Refused(why));
                 }
             }
             Input::Time => self.swim.handle_timeout(now),
-            Input::Wish(Publish(note)) => {
+            Input::Wish(Request::Update) => {
+                self.swim.leave();
+                self.has_left = true;
+            }
+            Input::Wish(Request::Publish(note)) => {
                 self.note = *note;
                 self.swim.publish(*note);
             }
@@ -138,9 +181,11 @@ impl Process for Member {
 #[derive(Clone, Default)]
 pub(crate) struct Laws {
     /// Whom the application of each member takes for present.
-    present: BTreeSet<(usize, u8)>,
+    present: BTreeSet<((usize, u64), u8)>,
     /// The notes that each has published.
     published: BTreeSet<(u8, u8)>,
+    /// How often a new note of each member has reached another.
+    changes: [u64; 7],
 }
 
 impl Judge<Member> for Laws {
@@ -156,6 +201,11 @@ impl Judge<Member> for Laws {
                     }
                     true
                 }),
+            ),
+            law(
+                "understood",
+                "only the frames of another group are refused",
+                Fault::Bends("cuts-frames", |frame| frame.pop().is_some()),
             ),
             own_law(
                 "in-turn",
@@ -180,26 +230,44 @@ impl Judge<Member> for Laws {
         event: &proof_kit::Event<'_, Member>,
         court: &mut Court,
     ) {
+        let process = |me: usize| (me, group.member(me).map_or(0, |it| it.process));
         match event {
             proof_kit::Event::Started(me) => {
-                self.present.retain(|(who, _)| who != me);
+                self.present.retain(|(who, _)| *who != process(*me));
                 self.published
                     .extend(u8::try_from(*me).map(|name| (name, 0)));
             }
-            proof_kit::Event::Asked(me, Publish(note)) => {
+            proof_kit::Event::Asked(me, Request::Publish(note)) => {
                 self.published
                     .extend(u8::try_from(*me).map(|name| (name, *note)));
             }
             proof_kit::Event::Sent(_, _, frame) => {
-                court.must("fits", frame.len() <= *group.plan, || {
+                court.must("fits", frame.len() <= group.plan.packet, || {
                     format!("{} bytes", frame.len())
                 });
             }
             proof_kit::Event::Told(me, fact) => {
                 let (is_right, case) = match **fact {
-                    Fact::Joined(name) => (self.present.insert((*me, name)), "came"),
-                    Fact::Gone(name) => (self.present.remove(&(*me, name)), "taken for gone"),
-                    Fact::Changed(name) => (self.present.contains(&(*me, name)), "notes changed"),
+                    Fact::Joined(name) => (self.present.insert((process(*me), name)), "came"),
+                    Fact::Gone(name) => {
+                        (self.present.remove(&(process(*me), name)), "taken for gone")
+                    }
+                    Fact::Changed(name) => {
+                        self.changes
+                            .iter_mut()
+                            .skip(name.into())
+                            .take(1)
+                            .for_each(|it| *it += 1);
+                        (
+                            self.present.contains(&(process(*me), name)),
+                            "notes changed",
+                        )
+                    }
+                    Fact::Refused(why) => {
+                        let is_foreign = group.struck() == Some((Hazard::ForeignCluster, *me));
+                        let is_right = is_foreign && why == Refused::OtherGroup;
+                        return court.must("understood", is_right, || format!("{me}: {why}"));
+                    }
                 };
                 court.must("in-turn", is_right, || format!("{me} hears {fact:?}"));
                 court.meet(case, 1);
@@ -211,19 +279,34 @@ impl Judge<Member> for Laws {
                     court.must("own-words", is_true, || format!("{me} knows {known:?}"));
                 }
             }
-            proof_kit::Event::Crashed(_) => {}
+            proof_kit::Event::Asked(_, Request::Update) | proof_kit::Event::Crashed(_) => {}
         }
     }
 
-    fn wish(&self, group: &Group<'_, Member>, chance: &mut Random) -> Option<(usize, Publish)> {
+    fn wish(&self, group: &Group<'_, Member>, chance: &mut Random) -> Option<(usize, Request)> {
         let me = chance.index(group.len());
         let note = u8::try_from(chance.below(128)).ok()?;
-        (!group.is_calm() && chance.chance(100)).then_some((me, Publish(note)))
+        let is_overload = matches!(group.struck(), Some((Hazard::Overload, _)));
+        let request = match !is_overload && chance.chance(100) {
+            true => Request::Update,
+            false => Request::Publish(note),
+        };
+        (!group.is_calm() && (is_overload || chance.chance(100))).then_some((me, request))
+    }
+
+    /// The clients are the members that publish.
+    fn answered(&self, group: &Group<'_, Member>) -> Vec<u64> {
+        self.changes[..group.len()].to_vec()
     }
 
     /// Everybody knows everybody who is up, and the latest note. So nobody who is connected is dead for good.
+    /// Each member also goes on probing.
     fn is_well(&self, group: &Group<'_, Member>) -> bool {
-        group.members().all(|(me, member, _)| {
+        group.members().all(|(me, member, now)| {
+            let soon = now.saturating_add(INTERVAL.saturating_mul(10));
+            if member.poll_timeout().is_none_or(|at| at > soon) {
+                return false;
+            }
             let mut others = group.members().filter(|(other, ..)| *other != me);
             others.all(|(other, known, _)| {
                 let can_talk = group.is_linked(me, other) && group.is_linked(other, me);
@@ -279,7 +362,12 @@ fn small_world_has_no_bad_order() {
         crashes: 1,
         ..Bounds::in_time(1, 0)
     };
-    let group = (2, PACKETS[1]);
+    let plan = Plan {
+        packet: PACKETS[1],
+        group: 7,
+        has_one_seed: false,
+    };
+    let group = (2, plan);
     let worlds = [
         ("two-timers", group, Bounds::in_time(2, 0)),
         ("crash", group, crash),
@@ -288,4 +376,20 @@ fn small_world_has_no_bad_order() {
         "{}",
         run::<Member, Laws>(&Word::Search { world: None }, &worlds).unwrap()
     );
+}
+
+/// Runs the schedule of restarts and every hazard, and compares the rows with the manual.
+pub(crate) fn check_hazards<P: Process, J: Judge<P>>(name: &str, seeds: u64) {
+    restarts::check::<P, J>(&Seeds::first(seeds)).unwrap_or_else(|it| panic!("{it}"));
+    determinism::check::<P, J>(&Seeds::first(2)).unwrap_or_else(|it| panic!("{it}"));
+    let verdicts = hazard::check::<P, J>(seeds).unwrap_or_else(|it| panic!("{it}"));
+    harness::fault_table::check(&hazard::rows(
+        &format!("`membership-core`: {name}"),
+        &verdicts,
+    ));
+}
+
+#[test]
+fn swim_responds_to_hazards_as_declared() {
+    check_hazards::<Member, Laws>("`Swim`", 50);
 }
