@@ -129,7 +129,11 @@ impl Bank {
                         }
                     }
                     Promise::Decided(transaction, decision) => {
-                        self.work.remove(&transaction);
+                        if let Some(work) = self.work.remove(&transaction) {
+                            // The other bank may hear of this abort, so a repeated `Prepare` must
+                            // not be joined when there is money again.
+                            self.book.enter(now, transaction.0, work, Stage::Undone);
+                        }
                         let stage = match decision {
                             Decision::Commit => Stage::Done,
                             Decision::Abort => Stage::Undone,

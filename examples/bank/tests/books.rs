@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use bank::audit;
 use bank::book::{ACCOUNTS, Book, Stage};
-use bank::packet::{Order, Packet, Peer, Role, Way, write};
+use bank::packet::{Order, Packet, Peer, Role, Way, Work, write};
 use bank::process::{MEMBERS, restore};
+use coordination_core::commit::{Message, Transaction, Vote};
 use coordination_core::{Duration, Instant, Member};
 use proof_kit::Random;
 use proof_kit::random::Stream;
@@ -177,6 +178,31 @@ fn every_transfer_is_made_or_undone_as_a_whole() {
         }
         // Both happen often enough to mean something.
         assert!(done > 100 && undone > 100, "{way:?}: {done}, {undone}");
+    }
+}
+
+/// The other bank may have heard of the abort, while the coordinator still asks for the vote.
+#[test]
+fn refused_transaction_was_accepted_after_a_restart() {
+    let (now, transaction) = (Instant::ZERO, Transaction(1 << 32));
+    let mut stored = Vec::new();
+    // The second request stands for the same one when there is money again.
+    for change in [-5_000, -5] {
+        let mut bank = restore(now, member(1), &stored).unwrap();
+        let (order, account) = (1, 0);
+        let work = Work {
+            order,
+            account,
+            change,
+        };
+        let prepare = Packet::Commit(transaction, Message::Prepare, Some(work));
+        bank.handle_packet(now, Peer::Member(member(0)), prepare);
+        let answer = bank.poll_send().map(|(_, packet)| packet);
+        assert!(
+            matches!(answer, Some(Packet::Commit(_, Message::Voted(Vote::No), _))),
+            "{answer:?}"
+        );
+        stored = bank.state();
     }
 }
 
