@@ -5,11 +5,10 @@ mod clients;
 mod table;
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 use std::io::{Write as _, stdout};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use coordination_core::Instant;
 use kv::protocol::Protocol;
 use server_kit::kv::group::Group;
@@ -17,7 +16,7 @@ use server_kit::process::unless_interrupted;
 use tokio::time::sleep;
 
 use crate::audit::{self, Journey};
-use crate::book::Book;
+use crate::book::{Book, is_saga};
 use crate::packet::Way;
 use crate::process::{KEYS, MEMBERS, now};
 use crate::store::Store;
@@ -59,29 +58,17 @@ pub async fn run(program: PathBuf, calm: Duration) -> anyhow::Result<bool> {
 async fn tell(program: PathBuf, calm: Duration) -> anyhow::Result<bool> {
     let mut out = stdout();
     writeln!(out, "Two banks, each with its books on three servers.")?;
-    // One after the other, so that the second group sees which ports are taken.
-    let mut first = Group::prepare(program.clone())?;
-    first.found(Protocol::Raft).await?;
-    let mut second = Group::prepare(program.clone())?;
-    second.found(Protocol::Raft).await?;
-    let stores = [first.addresses(), first.addresses(), second.addresses()];
-    let mut stage = Stage {
-        cast: Cast::new(program, stores.clone()),
-        group: first,
-        books: [1, 2].map(|member| Store::new(stores[member].clone(), KEYS[member])),
-        calm,
-    };
-    for member in 0..MEMBERS {
-        stage.cast.start(member).await?;
-    }
-    let mut acts = Vec::new();
+    let (mut acts, mut faults, mut total) = (Vec::new(), Vec::new(), 0);
     for way in [Way::Commit, Way::Saga] {
-        acts.push(stage.play(way).await?);
+        // Each write sends a whole book, and books only grow. So each protocol gets new ones.
+        let mut stage = Stage::start(&program, calm).await?;
+        let act = stage.play(way).await?;
+        let books = stage.read().await?;
+        let told = act.told.iter().map(|told| (told.order, told.is_done));
+        faults.extend(audit::faults(&books, &told.collect()));
+        total = audit::total(&books);
+        acts.push(act);
     }
-    let books = stage.read().await?;
-    let told = acts.iter().flat_map(|act| &act.told);
-    let told: BTreeMap<u32, bool> = told.map(|told| (told.order, told.is_done)).collect();
-    let faults = audit::faults(&books, &told);
     write!(out, "\n{}", table::table(&acts))?;
     for act in &acts {
         writeln!(out, "\n{}", table::answer(act))?;
@@ -91,7 +78,6 @@ async fn tell(program: PathBuf, calm: Duration) -> anyhow::Result<bool> {
         writeln!(out, "{}", table::wrap(&format!("BROKEN: {fault}")))?;
     }
     if faults.is_empty() {
-        let total = audit::total(&books);
         let verdict = format!(
             "All accounts together hold {total}, the same as at the beginning. Every transfer was made or undone as a whole, and once. \
              No money is reserved any more."
@@ -103,14 +89,35 @@ async fn tell(program: PathBuf, calm: Duration) -> anyhow::Result<bool> {
 
 /// All processes.
 struct Stage {
-    // Before the group, so that these processes end first.
+    // Before the groups, so that these processes end first.
     cast: Cast,
-    group: Group,
+    /// The servers of each bank.
+    groups: [Group; 2],
     books: [Store; 2],
     calm: Duration,
 }
 
 impl Stage {
+    /// Starts new servers, and the processes with empty books.
+    async fn start(program: &Path, calm: Duration) -> anyhow::Result<Self> {
+        // One after the other, so that the second group sees which ports are taken.
+        let mut first = Group::prepare(program.to_owned())?;
+        first.found(Protocol::Raft).await?;
+        let mut second = Group::prepare(program.to_owned())?;
+        second.found(Protocol::Raft).await?;
+        let stores = [first.addresses(), first.addresses(), second.addresses()];
+        let mut stage = Self {
+            cast: Cast::new(program.to_owned(), stores.clone()),
+            groups: [first, second],
+            books: [1, 2].map(|member| Store::new(stores[member].clone(), KEYS[member])),
+            calm,
+        };
+        for member in 0..MEMBERS {
+            stage.cast.start(member).await?;
+        }
+        Ok(stage)
+    }
+
     /// Clients order transfers while one process after the other is killed.
     async fn play(&mut self, way: Way) -> anyhow::Result<Act> {
         let mut out = stdout();
@@ -136,10 +143,10 @@ impl Stage {
             NAMES[1]
         )?;
         sleep(self.calm).await;
-        let leader = self.group.leader().await?;
-        self.group.kill(leader).await?;
+        let leader = self.groups[0].leader().await?;
+        self.groups[0].kill(leader).await?;
         sleep(AWAY).await;
-        self.group.start(leader)?;
+        self.groups[0].start(leader)?;
         writeln!(
             out,
             "  the leader of the servers of bank 1 was killed, and is back"
@@ -147,6 +154,9 @@ impl Stage {
         sleep(self.calm).await;
         let told = clients.finish(&mut self.cast).await?;
         let books = self.settle().await?;
+        let mut entries = books.iter().flat_map(|book| book.entries.keys());
+        let is_own = entries.all(|it| is_saga(*it) == (way == Way::Saga));
+        ensure!(is_own, "the books hold transfers of the other protocol");
         Ok(Act {
             way,
             told,
