@@ -11,7 +11,7 @@
 //! needs for both ends, and can do neither on its own any more. Then the coordinator decides, and commits only if all said yes.
 //!
 //! The price: a participant that said yes and hears nothing more is *in doubt*, and keeps its locks until it knows the outcome. It asks the
-//! coordinator and the other participants. If all that answer are in doubt as well, they wait for the coordinator, however long that takes.
+//! coordinator and, if that is silent, the other participants. If all that answer are in doubt as well, they wait for the coordinator, however long that takes.
 //! [`Standing::InDoubt`] says so.
 //!
 //! # Which rule
@@ -24,6 +24,34 @@
 //! | `Nothing` | | the decision | the decision | both | is aborted, which is stored first |
 //! | `Abort` | | the decision | | commit | was aborted |
 //! | `Commit` | that it began | that it is over | | abort | was committed |
+//!
+//! # Which participant
+//!
+//! [`ResourceManager`] refuses work that arrives late or twice, for which it needs transaction
+//! numbers that increase. [`Participant`] takes any numbers and leaves that to the caller. Both send
+//! the same messages, so one transaction can have both.
+//!
+//! # Operators
+//!
+//! | to | at a coordinator | at a participant |
+//! |---|---|---|
+//! | list open transactions | [`Coordinator::transactions`] | [`ResourceManager::transactions`] |
+//! | force an outcome | [`Coordinator::abort`] | [`ResourceManager::force`] |
+//! | forget a transaction | [`Coordinator::forget`] | [`ResourceManager::forget`] |
+//!
+//! # What the caller must ensure
+//!
+//! The machines see neither the storage nor the transport, so they cannot check these:
+//!
+//! - **Storage keeps every record.** An empty or older store looks like one whose transactions have
+//!   ended. Checksum the records, and do not start a node whose store is damaged, lost or restored
+//!   from a backup while any of its transactions is open elsewhere.
+//! - **One process runs under each [`Member`]**, and the transport delivers only messages of this
+//!   cluster. Messages carry neither an incarnation nor a cluster id.
+//!
+//! A wrong clock can abort a transaction but never split it. Timers recover by the rule of
+//! [`clocks::Latest`], which needs further readings: call `handle_timeout` every few seconds,
+//! whatever `poll_timeout` says.
 //!
 //! # Without waiting for the coordinator
 //!
@@ -43,10 +71,15 @@ use core::fmt;
 
 use quorum::{Member, MemberSet};
 
-pub use coordinator::{BeginError, Coordinator, Record, TooLate};
+pub use coordinator::{BeginError, Coordinator, ForgetError, Pending, Record, TooLate};
+pub use participant::manager::{
+    AdmitError, Branch, Change, Entry, HeuristicError, ResourceManager,
+};
 pub use participant::{JoinError, Participant, Promise, Standing, VoteError};
 
-/// Names a transaction, for ever: draw it at random, or count and store how far.
+/// Names a transaction, for ever: count and store how far, or draw it at random.
+///
+/// A [`ResourceManager`] needs numbers that increase.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -86,9 +119,9 @@ pub enum Presumption {
     /// It was aborted. The usual choice: what fails or only reads costs no write.
     Abort,
     /// It was committed. Saves the acknowledgements where nearly everything is committed, for one
-    /// more write at the beginning. **It can commit at one participant and abort at another** if a
-    /// participant joins after it has answered a message about the transaction, which the caller
-    /// must prevent: see [`Participant::join`]. `Abort` has no such requirement.
+    /// more write at the beginning. Every participant should be a [`ResourceManager`]: with a plain
+    /// [`Participant`], **work that arrives late can commit alone** unless the caller refuses it, as
+    /// [`Participant::join`] requires.
     Commit,
 }
 
@@ -113,7 +146,7 @@ impl Presumption {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Message {
-    /// To a participant: what do you vote?
+    /// To a participant: what do you vote? It also answers an inquiry while votes are missing.
     Prepare,
     /// To the coordinator that asked.
     Voted(Vote),

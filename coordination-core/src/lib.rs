@@ -62,7 +62,7 @@
 //! | a lock, a semaphore or leader election on a log | [`lock::Table`], [`lock::Lease`] |
 //! | to reject writers that have lost their lock | [`fence::Fence`], [`fence::Token`] |
 //! | leader election without a log | [`election::Bully`], [`election::Ring`] |
-//! | two-phase commit (2PC) | [`commit::Coordinator`], [`commit::Participant`] |
+//! | two-phase commit (2PC) | [`commit::Coordinator`], [`commit::ResourceManager`] |
 //! | non-blocking atomic commit | [`commit::paxos::Coordinator`] |
 //! | a saga | [`saga::Saga`], [`saga::choreography::Station`] |
 //! | deadlock prevention or detection | [`deadlock::wait_die`], [`deadlock::Detector`] |
@@ -78,8 +78,8 @@
 //!
 //! # Limits
 //!
-//! - [`commit::Presumption::Commit`] can commit at one participant and abort at another. Use one of
-//!   the other presumptions, or Paxos Commit.
+//! - [`commit::Presumption::Commit`] needs [`commit::ResourceManager`]s. With a plain
+//!   [`commit::Participant`], the caller must refuse late work, or it can commit alone.
 //! - A lock protects a resource only together with a fence. Only the leader of the log may stamp a
 //!   lock command, and a lease may be made only from the reply to `acquire` or `renew`.
 //! - Three-phase commit and both elections are unsafe under a network partition.

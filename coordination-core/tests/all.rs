@@ -1,7 +1,11 @@
 //! All tests of this crate, in one program.
 
 mod commit;
+mod commit_faults;
 mod commit_laws;
+mod commit_node;
+mod commit_operator;
+mod commit_random;
 mod commit_storm;
 mod deadlock;
 mod election;
@@ -14,11 +18,12 @@ mod lock_session;
 mod lock_states;
 mod lock_storm;
 mod paxos;
-mod paxos_storm;
 mod saga;
 mod saga_service;
 mod saga_storm;
 mod three_phase;
+mod three_phase_random;
+mod three_phase_storm;
 
 use std::collections::HashSet;
 use std::hash::Hash;

@@ -144,7 +144,8 @@ fn rules_cost_what_they_say() {
         (Presumption::Commit, [Yes, Yes], Commit, 6, 4 + 2),
         (Presumption::Nothing, [Yes, No], Abort, 6, 3 + 2),
         (Presumption::Abort, [Yes, No], Abort, 5, 3),
-        (Presumption::Commit, [Yes, No], Abort, 6, 3 + 2),
+        // The no-voter acknowledges too.
+        (Presumption::Commit, [Yes, No], Abort, 8, 3 + 2),
         (Presumption::Abort, [ReadOnly, ReadOnly], Commit, 4, 0),
         (Presumption::Commit, [ReadOnly, ReadOnly], Commit, 4, 2),
     ];
@@ -229,8 +230,11 @@ fn who_has_heard_the_outcome_tells_the_others() {
         group.standings()[1],
         Some(Standing::InDoubt { .. })
     ));
-    group.participants[1].handle_timeout(at(100));
-    group.settle(at(100));
+    // It asks the coordinator first.
+    for now in [at(100), at(200)] {
+        group.participants[1].handle_timeout(now);
+        group.settle(now);
+    }
     assert_eq!(
         group.standings(),
         [Some(Standing::Decided(Decision::Commit)); 2]

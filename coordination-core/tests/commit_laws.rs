@@ -1,63 +1,66 @@
-//! What must hold of transactions, however coordinators remember what they decide.
+//! The invariants and the workload of atomic commit, however the coordinators store decisions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use coordination_core::commit::{Decision, Transaction, Vote};
-use proof_kit::{Court, Event, Fault, Group, Judge, Law, Out, Print, Process, Random, law, write};
-use serde::Serialize;
+use coordination_core::MemberSet;
+use coordination_core::commit::{Decision, Transaction};
+use proof_kit::*;
+use serde::{Deserialize, Serialize};
 
-/// Coordinators take every vote for a yes.
+use crate::commit_node::member;
+use crate::commit_storm::Peer;
+
+/// A planted bug: coordinators take every vote for a yes.
 pub(crate) const HASTY: &str = "hasty";
+/// Under overload, many more than the tables have slots.
+const CLIENTS: usize = 12;
 
-/// Members of which the first ones coordinate, and the others take part.
-pub(crate) trait Jury: Process<Fact = Fact, Wish = ()> {
-    const COORDINATORS: usize;
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub(crate) struct Work {
+    pub(crate) participants: MemberSet,
+    /// It travels by itself, and not with `Prepare`.
+    pub(crate) is_apart: bool,
+    /// The last participant needs several timeouts for it.
+    pub(crate) is_slow: bool,
 }
 
-/// What a participant says to a transaction. In the first one all say yes.
-pub(crate) fn vote(transaction: Transaction, member: usize) -> Vote {
-    match transaction.0.wrapping_mul(7) % 16 + member as u64 {
-        11 => Vote::No,
-        13 | 15 => Vote::ReadOnly,
-        _ => Vote::Yes,
-    }
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum Request {
+    /// A client wants a transaction.
+    Pay(usize, Work),
+    /// An operator gives up on these participants.
+    Retire(MemberSet),
 }
 
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Fact {
-    /// It is stored.
+    /// A participant has stored it, or a coordinator tells its client.
     Decided(Transaction, Decision),
+    VotedNo(Transaction),
+    Answered(usize),
+    InquiredAboutForgotten,
+    /// A machine has returned an error that no correct cluster causes.
+    Failed(String),
 }
 
-/// One write at a time.
-pub(crate) fn store<T: Serialize + Copy>(
-    writing: &mut Option<T>,
-    next: Option<T>,
-    out: &mut Out<Fact>,
-) {
-    if writing.is_none()
-        && let Some(next) = next
-    {
-        out.append(0, &write(&next));
-        *writing = Some(next);
-    }
-}
-
-/// Whether no transaction is under way.
-fn is_idle<P: Process>(group: &Group<'_, P>) -> bool {
-    let mut members = group.members();
-    members.all(|(_, member, _)| member.poll_timeout().is_none())
-}
-
-#[derive(Clone, Default, Hash)]
+#[derive(Clone, Default)]
 pub(crate) struct Laws {
-    decided: BTreeMap<u64, bool>,
-    /// Somebody has wanted one since the storm, and one was committed.
-    is_wanted: bool,
+    decided: BTreeMap<Transaction, Decision>,
+    refused: BTreeSet<Transaction>,
+    answered: [u64; CLIENTS],
+    /// A transaction that was requested after the faults has committed.
     is_served: bool,
+    /// The greatest number that was used while there were faults.
+    latest: Option<Transaction>,
 }
 
-impl<P: Jury> Judge<P> for Laws {
+/// The participants of which progress can be expected.
+fn healthy<const COORDINATORS: usize>(group: &Group<'_, Peer<COORDINATORS>>) -> MemberSet {
+    let participants = (COORDINATORS..group.len()).filter(|me| !group.is_faulty(*me));
+    participants.map(member).collect()
+}
+
+impl<const COORDINATORS: usize> Judge<Peer<COORDINATORS>> for Laws {
     fn laws() -> Vec<Law> {
         vec![
             law(
@@ -70,41 +73,107 @@ impl<P: Jury> Judge<P> for Laws {
                 "what is committed was refused by nobody",
                 Fault::Own(HASTY),
             ),
+            law(
+                "no-error",
+                "no machine reports a contradiction, and recovery has room",
+                Fault::Own(HASTY),
+            ),
         ]
     }
 
     fn cases() -> &'static [&'static str] {
-        &["commits", "aborts"]
+        &[
+            "commits",
+            "aborts",
+            "inquiries about a forgotten transaction",
+        ]
     }
 
-    fn look(&mut self, group: &Group<'_, P>, event: &Event<'_, P>, court: &mut Court) {
-        let Event::Told(me, Fact::Decided(transaction, decision)) = event else {
-            self.is_wanted |= group.is_calm() && matches!(event, Event::Asked(..));
+    fn look(
+        &mut self,
+        group: &Group<'_, Peer<COORDINATORS>>,
+        event: &Event<'_, Peer<COORDINATORS>>,
+        court: &mut Court,
+    ) {
+        let Event::Told(me, fact) = event else {
             return;
         };
-        let commits = *decision == Decision::Commit;
-        court.meet(if commits { "commits" } else { "aborts" }, 1);
-        self.is_served |= commits && group.is_calm();
-        let known = *self.decided.entry(transaction.0).or_insert(commits);
-        let what = || format!("{me} decides {decision:?} for {transaction:?}");
-        court.must("one-decision", known == commits, what);
-        let refused =
-            (P::COORDINATORS..group.len()).any(|member| vote(*transaction, member) == Vote::No);
-        court.must("unanimous", !commits || !refused, what);
+        let what = || format!("{me}: {fact:?}");
+        let transaction = match **fact {
+            Fact::Answered(client) => return self.answered[client] += 1,
+            Fact::InquiredAboutForgotten => {
+                return court.meet("inquiries about a forgotten transaction", 1);
+            }
+            Fact::Failed(_) => return court.must("no-error", false, what),
+            Fact::VotedNo(transaction) => {
+                self.refused.insert(transaction);
+                transaction
+            }
+            Fact::Decided(transaction, decision) => {
+                let commits = decision == Decision::Commit;
+                court.meet(if commits { "commits" } else { "aborts" }, 1);
+                if !group.is_calm() {
+                    self.latest = self.latest.max(Some(transaction));
+                }
+                self.is_served |= commits && Some(transaction) > self.latest;
+                let known = *self.decided.entry(transaction).or_insert(decision);
+                court.must("one-decision", known == decision, what);
+                transaction
+            }
+        };
+        let commits = self.decided.get(&transaction) == Some(&Decision::Commit);
+        court.must(
+            "unanimous",
+            !commits || !self.refused.contains(&transaction),
+            what,
+        );
     }
 
-    /// After the storm one at a time, until one is committed.
-    fn wish(&self, group: &Group<'_, P>, chance: &mut Random) -> Option<(usize, ())> {
-        let is_wanted = !group.is_calm() || !self.is_served && is_idle(group);
-        is_wanted.then(|| (chance.index(P::COORDINATORS), ()))
+    /// After the faults: slow transactions among the healthy participants, until one commits.
+    fn wish(
+        &self,
+        group: &Group<'_, Peer<COORDINATORS>>,
+        chance: &mut Random,
+    ) -> Option<(usize, Request)> {
+        let is_overload = matches!(group.struck(), Some((Hazard::Overload, _)));
+        let client = chance.index(if is_overload { CLIENTS } else { 3 });
+        let coordinator = client % COORDINATORS;
+        let all: MemberSet = (COORDINATORS..group.len()).map(member).collect();
+        let (participants, is_slow) = match group.is_calm() {
+            true => (healthy(group), true),
+            false => (all, false),
+        };
+        if participants != all && chance.chance(500) {
+            return Some((coordinator, Request::Retire(all.difference(participants))));
+        }
+        let is_busy = || {
+            group
+                .members()
+                .any(|(me, it, _)| it.has_clients() && !group.is_faulty(me))
+        };
+        let is_wanted = !group.is_calm() || !self.is_served && !is_busy();
+        let work = Work {
+            participants,
+            is_apart: !is_slow && chance.chance(500),
+            is_slow,
+        };
+        is_wanted.then_some((coordinator, Request::Pay(client, work)))
     }
 
-    /// Nobody is in doubt any more, and what all agree to is committed.
-    fn is_well(&self, group: &Group<'_, P>) -> bool {
-        (self.is_served || !self.is_wanted) && is_idle(group)
+    fn answered(&self, _: &Group<'_, Peer<COORDINATORS>>) -> Vec<u64> {
+        self.answered.to_vec()
+    }
+
+    /// A new transaction has committed, and none is open. Two-phase commit blocks while the disk of
+    /// its only coordinator hangs, as it does while that is down.
+    fn is_well(&self, group: &Group<'_, Peer<COORDINATORS>>) -> bool {
+        let is_blocked = (0..COORDINATORS).all(|me| group.is_faulty(me));
+        let mut members = group.members();
+        is_blocked
+            || self.is_served && members.all(|(me, it, _)| it.is_idle() || group.is_faulty(me))
     }
 
     fn print(&self, print: &mut Print<'_>) {
-        print.value(self);
+        print.value(&(&self.decided, &self.refused));
     }
 }

@@ -1,237 +1,327 @@
-//! Transactions in storms and small worlds of the proof kit, with each presumption.
+//! Two-phase commit and Paxos Commit in the simulations and the model checker of `proof-kit`.
+//!
+//! The driver keeps only the documented duties. It stores its transaction counter and the retired
+//! participants, queues clients in order, and hands every request for work to the participant.
 
+use std::collections::{BTreeMap, VecDeque};
+
+use coordination_core::MemberSet;
+use coordination_core::commit::paxos::Message::Commit;
 use coordination_core::commit::{
-    Coordinator, Message, Participant, Parties, Presumption, Promise, Record, Transaction, Vote,
+    BeginError, Change, Message, Presumption, Promise, Transaction, Vote, paxos,
 };
-use coordination_core::{Member, MemberSet};
 use proof_kit::search::small::Bounds;
 use proof_kit::*;
 
-use crate::commit_laws::{Fact, HASTY, Jury, Laws, store, vote};
-use crate::ms;
+use crate::commit_laws::{Fact, HASTY, Laws, Request, Work};
+use crate::commit_node::{Node, Protocol, Stored, TIMEOUT, member};
 
-const PATIENCE: Duration = ms(100);
+/// A planted bug: a Paxos coordinator says of every record that there is none.
+const UNREAD: &str = "unread";
 
-#[derive(Clone)]
-enum Role {
-    Decides(Coordinator<3>, Option<Record>),
-    TakesPart(Participant<3>, Option<Promise>),
-}
+const JOURNAL: u8 = 0;
+const COUNTER: u8 = 1;
+const RETIRED: u8 = 2;
 
-#[derive(Clone)]
-struct Peer {
+/// The work, a message, or both.
+type Packet = (Transaction, Option<Work>, Option<paxos::Message>);
+
+#[derive(Clone, Hash)]
+pub(crate) struct Peer<const COORDINATORS: usize> {
+    protocol: Protocol,
     fault: &'static str,
-    members: usize,
     me: usize,
-    /// The latest transaction that it has begun, or joined.
-    latest: u64,
-    role: Role,
+    node: Node,
+    writing: Option<Stored>,
+    /// The greatest transaction number that a coordinator has used or seen.
+    counter: u64,
+    queue: VecDeque<(usize, Work)>,
+    /// The transactions whose clients wait.
+    begun: BTreeMap<Transaction, (usize, Work)>,
+    /// When slow work is done.
+    working: BTreeMap<Transaction, Instant>,
+    failure: Option<String>,
 }
 
-type Packet = (Transaction, Message);
+/// In the first transactions all vote yes.
+fn vote(transaction: Transaction, me: usize) -> Vote {
+    match transaction.0.wrapping_mul(7) % 16 + me as u64 {
+        11 => Vote::No,
+        13 | 15 => Vote::ReadOnly,
+        _ => Vote::Yes,
+    }
+}
 
-impl Peer {
-    fn on_packet(
-        &mut self,
-        now: Instant,
-        from: usize,
-        (transaction, message): Packet,
-        out: &mut Out<Fact>,
-    ) {
-        let from = Member::new(from).unwrap();
-        match &mut self.role {
-            Role::Decides(coordinator, _) => {
-                let message = match message {
-                    Message::Voted(_) if self.fault == HASTY => Message::Voted(Vote::Yes),
-                    message => message,
-                };
-                coordinator.handle_message(now, from, transaction, message);
+fn deadline(now: Instant, work: Work) -> Instant {
+    now.saturating_add(TIMEOUT.saturating_mul(if work.is_slow { 8 } else { 2 }))
+}
+
+impl<const COORDINATORS: usize> Peer<COORDINATORS> {
+    pub(crate) fn has_clients(&self) -> bool {
+        !self.queue.is_empty() || !self.begun.is_empty()
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.node.is_idle() && !self.has_clients()
+    }
+
+    fn vote(&mut self, transaction: Transaction, out: &mut Out<Fact>) {
+        let vote = vote(transaction, self.me);
+        if self.node.vote(transaction, vote) && vote == Vote::No {
+            out.tell(Fact::VotedNo(transaction));
+        }
+    }
+
+    fn on_packet(&mut self, now: Instant, from: usize, packet: Packet, out: &mut Out<Fact>) {
+        let (me, (transaction, work, message)) = (self.me, packet);
+        if let Some(work) = work {
+            let parties = self.protocol.parties(me, work.participants);
+            let is_joined = self
+                .node
+                .join(now, transaction, parties, deadline(now, work));
+            let is_slow = work.is_slow && work.participants.iter().last() == Some(member(me));
+            if is_joined && is_slow {
+                let done = now.saturating_add(TIMEOUT.saturating_mul(3));
+                self.working.insert(transaction, done);
+            } else if is_joined {
+                self.vote(transaction, out);
             }
-            Role::TakesPart(participant, _) => {
-                // The question brings the work along. It is done once, and not if the outcome comes first.
-                let is_new = message == Message::Prepare && transaction.0 > self.latest;
-                let is_early = transaction.0.is_multiple_of(2);
-                if transaction.0 > self.latest {
-                    self.latest = transaction.0;
-                    out.keep(1, &self.latest);
-                }
-                if is_new {
-                    let mut participants = MemberSet::first(self.members);
-                    participants.remove(Member::FIRST);
-                    participants.remove(Member::new(self.me).unwrap());
-                    let parties = Parties {
-                        coordinators: MemberSet::single(Member::FIRST),
-                        participants,
-                    };
-                    let until = now.saturating_add(PATIENCE);
-                    let joined = participant.join(transaction, parties, until);
-                    if joined.is_ok() && is_early {
-                        participant
-                            .vote(transaction, vote(transaction, self.me))
-                            .unwrap();
-                    }
-                }
-                // Somebody may have forgotten: that is for the laws to notice.
-                let _ = participant.handle_message(from, transaction, message);
-                if is_new && !is_early {
-                    let _ = participant.vote(transaction, vote(transaction, self.me));
-                }
+        }
+        let message = match message {
+            None => return,
+            Some(Commit(Message::Voted(_))) if self.fault == HASTY => {
+                Commit(Message::Voted(Vote::Yes))
+            }
+            Some(message) => message,
+        };
+        if me < COORDINATORS {
+            self.counter = self.counter.max(transaction.0);
+        }
+        if message == Commit(Message::Inquire)
+            && transaction.0 as usize % COORDINATORS == me
+            && !self.begun.contains_key(&transaction)
+            && self.node.decision(transaction).is_none()
+        {
+            out.tell(Fact::InquiredAboutForgotten);
+        }
+        if let Err(error) = self
+            .node
+            .handle_message(now, member(from), transaction, message)
+        {
+            out.tell(Fact::Failed(format!("{transaction:?}: {error}")));
+        }
+    }
+
+    fn retire(&mut self, participants: MemberSet, out: &mut Out<Fact>) {
+        out.keep(RETIRED, &participants);
+        self.node.set_retired(participants);
+        for it in self.node.pending() {
+            if it.decision.is_some()
+                && it.missing.is_subset(participants)
+                && let Err(error) = self.node.forget(it.transaction)
+            {
+                out.tell(Fact::Failed(error.to_string()));
             }
         }
     }
 
-    fn work(&mut self, out: &mut Out<Fact>) {
+    fn serve_clients(&mut self, now: Instant, out: &mut Out<Fact>) {
+        self.begun.retain(|transaction, (client, _)| {
+            let Some(decision) = self.node.decision(*transaction) else {
+                return true;
+            };
+            out.tell(Fact::Decided(*transaction, decision));
+            out.tell(Fact::Answered(*client));
+            false
+        });
+        while let Some(&(client, work)) = self.queue.front() {
+            let count = COORDINATORS as u64;
+            let transaction = Transaction((self.counter / count + 1) * count + self.me as u64);
+            match self
+                .node
+                .begin(now, transaction, work.participants, deadline(now, work))
+            {
+                Ok(()) => {}
+                Err(BeginError::Full) => return,
+                Err(error) => return out.tell(Fact::Failed(error.to_string())),
+            }
+            self.counter = transaction.0;
+            out.keep(COUNTER, &self.counter);
+            self.queue.pop_front();
+            self.begun.insert(transaction, (client, work));
+            for to in work.participants.iter().filter(|_| work.is_apart) {
+                let packet: Packet = (transaction, Some(work), None);
+                out.say(to.index(), &packet);
+            }
+        }
+    }
+
+    fn poll(&mut self, now: Instant, out: &mut Out<Fact>) {
+        if let (UNREAD, Node::Paxos(_, records)) = (self.fault, &mut self.node) {
+            records.clear();
+        }
+        while self.writing.is_none() && self.node.fetch(now) {}
         loop {
-            let transmit = match &mut self.role {
-                Role::Decides(coordinator, writing) => {
-                    store(writing, coordinator.poll_persist(), out);
-                    coordinator.poll_transmit()
-                }
-                Role::TakesPart(participant, writing) => {
-                    store(writing, participant.poll_persist(), out);
-                    participant.poll_transmit()
-                }
+            self.serve_clients(now, out);
+            let Some(it) = self.node.poll_transmit() else {
+                break;
             };
-            let Some(it) = transmit else {
-                return;
-            };
-            out.say(it.to.index(), &(it.transaction, it.message));
+            let work = self.begun.get(&it.transaction).map(|(_, work)| *work);
+            let is_prepare = it.message == Commit(Message::Prepare);
+            let work = work.filter(|work| is_prepare && !work.is_apart);
+            let packet: Packet = (it.transaction, work, Some(it.message));
+            out.say(it.to.index(), &packet);
+        }
+        if self.writing.is_none() {
+            self.writing = self.node.poll_persist();
+            self.writing.inspect(|it| out.append(JOURNAL, &write(it)));
         }
     }
 }
 
-impl Process for Peer {
-    type Plan = Presumption;
-    type Wish = ();
+impl<const COORDINATORS: usize> Process for Peer<COORDINATORS> {
+    type Plan = Protocol;
+    type Wish = Request;
     type Fact = Fact;
 
-    fn plan(chance: &mut Random) -> (usize, Presumption) {
-        let all = [
-            Presumption::Nothing,
-            Presumption::Abort,
-            Presumption::Commit,
-        ];
-        (3 + chance.index(2), chance.pick(&all))
-    }
-
-    fn start(seat: Seat<'_, Presumption>) -> Self {
-        let role = match seat.me {
-            0 => {
-                let mut coordinator = Coordinator::new(*seat.plan, PATIENCE);
-                for record in seat.disk.records(0) {
-                    // There is room, unless writes were lost: that is for the laws to notice.
-                    let _ = coordinator.recover(seat.now, read(record).unwrap());
-                }
-                Role::Decides(coordinator, None)
-            }
-            _ => {
-                let mut participant = Participant::new(PATIENCE);
-                for promise in seat.disk.records(0) {
-                    let _ = participant.recover(seat.now, read(promise).unwrap());
-                }
-                Role::TakesPart(participant, None)
-            }
-        };
-        Peer {
-            fault: seat.fault,
-            members: seat.members,
-            me: seat.me,
-            latest: seat.disk.last(1).unwrap_or(0),
-            role,
+    fn plan(chance: &mut Random) -> (usize, Protocol) {
+        match COORDINATORS {
+            1 => (3 + chance.index(2), chance.pick(&Protocol::ALL[..3])),
+            _ => (5, Protocol::Paxos),
         }
     }
 
-    fn handle(&mut self, now: Instant, input: Input<'_, ()>, out: &mut Out<Fact>) {
-        match (input, &mut self.role) {
-            (Input::Packet(from, packet), _) => {
-                if let Some(packet) = read(packet) {
-                    self.on_packet(now, from, packet, out);
+    fn response(hazard: Hazard) -> Option<Response> {
+        Some(match hazard {
+            Hazard::WipedDisk | Hazard::RolledBackDisk => Response::CallersDuty(
+                "Do not start a node with a lost or restored store while its transactions are open.",
+            ),
+            Hazard::DamagedRecord => {
+                Response::CallersDuty("Checksum the records, and do not start with a damaged one.")
+            }
+            Hazard::DuplicateId => Response::CallersDuty("Run one process for each member."),
+            Hazard::ForeignCluster => {
+                Response::CallersDuty("Let the transport refuse messages of other clusters.")
+            }
+            Hazard::HungDisk | Hazard::ClockJump | Hazard::Overload => Response::Survives,
+            _ => return None,
+        })
+    }
+
+    fn start(seat: Seat<'_, Protocol>) -> Self {
+        let mut node = Node::new(*seat.plan, seat.me, seat.seed);
+        node.set_retired(seat.disk.last(RETIRED).unwrap_or(MemberSet::EMPTY));
+        let mut records = seat.disk.records(JOURNAL).filter_map(read);
+        let recovered = records.try_for_each(|stored| node.recover(seat.now, stored));
+        Peer {
+            protocol: *seat.plan,
+            fault: seat.fault,
+            me: seat.me,
+            node,
+            writing: None,
+            counter: seat.disk.last(COUNTER).unwrap_or(0),
+            queue: VecDeque::new(),
+            begun: BTreeMap::new(),
+            working: BTreeMap::new(),
+            failure: recovered.err().map(|error| error.to_string()),
+        }
+    }
+
+    fn handle(&mut self, now: Instant, input: Input<'_, Request>, out: &mut Out<Fact>) {
+        if let Some(failure) = self.failure.take() {
+            out.tell(Fact::Failed(failure));
+        }
+        match input {
+            Input::Packet(from, packet) => self.on_packet(now, from, read(packet).unwrap(), out),
+            Input::Wish(&Request::Pay(client, work)) => {
+                let mut waiting = self.queue.iter().chain(self.begun.values());
+                if !waiting.any(|it| it.0 == client) {
+                    self.queue.push_back((client, work));
                 }
             }
-            (Input::Wish(()), Role::Decides(coordinator, _)) => {
-                let transaction = Transaction(self.latest + 1);
-                let mut participants = MemberSet::first(self.members);
-                participants.remove(Member::FIRST);
-                let until = now.saturating_add(PATIENCE.saturating_mul(2));
-                if coordinator
-                    .begin(now, transaction, participants, until)
-                    .is_ok()
-                {
-                    self.latest += 1;
-                    out.keep(1, &self.latest);
+            Input::Wish(Request::Retire(participants)) => self.retire(*participants, out),
+            Input::Time => {
+                self.node.handle_timeout(now);
+                let done = self.working.extract_if(.., |_, done| *done <= now);
+                for (transaction, _) in done.collect::<Vec<_>>() {
+                    self.vote(transaction, out);
                 }
             }
-            (Input::Wish(()), Role::TakesPart(..)) => {}
-            (Input::Time, Role::Decides(coordinator, _)) => coordinator.handle_timeout(now),
-            (Input::Time, Role::TakesPart(participant, _)) => participant.handle_timeout(now),
-            (Input::Written(_, is_stored), Role::Decides(coordinator, writing)) => {
-                if let Some(record) = writing.take().filter(|_| is_stored) {
-                    coordinator.handle_persisted(now, record);
-                    let (Record::Began(it, _) | Record::Decided(it, ..) | Record::Over(it)) =
-                        record;
-                    let decision = coordinator.decision(it);
-                    decision
-                        .into_iter()
-                        .for_each(|decision| out.tell(Fact::Decided(it, decision)));
-                }
-            }
-            (Input::Written(_, is_stored), Role::TakesPart(participant, writing)) => {
-                if let Some(promise) = writing.take().filter(|_| is_stored) {
-                    participant.handle_persisted(now, promise);
-                    if let Promise::Decided(transaction, decision) = promise {
-                        out.tell(Fact::Decided(transaction, decision));
+            Input::Written(_, is_stored) => {
+                if let Some(stored) = self.writing.take().filter(|_| is_stored) {
+                    self.node.handle_persisted(now, stored);
+                    if let Some(Change::Promise(Promise::Decided(it, decision))) = stored.change() {
+                        out.tell(Fact::Decided(it, decision));
                     }
                 }
             }
         }
-        self.work(out);
+        self.poll(now, out);
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        match &self.role {
-            Role::Decides(coordinator, _) => coordinator.poll_timeout(),
-            Role::TakesPart(participant, _) => participant.poll_timeout(),
-        }
+        let done = self.working.values().copied();
+        done.chain(self.node.poll_timeout()).min()
     }
 
     fn print(&self, print: &mut Print<'_>) {
-        match &self.role {
-            Role::Decides(coordinator, writing) => {
-                print.value(&(self.latest, coordinator, writing))
-            }
-            Role::TakesPart(participant, writing) => {
-                print.value(&(self.latest, participant, writing))
-            }
-        }
+        print.value(self);
         print.time(Instant::MAX);
     }
 
     fn words(packet: &[u8]) -> String {
-        words::<Packet>(packet)
+        match read::<Packet>(packet) {
+            Some((transaction, _, Some(Commit(message)))) => {
+                format!("{message:?} {}", transaction.0)
+            }
+            Some((transaction, _, Some(message))) => format!("{message:?} {}", transaction.0),
+            Some((transaction, _, None)) => format!("Work {}", transaction.0),
+            None => words::<Packet>(packet),
+        }
     }
 }
 
-impl Jury for Peer {
-    const COORDINATORS: usize = 1;
+type TwoPhase = Peer<1>;
+type Paxos = Peer<3>;
+
+/// Runs the schedule with restarts and all hazards, and compares the rows with the manual.
+pub(crate) fn check_hazards<P: Process, J: Judge<P>>(machine: &str, seeds: u64) {
+    let seeds = std::env::var("HAZARD_SEEDS").map_or(seeds, |it| it.parse().unwrap());
+    restarts::check::<P, J>(&Seeds::first(seeds)).unwrap_or_else(|it| panic!("{it}"));
+    determinism::check::<P, J>(&Seeds::first(2)).unwrap_or_else(|it| panic!("{it}"));
+    let verdicts = hazard::check::<P, J>(seeds).unwrap_or_else(|it| panic!("{it}"));
+    verdicts.iter().for_each(|it| println!("{it}"));
+    let name = format!("`coordination-core`: {machine}");
+    harness::fault_table::check(&hazard::rows(&name, &verdicts));
+}
+
+#[test]
+fn two_phase_commit_responds_to_hazards_as_declared() {
+    check_hazards::<TwoPhase, Laws>("two-phase commit", 100);
+}
+
+#[test]
+fn paxos_commit_responds_to_hazards_as_declared() {
+    check_hazards::<Paxos, Laws>("Paxos Commit", 50);
 }
 
 #[test]
 fn laws_of_commit_hold_in_storms() {
-    crate::storms::<Peer, Laws>(1_000);
+    crate::storms::<TwoPhase, Laws>(1_000);
 }
 
 #[test]
 fn laws_of_commit_hold_wherever_a_member_crashes_while_it_writes() {
-    crate::crash_points::<Peer, Laws>(20);
+    crate::crash_points::<TwoPhase, Laws>(20);
 }
 
 #[test]
 fn each_law_of_commit_notices_its_fault_alone() {
-    crate::faults::<Peer, Laws>();
-    // Whoever decides before that is stored, or stores nothing, is noticed too.
+    crate::faults::<TwoPhase, Laws>();
+    // A node that decides before that is stored, or stores nothing, is noticed too.
     for seeded in [Fault::ReportsEarly, Fault::LosesWrites] {
         let law = law("one-decision", "", seeded);
-        assert!(noticed::<Peer, Laws>(&law, 1_000).is_some(), "{law:?}");
+        assert!(noticed::<TwoPhase, Laws>(&law, 1_000).is_some(), "{law:?}");
     }
 }
 
@@ -243,12 +333,35 @@ fn laws_of_commit_hold_in_every_state_of_small_worlds() {
         ("abort", Presumption::Abort),
         ("commit", Presumption::Commit),
     ] {
+        let work = Work {
+            participants: MemberSet::from_bits(0b110),
+            // Late work matters only where a commit is presumed.
+            is_apart: presumption == Presumption::Commit,
+            is_slow: false,
+        };
         let bounds = Bounds {
-            wishes: vec![vec![()]],
+            wishes: vec![vec![Request::Pay(0, work)]],
             crashes: 2,
             is_reduced: true,
             ..Bounds::default()
         };
-        crate::search::<Peer, Laws>(name, (3, presumption), bounds);
+        crate::search::<TwoPhase, Laws>(name, (3, Protocol::TwoPhase(presumption)), bounds);
     }
+}
+
+#[test]
+fn laws_of_commit_hold_where_coordinators_agree_by_paxos() {
+    crate::storms::<Paxos, Laws>(300);
+}
+
+#[test]
+fn each_law_notices_its_fault_where_coordinators_agree() {
+    crate::faults::<Paxos, Laws>();
+    let law = law("one-decision", "", Fault::Own(UNREAD));
+    assert!(noticed::<Paxos, Laws>(&law, 1_000).is_some(), "{law:?}");
+}
+
+#[test]
+fn laws_of_commit_hold_wherever_one_of_several_coordinators_crashes() {
+    crate::crash_points::<Paxos, Laws>(3);
 }

@@ -2,15 +2,18 @@
 
 #[cfg(feature = "paxos")]
 mod for_paxos;
+mod operator;
 
 use core::fmt;
 
-use clocks::{Duration, Instant};
+use clocks::{Duration, Instant, Latest, Reading};
 use heapless::Vec;
 use quorum::{Member, MemberSet};
 
 use super::matter::{Matter, Phase, Rules};
 use super::{Decision, Full, Message, Presumption, Transaction, Transmit, Vote};
+
+pub use operator::{ForgetError, Pending};
 
 /// What a coordinator has to store.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -72,6 +75,8 @@ impl core::error::Error for TooLate {}
 /// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
 /// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
 /// - *Questions*: [`decision`](Self::decision).
+/// - *For operators*: [`transactions`](Self::transactions), [`forget`](Self::forget),
+///   [`set_retired`](Self::set_retired).
 ///
 /// After a restart hand each stored record to [`recover`](Self::recover).
 ///
@@ -116,6 +121,9 @@ impl core::error::Error for TooLate {}
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Coordinator<const TRANSACTIONS: usize> {
     rules: Rules,
+    latest: Latest,
+    /// The participants that get no presumed answers.
+    retired: MemberSet,
     matters: Vec<Matter, TRANSACTIONS>,
     /// To a participant that has asked. If it is lost, the participant asks again.
     answer: Option<Transmit>,
@@ -130,6 +138,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
                 presumption,
                 patience: patience.max(Duration::from_micros(1)),
             },
+            latest: Latest::new(Instant::ZERO),
+            retired: MemberSet::EMPTY,
             matters: Vec::new(),
             answer: None,
         }
@@ -157,10 +167,16 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         // Nobody has to confirm it, so somebody may only have asked.
         matter.is_own = !participants.is_empty();
         matter.become_telling(now, &self.rules, decision);
-        self.insert(matter)
+        self.insert(matter)?;
+        self.observe(now);
+        Ok(())
     }
 
     /// Begins a transaction: all participants are asked for their votes. Without all of them it is aborted at `until`.
+    ///
+    /// A participant that is asked before it has joined votes no, so send the work first. The
+    /// coordinator keeps no queue: after [`BeginError::Full`], retry requests in their order of
+    /// arrival.
     ///
     /// # Errors
     ///
@@ -178,6 +194,10 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         if self.find(transaction).is_some() {
             return Err(BeginError::Known);
         }
+        if self.matters.is_full() && self.oldest_over().is_none() {
+            return Err(BeginError::Full);
+        }
+        let now = self.observe(now);
         let mut matter = Matter::new(transaction, participants, until);
         if self.rules.presumption != Presumption::Commit {
             matter.become_asking(now, self.rules.patience);
@@ -197,6 +217,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             return Err(TooLate);
         }
         matter.become_deciding(now, &rules, Decision::Abort);
+        self.observe(now);
         Ok(())
     }
 
@@ -208,6 +229,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         transaction: Transaction,
         message: Message,
     ) {
+        let now = self.observe(now);
         match message {
             Message::Voted(vote) => self.on_voted(now, from, transaction, vote),
             Message::Acknowledged => {
@@ -227,7 +249,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
-        let rules = self.rules;
+        let (now, rules) = (self.observe(now), self.rules);
         for matter in &mut self.matters {
             if matter.timeout(&rules).is_none_or(|timeout| now < timeout) {
                 continue;
@@ -245,6 +267,12 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     ///
     /// If the medium holds the other decision already, hand that back: what is stored counts.
     pub fn handle_persisted(&mut self, now: Instant, stored: Record) {
+        let now = self.observe(now);
+        self.on_persisted(now, stored);
+    }
+
+    /// `now` is the time that counts, and no new reading of the clock.
+    pub(super) fn on_persisted(&mut self, now: Instant, stored: Record) {
         let rules = self.rules;
         let (Record::Began(transaction, _)
         | Record::Decided(transaction, ..)
@@ -285,7 +313,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
                 Phase::Asking => Message::Prepare,
                 Phase::Telling(decision) => Message::Decided {
                     decision,
-                    wants_answer: rules.presumption.remembers(decision),
+                    // The answer to an inquiry about an unknown transaction is only presumed.
+                    wants_answer: matter.is_own && rules.presumption.remembers(decision),
                 },
                 _ => return None,
             };
@@ -303,22 +332,37 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let timeouts = self.matters.iter();
-        timeouts.filter_map(|it| it.timeout(&self.rules)).min()
+        let mut next = self.latest.poll_timeout();
+        for matter in &self.matters {
+            if let Some(timeout) = matter.timeout(&self.rules)
+                && next.is_none_or(|next| timeout < next)
+            {
+                next = Some(timeout);
+            }
+        }
+        next
     }
 
     /// What was decided of a transaction that began here, once it is stored, and as long as there is room to remember it.
     #[must_use]
     pub fn decision(&self, transaction: Transaction) -> Option<Decision> {
         let mut matters = self.matters.iter().filter(|it| it.is_own);
-        match matters.find(|it| it.transaction == transaction)?.phase {
-            Phase::Telling(decision) | Phase::Forgetting(decision) | Phase::Over(decision) => {
-                Some(decision)
-            }
-            Phase::Beginning | Phase::Asking | Phase::Deciding(_) => None,
-        }
+        matters.find(|it| it.transaction == transaction)?.decision()
     }
 
+    /// The time that counts. When the clock is corrected, all timers move back with it.
+    #[inline(never)]
+    pub(super) fn observe(&mut self, now: Instant) -> Instant {
+        if let Reading::Corrected { by } = self.latest.observe(now) {
+            for matter in &mut self.matters {
+                matter.timer = matter.timer.saturating_sub(by);
+                matter.until = matter.until.saturating_sub(by);
+            }
+        }
+        self.latest.now()
+    }
+
+    #[inline(never)]
     fn find(&mut self, transaction: Transaction) -> Option<&mut Matter> {
         let mut matters = self.matters.iter_mut();
         matters.find(|it| it.transaction == transaction)
@@ -326,20 +370,20 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
 
     /// Takes the place of what is known of the transaction, or else that of one that is over for the longest time.
     fn insert(&mut self, matter: Matter) -> Result<(), Full> {
-        let mut over = self.matters.iter();
-        let oldest = match self.matters.is_full() {
-            true => over.find(|it| matches!(it.phase, Phase::Over(_))),
-            false => None,
+        let leaves = match self.find(matter.transaction) {
+            Some(_) => Some(matter.transaction),
+            None => self.oldest_over().filter(|_| self.matters.is_full()),
         };
-        let oldest = oldest.map(|it| it.transaction);
-        let is_known = self.find(matter.transaction).is_some();
-        let leaves = if is_known {
-            Some(matter.transaction)
-        } else {
-            oldest
-        };
-        self.matters.retain(|it| Some(it.transaction) != leaves);
+        if let Some(leaves) = leaves {
+            self.matters.retain(|it| it.transaction != leaves);
+        }
         self.matters.push(matter).map_err(|_| Full)
+    }
+
+    #[inline(never)]
+    fn oldest_over(&self) -> Option<Transaction> {
+        let oldest = self.matters.iter().find(|it| it.is_over());
+        oldest.map(|it| it.transaction)
     }
 
     fn on_voted(&mut self, now: Instant, from: Member, transaction: Transaction, vote: Vote) {
@@ -352,20 +396,23 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         }
         matter.missing.remove(from);
         matter.unsent.remove(from);
-        if vote != Vote::Yes {
-            // It is done with it.
+        // Where a commit is presumed, a no-voter acknowledges the abort too. Its vote may be older
+        // than a promise that it has stored.
+        let is_done = match vote {
+            Vote::Yes => false,
+            Vote::No => rules.presumption != Presumption::Commit,
+            Vote::ReadOnly => true,
+        };
+        if is_done {
             matter.participants.remove(from);
         }
         if vote == Vote::No {
             matter.become_deciding(now, &rules, Decision::Abort);
         } else if matter.missing.is_empty() {
-            if matter.participants.is_empty() {
-                // Nothing was changed anywhere, so nothing has to be known of it.
-                let is_stored = rules.presumption == Presumption::Commit;
-                matter.phase = match is_stored {
-                    true => Phase::Forgetting(Decision::Commit),
-                    false => Phase::Over(Decision::Commit),
-                };
+            // Nothing was changed anywhere, so nothing has to be known of it. But a stored `Began`
+            // means an abort until it is deleted.
+            if matter.participants.is_empty() && rules.presumption != Presumption::Commit {
+                matter.phase = Phase::Over(Decision::Commit);
             } else {
                 matter.become_deciding(now, &rules, Decision::Commit);
             }
@@ -375,12 +422,22 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// A participant has voted yes, and has not heard of the outcome.
     fn on_inquire(&mut self, now: Instant, from: Member, transaction: Transaction) {
         let rules = self.rules;
-        let decision = match self.find(transaction).map(|matter| matter.phase) {
-            // It will be told.
-            Some(Phase::Beginning | Phase::Asking | Phase::Deciding(_)) => return,
-            Some(
-                Phase::Telling(decision) | Phase::Forgetting(decision) | Phase::Over(decision),
-            ) => decision,
+        let is_retired = self.retired.contains(from);
+        let decision = match self.find(transaction) {
+            Some(matter) if matter.is_own || !is_retired => {
+                if matter.phase == Phase::Asking && matter.participants.contains(from) {
+                    // Another `Prepare` shows that this coordinator still collects votes.
+                    matter.unsent.insert(from);
+                }
+                // Without a decision, it will be told.
+                let Some(decision) = matter.decision() else {
+                    return;
+                };
+                decision
+            }
+            // An operator may have had the real outcome forgotten.
+            Some(_) => return,
+            None if is_retired => return,
             None => match rules.presumption {
                 Presumption::Nothing => {
                     // It is told once, and need not confirm it: this may be a late copy of its question.

@@ -105,6 +105,20 @@ impl Matter {
         }
     }
 
+    /// The decision, once it may be told.
+    pub(super) const fn decision(&self) -> Option<Decision> {
+        match self.phase {
+            Phase::Telling(decision) | Phase::Forgetting(decision) | Phase::Over(decision) => {
+                Some(decision)
+            }
+            Phase::Beginning | Phase::Asking | Phase::Deciding(_) => None,
+        }
+    }
+
+    pub(super) const fn is_over(&self) -> bool {
+        matches!(self.phase, Phase::Over(_))
+    }
+
     /// What has to be stored before it goes on.
     pub(super) const fn record(&self, rules: &Rules) -> Option<Record> {
         let (transaction, participants) = (self.transaction, self.participants);

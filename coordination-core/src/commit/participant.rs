@@ -1,8 +1,9 @@
 //! A machine that has a part in transactions.
 
+pub(super) mod manager;
 mod values;
 
-use clocks::{Duration, Instant};
+use clocks::{Duration, Instant, Latest, Reading};
 use heapless::Vec;
 use quorum::{Member, MemberSet};
 
@@ -31,10 +32,12 @@ struct Part {
     transaction: Transaction,
     parties: Parties,
     phase: Phase,
-    /// While a decision is being stored: the storage may still say that it is prepared.
+    /// It may have stored `Prepared`, which the storage still says while a decision is being stored.
     may_be_prepared: bool,
     /// The coordinator that waits for the vote, or to hear that the decision is stored.
     asked: Option<Member>,
+    /// The coordinator that has shown since the last inquiry that it still collects votes.
+    collector: Option<Member>,
     /// Those that are to be asked now for the outcome.
     unsent: Parties,
     uncertain: MemberSet,
@@ -51,13 +54,35 @@ impl Part {
     fn become_deciding(&mut self, decision: Decision, asked: Option<Member>) {
         self.may_be_prepared = matches!(self.phase, Phase::Voting | Phase::Prepared);
         (self.phase, self.asked) = (Phase::Deciding(decision), asked);
-        self.unsent = NOBODY;
+        (self.unsent, self.collector) = (NOBODY, None);
     }
 
-    /// In doubt: asks everybody, and again if nobody knows.
+    /// In doubt: asks for the outcome. A question to a peer or to another coordinator can abort the
+    /// transaction, so they are asked only when the coordinator that collects the votes is silent.
     fn mark_inquiries(&mut self, now: Instant, patience: Duration) {
-        self.unsent = self.parties;
+        self.unsent = match self.collector.take() {
+            Some(collector) => Parties {
+                coordinators: MemberSet::single(collector),
+                ..NOBODY
+            },
+            None => self.parties,
+        };
         self.timer = now.saturating_add(patience);
+    }
+
+    const fn standing(&self) -> Standing {
+        match self.phase {
+            Phase::Working | Phase::Ready | Phase::Voting => Standing::Working,
+            Phase::Prepared => Standing::InDoubt {
+                uncertain: self.uncertain,
+            },
+            Phase::Deciding(decision) | Phase::Over(Some(decision)) => Standing::Decided(decision),
+            Phase::Over(None) => Standing::ReadOnly,
+        }
+    }
+
+    const fn is_over(&self) -> bool {
+        matches!(self.phase, Phase::Over(_))
     }
 
     const fn waits_for_time(&self) -> bool {
@@ -72,28 +97,38 @@ impl Part {
 /// - *The application wants*: [`join`](Self::join), [`vote`](Self::vote).
 /// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
 /// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`standing`](Self::standing).
+/// - *Questions*: [`standing`](Self::standing), [`transactions`](Self::transactions).
+///
+/// It relies on the caller never to [`join`](Self::join) a transaction twice or too late.
+/// [`ResourceManager`](super::ResourceManager) enforces that itself, and lets an operator force an
+/// outcome. Prefer it if your transaction numbers increase.
 ///
 /// After each of the first two kinds ask for what it wants and needs. What [`poll_persist`](Self::poll_persist) gives is also how the
 /// application learns the outcome. After a restart hand each stored promise to [`recover`](Self::recover).
 ///
 /// Some 70 bytes for each transaction. A call looks at each of them.
-#[doc(alias("ResourceManager", "cohort"))]
+#[doc(alias = "cohort")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Participant<const TRANSACTIONS: usize> {
     patience: Duration,
+    latest: Latest,
     parts: Vec<Part, TRANSACTIONS>,
     /// To a member that has asked. If it is lost, the member asks again.
     answer: Option<Transmit>,
 }
 
 impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
-    /// One without a part in anything. In doubt, it asks again after `patience`: a few round trips with a write each.
+    /// A participant without transactions. `patience` is a few round trips with a write each.
+    ///
+    /// In doubt, it asks the coordinator after each `patience`. If that does not answer within
+    /// another `patience`, or after a restart, it asks all [`Parties`]. A peer that has not voted yet
+    /// then aborts.
     #[must_use]
     pub const fn new(patience: Duration) -> Self {
         Self {
             patience,
+            latest: Latest::new(Instant::ZERO),
             parts: Vec::new(),
             answer: None,
         }
@@ -115,21 +150,27 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
             transaction,
             parties,
             phase,
-            may_be_prepared: false,
+            may_be_prepared: true,
             asked: None,
+            collector: None,
             unsent: parties,
             uncertain: MemberSet::EMPTY,
             timer: now.saturating_add(self.patience),
-        })
+        })?;
+        self.observe(now);
+        Ok(())
     }
 
     /// Begins to work for a transaction. Unless it has voted yes, it is aborted at `until`.
     ///
-    /// Join each transaction once, and never after any message about it has arrived: the request
-    /// for the work may be duplicated, or arrive last of all. If the work did begin then, and a
-    /// commit is presumed, it would be committed alone. To prevent that, store the greatest
-    /// transaction number seen in any message before answering it. Deduplicating requests with
-    /// `raft_core::session` is not enough, because a late request is no duplicate.
+    /// Join each transaction at most once, also across restarts: after a second `join` this
+    /// participant could deny an outcome that it has forgotten. Under
+    /// [`Presumption::Commit`](super::Presumption::Commit), also never join after any message about
+    /// the transaction has arrived, or the late work may commit alone.
+    /// [`ResourceManager`](super::ResourceManager) enforces both rules.
+    ///
+    /// Pass the reading that `until` rests on to [`handle_timeout`](Self::handle_timeout) first, so
+    /// that a wrong one can be corrected.
     ///
     /// # Errors
     ///
@@ -149,6 +190,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
             phase: Phase::Working,
             may_be_prepared: false,
             asked: None,
+            collector: None,
             unsent: NOBODY,
             uncertain: MemberSet::EMPTY,
             timer: until,
@@ -184,7 +226,8 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
     ///
     /// # Errors
     ///
-    /// [`Contradiction`].
+    /// [`Contradiction`]. A coordinator that has forgotten a transaction answers a late inquiry by
+    /// its presumption. That answer is ignored if the outcome is known here.
     pub fn handle_message(
         &mut self,
         from: Member,
@@ -198,7 +241,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
                 wants_answer,
             } => {
                 let asked = wants_answer.then_some(from);
-                self.on_decided(transaction, decision, asked)?
+                self.on_decided(from, transaction, decision, asked)?
             }
             Message::Ask => Some(self.on_ask(transaction)),
             Message::InDoubt => {
@@ -217,6 +260,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
+        let now = self.observe(now);
         let patience = self.patience.max(Duration::from_micros(1));
         for part in self.parts.iter_mut().filter(|part| now >= part.timer) {
             match part.phase {
@@ -230,7 +274,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
     /// This promise is stored, with all that it means. Promises about one transaction have to be stored in the order in which they were
     /// given.
     pub fn handle_persisted(&mut self, now: Instant, stored: Promise) {
-        let patience = self.patience;
+        let (now, patience) = (self.observe(now), self.patience);
         let (Promise::Prepared(transaction, _) | Promise::Decided(transaction, _)) = stored;
         let Some(part) = self.find(transaction) else {
             return;
@@ -296,8 +340,11 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
     /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let waiting = self.parts.iter().filter(|part| part.waits_for_time());
-        waiting.map(|part| part.timer).min()
+        let mut next = self.latest.poll_timeout();
+        for part in self.parts.iter().filter(|part| part.waits_for_time()) {
+            next = Some(next.map_or(part.timer, |next| next.min(part.timer)));
+        }
+        next
     }
 
     /// The status of a transaction, as long as this participant knows it.
@@ -306,16 +353,28 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
     pub fn standing(&self, transaction: Transaction) -> Option<Standing> {
         let mut parts = self.parts.iter();
         let part = parts.find(|part| part.transaction == transaction)?;
-        Some(match part.phase {
-            Phase::Working | Phase::Ready | Phase::Voting => Standing::Working,
-            Phase::Prepared => Standing::InDoubt {
-                uncertain: part.uncertain,
-            },
-            Phase::Deciding(decision) | Phase::Over(Some(decision)) => Standing::Decided(decision),
-            Phase::Over(None) => Standing::ReadOnly,
-        })
+        Some(part.standing())
     }
 
+    /// The transactions that occupy a slot, oldest first.
+    #[doc(alias = "xa_recover")]
+    pub fn transactions(&self) -> impl Iterator<Item = (Transaction, Standing)> {
+        let open = self.parts.iter().filter(|part| !part.is_over());
+        open.map(|part| (part.transaction, part.standing()))
+    }
+
+    /// The time that counts. When the clock is corrected, all timers move back with it.
+    #[inline(never)]
+    fn observe(&mut self, now: Instant) -> Instant {
+        if let Reading::Corrected { by } = self.latest.observe(now) {
+            for part in &mut self.parts {
+                part.timer = part.timer.saturating_sub(by);
+            }
+        }
+        self.latest.now()
+    }
+
+    #[inline(never)]
     fn find(&mut self, transaction: Transaction) -> Option<&mut Part> {
         let mut parts = self.parts.iter_mut();
         parts.find(|part| part.transaction == transaction)
@@ -324,20 +383,19 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
     /// Takes the place of what is known of the transaction, or else that of one that is over for the longest time.
     // The coordinator does the same in its table. One function for both takes 600 bytes more of a Cortex-M0's flash in each.
     fn insert(&mut self, part: Part) -> Result<(), Full> {
-        let over = self.parts.iter();
-        let mut over = over.filter(|part| matches!(part.phase, Phase::Over(_)));
-        let oldest = match self.parts.is_full() {
-            true => over.next().map(|part| part.transaction),
-            false => None,
-        };
-        let is_known = self.find(part.transaction).is_some();
-        let leaves = if is_known {
-            Some(part.transaction)
-        } else {
-            oldest
-        };
-        self.parts.retain(|it| Some(it.transaction) != leaves);
+        if let Some(leaves) = self.displaced(part.transaction) {
+            self.parts.retain(|it| it.transaction != leaves);
+        }
         self.parts.push(part).map_err(|_| Full)
+    }
+
+    /// The transaction whose slot this one would take.
+    fn displaced(&mut self, transaction: Transaction) -> Option<Transaction> {
+        if self.find(transaction).is_some() {
+            return Some(transaction);
+        }
+        let oldest = self.parts.iter().find(|part| part.is_over())?;
+        self.parts.is_full().then_some(oldest.transaction)
     }
 
     fn answer(&mut self, to: Member, transaction: Transaction, message: Message) {
@@ -353,9 +411,13 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         let Some(part) = self.find(transaction) else {
             return Some(Message::Voted(Vote::No));
         };
+        if part.phase == Phase::Ready {
+            part.phase = Phase::Voting;
+        }
         match part.phase {
-            Phase::Ready => (part.phase, part.asked) = (Phase::Voting, Some(from)),
-            Phase::Working | Phase::Voting | Phase::Prepared => part.asked = Some(from),
+            Phase::Working | Phase::Ready | Phase::Voting | Phase::Prepared => {
+                (part.asked, part.collector) = (Some(from), Some(from));
+            }
             Phase::Over(None) => return Some(Message::Voted(Vote::ReadOnly)),
             // After a "no" the coordinator may forget the transaction. A crash would then leave this
             // participant in doubt, and a presumed commit would be wrong. The coordinator asks again.
@@ -371,6 +433,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
 
     fn on_decided(
         &mut self,
+        from: Member,
         transaction: Transaction,
         decision: Decision,
         asked: Option<Member>,
@@ -389,7 +452,15 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
                 part.become_deciding(decision, asked);
             }
             Phase::Deciding(known) | Phase::Over(Some(known)) if known != decision => {
-                return Err(Contradiction);
+                // A presumed answer follows an inquiry, comes from a coordinator, and wants no
+                // acknowledgement.
+                let peers = part
+                    .parties
+                    .participants
+                    .difference(part.parties.coordinators);
+                if !part.may_be_prepared || peers.contains(from) || asked.is_some() {
+                    return Err(Contradiction);
+                }
             }
             Phase::Deciding(_) | Phase::Over(_) => part.asked = asked.or(part.asked),
         }

@@ -33,7 +33,9 @@ use paxos_core::{Config, Epoch, synod};
 use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
 
-use super::{BeginError, Decision, Presumption, TooLate, Transaction, Transmit};
+use super::{
+    BeginError, Decision, ForgetError, Pending, Presumption, TooLate, Transaction, Transmit,
+};
 use choice::Choice;
 
 pub use paxos_core::ConfigError;
@@ -77,6 +79,7 @@ pub enum Record {
 /// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_fetch`](Self::poll_fetch),
 ///   [`poll_timeout`](Self::poll_timeout).
 /// - *Questions*: [`decision`](Self::decision).
+/// - *For operators*: [`transactions`](Self::transactions), [`forget`](Self::forget).
 ///
 /// Do one read or write at a time. A call takes `TRANSACTIONS`³ steps at most. `examples/paxos_commit.rs` has a whole group.
 ///
@@ -160,7 +163,11 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         participants: MemberSet,
         until: Instant,
     ) -> Result<(), BeginError> {
-        self.two_phase.begin(now, transaction, participants, until)
+        let before = self.two_phase.now();
+        self.two_phase
+            .begin(now, transaction, participants, until)?;
+        self.follow_clock(before);
+        Ok(())
     }
 
     /// Proposes that nothing comes of a transaction that began here.
@@ -169,7 +176,9 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     ///
     /// [`TooLate`].
     pub fn abort(&mut self, now: Instant, transaction: Transaction) -> Result<(), TooLate> {
+        let before = self.two_phase.now();
         self.two_phase.abort(now, transaction)?;
+        let now = self.follow_clock(before);
         self.settle(now);
         Ok(())
     }
@@ -182,12 +191,15 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         transaction: Transaction,
         message: Message,
     ) {
+        if !matches!(message, Message::Commit(_)) && !self.others().contains(from) {
+            return;
+        }
+        let (reading, now) = (now, self.observe(now));
         match message {
             Message::Commit(message) => {
                 self.two_phase
-                    .handle_message(now, from, transaction, message);
+                    .handle_message(reading, from, transaction, message);
             }
-            Message::Agree(_) | Message::Over(_) if !self.others().contains(from) => return,
             // Without room it is lost, like any packet.
             Message::Agree(message) => {
                 if let Some(choice) = self.open(now, transaction) {
@@ -205,7 +217,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
-        self.two_phase.handle_timeout(now);
+        let (reading, now) = (now, self.observe(now));
+        self.two_phase.handle_timeout(reading);
         self.two_phase.maybe_give_up(now);
         for choice in self.choices.as_flattened_mut().iter_mut().flatten() {
             if self.two_phase.is_deciding(choice.transaction) {
@@ -224,6 +237,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         transaction: Transaction,
         stored: Option<Memory>,
     ) {
+        let now = self.observe(now);
         let (config, seed) = (self.config, self.seed ^ transaction.0);
         if let Some(choice) = self.find(transaction) {
             choice.handle_fetched(now, config, stored.unwrap_or(Memory::BLANK), seed);
@@ -233,6 +247,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
 
     /// This record is stored.
     pub fn handle_persisted(&mut self, now: Instant, stored: Record) {
+        let now = self.observe(now);
         let (Record::Open(transaction, _) | Record::Over(transaction)) = stored;
         if let Some(choice) = self.find(transaction) {
             choice.handle_persisted(now, stored);
@@ -289,6 +304,41 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         self.two_phase.decision(transaction)
     }
 
+    /// The transactions that occupy a slot, oldest first.
+    #[doc(alias = "xa_recover")]
+    pub fn transactions(&self) -> impl Iterator<Item = Pending> {
+        self.two_phase.transactions()
+    }
+
+    /// Stops waiting for the acknowledgements of a decided transaction, and frees its slot.
+    ///
+    /// This is always safe. The coordinators keep their records, so a participant that returns still
+    /// learns the outcome.
+    ///
+    /// # Errors
+    ///
+    /// [`ForgetError::Unknown`] or [`ForgetError::Undecided`].
+    #[doc(alias = "xa_forget")]
+    pub fn forget(&mut self, transaction: Transaction) -> Result<(), ForgetError> {
+        self.two_phase.release(transaction)
+    }
+
+    /// The time that counts.
+    fn observe(&mut self, now: Instant) -> Instant {
+        let before = self.two_phase.now();
+        self.two_phase.observe(now);
+        self.follow_clock(before)
+    }
+
+    /// Restarts the choices if the time has gone back since it was `before`. Returns the time.
+    fn follow_clock(&mut self, before: Instant) -> Instant {
+        let now = self.two_phase.now();
+        if now < before {
+            self.choices_mut().for_each(|it| it.mark_stale(now));
+        }
+        now
+    }
+
     /// Proposes what two-phase commit wants to store, and tells it what was chosen.
     fn settle(&mut self, now: Instant) {
         let others = self.others();
@@ -299,7 +349,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
                 && let Some(chosen) = choice.propose(now, wanted)
             {
                 let stored = super::Record::Decided(transaction, participants, chosen);
-                self.two_phase.handle_persisted(now, stored);
+                self.two_phase.on_persisted(now, stored);
             }
             if let Some(super::Record::Over(transaction)) = self.two_phase.record(place)
                 && let Some(decision) = self.decision(transaction)

@@ -9,10 +9,16 @@
 //! all there are, and finds none without a cut. This module is here to be compared with. Take [`Coordinator`](super::Coordinator), and
 //! several of them if one may be gone for long.
 //!
-//! There is one machine for each transaction and member. A member that has crashed takes no further part, and asks the others for the
-//! outcome.
+//! # Assumptions
+//!
+//! No message is lost or duplicated, and no member pauses. All clocks run at one rate and never jump.
+//! Every message arrives within `patience` divided by the number of members, and all members start
+//! within that time too.
+//!
+//! There is one machine for each transaction and member. It stores nothing, so a member that has
+//! crashed must not start another one. It asks the others for the outcome.
 
-use clocks::{Duration, Instant};
+use clocks::{Duration, Instant, Latest, Reading};
 use quorum::{Member, MemberSet};
 
 use super::{Decision, Vote};
@@ -56,8 +62,10 @@ enum Office {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Site {
-    me: Member,
-    sites: MemberSet,
+    /// The other members. No set here has this one.
+    others: MemberSet,
+    /// Those that lead before this one.
+    earlier: MemberSet,
     /// Those that answer in time.
     alive: MemberSet,
     state: State,
@@ -70,33 +78,48 @@ pub struct Site {
     unsent: MemberSet,
     /// The member that has asked.
     asked: Option<Member>,
-    timer: Instant,
+    /// When the current wait began.
+    since: Instant,
+    latest: Latest,
     patience: Duration,
+}
+
+/// All members before the only one in this set.
+const fn before(member: MemberSet) -> MemberSet {
+    MemberSet::from_bits(member.bits().wrapping_sub(1))
 }
 
 impl Site {
     /// A member that votes like this. One that does not answer within `patience` is taken for dead.
     #[must_use]
     pub fn new(now: Instant, me: Member, sites: MemberSet, vote: Vote, patience: Duration) -> Self {
+        let me = MemberSet::single(me);
+        let others = sites.difference(me);
+        let earlier = before(me);
         let state = match vote {
+            Vote::Yes | Vote::ReadOnly if others.is_empty() => State::Decided(Decision::Commit),
             Vote::Yes | Vote::ReadOnly => State::Ready,
             Vote::No => State::Decided(Decision::Abort),
         };
-        let mut site = Self {
-            me,
-            sites,
-            alive: sites,
+        // This repeats `ask`. Calling that would copy the value, and link `memcpy` for it.
+        let (office, unsent) = match others.intersection(earlier).is_empty() {
+            true => (Office::Asks, others),
+            false => (Office::Follows, MemberSet::EMPTY),
+        };
+        Self {
+            others,
+            earlier,
+            alive: others,
             state,
-            office: Office::Follows,
+            office,
             heard: MemberSet::EMPTY,
             is_unanimous: false,
-            unsent: MemberSet::EMPTY,
+            unsent,
             asked: None,
-            timer: now,
+            since: now,
+            latest: Latest::new(now),
             patience: patience.max(Duration::from_micros(1)),
-        };
-        site.follow_or_lead(now);
-        site
+        }
     }
 
     /// The outcome, once it is known here.
@@ -110,8 +133,10 @@ impl Site {
 
     /// A message has arrived.
     pub fn handle_message(&mut self, now: Instant, from: Member, message: Message) {
+        self.observe(now);
+        let sender = MemberSet::single(from);
         match message {
-            Message::Tell(state) => return self.on_told(now, from, state),
+            Message::Tell(state) => return self.on_told(sender, state),
             Message::Ask => {}
             Message::Move(state) => {
                 if self.decision().is_none() {
@@ -119,28 +144,35 @@ impl Site {
                 }
             }
         }
+        // The sender leads, so those before it are dead. A member that still waited for them would
+        // be taken for dead itself, and two would lead.
+        self.alive = self.alive.difference(before(sender));
+        self.since = self.latest.now();
         if !matches!(message, Message::Move(State::Decided(_))) {
             self.asked = Some(from);
         }
-        self.timer = now.saturating_add(self.patience.saturating_mul(2));
     }
 
     /// Time has passed. Members that should have said something by now, and have not, are taken for dead.
     pub fn handle_timeout(&mut self, now: Instant) {
-        if self.poll_timeout().is_none_or(|timer| now < timer) {
+        self.observe(now);
+        let now = self.latest.now();
+        if self.decision().is_some() || now < self.deadline() {
             return;
         }
+        self.since = now;
         match self.office {
             Office::Follows => {
-                let leader = self.alive.iter().find(|site| *site != self.me);
-                leader.map(|leader| self.alive.remove(leader));
-                self.follow_or_lead(now);
+                // The leader is the lowest bit.
+                let alive = self.alive.bits();
+                self.alive = MemberSet::from_bits(alive & alive.wrapping_sub(1));
+                if self.alive.intersection(self.earlier).is_empty() {
+                    self.ask(Office::Asks);
+                }
             }
-            Office::Asks | Office::PreCommits => {
-                self.alive = self.heard;
-                self.maybe_go_on(now);
-            }
+            Office::Asks | Office::PreCommits => self.alive = self.heard,
         }
+        self.maybe_go_on();
     }
 
     /// The next message.
@@ -160,27 +192,36 @@ impl Site {
     /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.decision().is_none().then_some(self.timer)
+        let next = self.latest.poll_timeout().unwrap_or(self.deadline());
+        self.decision().is_none().then_some(next)
     }
 
-    fn follow_or_lead(&mut self, now: Instant) {
-        if self.alive.iter().next() == Some(self.me) {
-            self.ask(now, Office::Asks);
-            self.maybe_go_on(now);
-        } else {
-            // The leader may wait for a dead member, and say nothing for that long.
-            self.timer = now.saturating_add(self.patience.saturating_mul(2));
+    /// When the clock is corrected, the wait begins again.
+    #[inline(never)]
+    fn observe(&mut self, now: Instant) {
+        if let Reading::Corrected { .. } = self.latest.observe(now) {
+            self.since = self.latest.now();
         }
     }
 
-    fn ask(&mut self, now: Instant, office: Office) {
-        let me = MemberSet::single(self.me);
-        (self.office, self.heard) = (office, me);
-        self.unsent = self.alive.difference(me);
-        self.timer = now.saturating_add(self.patience);
+    /// A follower waits twice as long, because its leader may wait for a dead member in silence.
+    #[inline(never)]
+    fn deadline(&self) -> Instant {
+        let deadline = self.since.saturating_add(self.patience);
+        match self.office {
+            Office::Follows => deadline.saturating_add(self.patience),
+            Office::Asks | Office::PreCommits => deadline,
+        }
     }
 
-    fn on_told(&mut self, now: Instant, from: Member, state: State) {
+    #[inline(never)]
+    fn ask(&mut self, office: Office) {
+        (self.office, self.heard) = (office, MemberSet::EMPTY);
+        self.unsent = self.alive;
+        self.since = self.latest.now();
+    }
+
+    fn on_told(&mut self, sender: MemberSet, state: State) {
         if self.office == Office::Follows || self.decision().is_some() {
             return;
         }
@@ -191,19 +232,19 @@ impl Site {
             State::Ready if self.office == Office::PreCommits => return,
             State::Ready => {}
         }
-        self.heard.insert(from);
-        self.maybe_go_on(now);
+        self.heard = self.heard.union(sender);
+        self.maybe_go_on();
     }
 
     /// Goes on when all have answered, if there is anybody to ask.
-    fn maybe_go_on(&mut self, now: Instant) {
+    fn maybe_go_on(&mut self) {
         while self.decision().is_none() && self.alive.is_subset(self.heard) {
-            let is_unanimous = self.is_unanimous || self.heard == self.sites;
+            let is_unanimous = self.is_unanimous || self.heard == self.others;
             match self.office {
                 Office::Follows => return,
                 Office::Asks if is_unanimous || self.state == State::PreCommitted => {
                     self.state = State::PreCommitted;
-                    self.ask(now, Office::PreCommits);
+                    self.ask(Office::PreCommits);
                 }
                 // Nobody that is left knows that all have said yes, so nobody has committed.
                 Office::Asks => self.decide(Decision::Abort),
@@ -214,6 +255,6 @@ impl Site {
 
     fn decide(&mut self, decision: Decision) {
         self.state = State::Decided(decision);
-        self.unsent = self.alive.difference(MemberSet::single(self.me));
+        self.unsent = self.alive;
     }
 }

@@ -286,6 +286,7 @@ assert_all! { [Format]
     resilience_core::health::Liveness<Timer, 1>,
     coordination_core::commit::Coordinator<8>,
     coordination_core::commit::Participant<8>,
+    coordination_core::commit::ResourceManager<8>,
     coordination_core::commit::paxos::Coordinator<8>,
     coordination_core::deadlock::Detector<3>,
     replication_core::causal::Broadcast<u32, 3, 8>,

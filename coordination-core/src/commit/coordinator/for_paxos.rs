@@ -2,7 +2,7 @@
 
 use clocks::Instant;
 
-use super::{Coordinator, Matter, Phase, Record, Rules, Transaction};
+use super::{Coordinator, ForgetError, Matter, Phase, Record, Rules, Transaction};
 
 /// For so many times its patience a coordinator tries to answer a question.
 const PATIENCES: u64 = 32;
@@ -27,6 +27,20 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     pub(in crate::commit) fn maybe_give_up(&mut self, now: Instant) {
         let is_left = |it: &Matter| give_up_at(it, &self.rules).is_none_or(|at| now < at);
         self.matters.retain(is_left);
+    }
+
+    pub(in crate::commit) const fn now(&self) -> Instant {
+        self.latest.now()
+    }
+
+    /// Frees the slot of a decided transaction, and deletes no record.
+    pub(in crate::commit) fn release(
+        &mut self,
+        transaction: Transaction,
+    ) -> Result<(), ForgetError> {
+        let (matter, decision) = self.decided(transaction)?;
+        matter.phase = Phase::Over(decision);
+        Ok(())
     }
 
     pub(in crate::commit) fn mark_forgotten(&mut self, transaction: Transaction) {

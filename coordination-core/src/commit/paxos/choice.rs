@@ -16,6 +16,8 @@ pub(super) struct Choice {
     /// When it came into RAM.
     pub(super) since: Instant,
     phase: Phase,
+    /// Its timers may rest on a wrong reading of the clock.
+    is_stale: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -46,6 +48,7 @@ impl Choice {
             transaction,
             since: now,
             phase: Phase::Fetching(None),
+            is_stale: false,
         }
     }
 
@@ -187,6 +190,21 @@ impl Choice {
             && let Some(write) = synod.poll_persist()
         {
             *writing = Some((*write.fact(), write.into_ticket()));
+        }
+        self.maybe_restart();
+    }
+
+    /// The clock was corrected to `now`.
+    pub(super) fn mark_stale(&mut self, now: Instant) {
+        self.since = now;
+        self.is_stale = matches!(self.phase, Phase::Agreeing { .. });
+        self.maybe_restart();
+    }
+
+    /// A stale choice is read from storage again, with new timers, once no write is in flight.
+    fn maybe_restart(&mut self) {
+        if self.is_stale && matches!(self.phase, Phase::Agreeing { writing: None, .. }) {
+            *self = Self::new(self.since, self.transaction);
         }
     }
 }

@@ -63,6 +63,41 @@ pub(super) const PIECES: &[Piece] = &[
     ),
     piece(
         PACKAGE,
+        "commit::Participant<4>",
+        &["(|it| it.transactions().count()) as fn(&State) -> usize"],
+    )
+    .rest(),
+    piece(
+        PACKAGE,
+        "commit::ResourceManager<4>",
+        &[
+            "new",
+            "recover",
+            "join",
+            "vote",
+            "handle_message",
+            "handle_timeout",
+            "handle_persisted",
+            "poll_persist",
+            "poll_transmit",
+            "poll_timeout",
+            "standing",
+            "commit::Change::transaction",
+        ],
+    ),
+    piece(
+        PACKAGE,
+        "commit::ResourceManager<4>",
+        &[
+            "(|it| it.transactions().filter(commit::Branch::is_mismatch).count()) as fn(&State) -> usize",
+            "commit::Branch::is_mismatch",
+            "force",
+            "forget",
+        ],
+    )
+    .rest(),
+    piece(
+        PACKAGE,
         "commit::Coordinator<4>",
         &[
             "new",
@@ -78,6 +113,16 @@ pub(super) const PIECES: &[Piece] = &[
             "decision",
         ],
     ),
+    piece(
+        PACKAGE,
+        "commit::Coordinator<4>",
+        &[
+            "(|it| it.transactions().count()) as fn(&State) -> usize",
+            "set_retired",
+            "forget",
+        ],
+    )
+    .rest(),
     piece(
         PACKAGE,
         "commit::paxos::Coordinator<4>",
@@ -96,6 +141,15 @@ pub(super) const PIECES: &[Piece] = &[
             "decision",
         ],
     ),
+    piece(
+        PACKAGE,
+        "commit::paxos::Coordinator<4>",
+        &[
+            "(|it| it.transactions().count()) as fn(&State) -> usize",
+            "forget",
+        ],
+    )
+    .rest(),
     piece(
         PACKAGE,
         "commit::three_phase::Site",

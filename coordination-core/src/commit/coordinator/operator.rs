@@ -1,0 +1,105 @@
+//! An operator's calls at a coordinator: list the open transactions, and forget one.
+
+use core::fmt;
+
+use quorum::MemberSet;
+
+use super::{Coordinator, Decision, Matter, Phase, Presumption, Transaction};
+
+/// A transaction that occupies a slot of a coordinator.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[non_exhaustive]
+pub struct Pending {
+    /// Its number.
+    pub transaction: Transaction,
+    /// The outcome, once it is final.
+    pub decision: Option<Decision>,
+    /// The participants whose vote is missing or, after the decision, whose acknowledgement is.
+    pub missing: MemberSet,
+}
+
+/// Why a coordinator does not forget a transaction. Nothing changed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[non_exhaustive]
+pub enum ForgetError {
+    /// It occupies no slot.
+    Unknown,
+    /// It has no final outcome yet. Abort it, or wait until its decision is stored.
+    Undecided,
+    /// These participants may be in doubt, and would be told the wrong outcome. Wait for them, or
+    /// retire them with [`Coordinator::set_retired`].
+    Unacknowledged(MemberSet),
+}
+
+impl fmt::Display for ForgetError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unknown => "this transaction is not open here",
+            Self::Undecided => "this transaction is undecided; abort it or wait",
+            Self::Unacknowledged(_) => "a participant may be in doubt; wait for it or retire it",
+        })
+    }
+}
+
+impl core::error::Error for ForgetError {}
+
+impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
+    /// The transactions that occupy a slot, oldest first.
+    #[doc(alias = "xa_recover")]
+    pub fn transactions(&self) -> impl Iterator<Item = Pending> {
+        let open = self.matters.iter().filter(|it| !it.is_over());
+        open.map(|it| Pending {
+            transaction: it.transaction,
+            decision: it.decision(),
+            missing: it.missing,
+        })
+    }
+
+    /// Declares which participants are gone for good, so that [`forget`](Self::forget) need not
+    /// wait for them.
+    ///
+    /// A retired participant that returns is never told a presumed outcome. It learns the real one
+    /// from a peer or stays in doubt. The set is configuration: store it before this call, and set
+    /// it again at each start before any message is handled. Remove a participant from it only when
+    /// that participant is in doubt of nothing.
+    pub const fn set_retired(&mut self, participants: MemberSet) {
+        self.retired = participants;
+    }
+
+    /// Stops waiting for the acknowledgements of a decided transaction. Its slot is free once the
+    /// record that [`poll_persist`](Self::poll_persist) offers is stored.
+    ///
+    /// # Errors
+    ///
+    /// [`ForgetError`]. It refuses whenever forgetting could give a participant the wrong outcome.
+    #[doc(alias = "xa_forget")]
+    pub fn forget(&mut self, transaction: Transaction) -> Result<(), ForgetError> {
+        let presumed = match self.rules.presumption {
+            Presumption::Nothing | Presumption::Abort => Decision::Abort,
+            Presumption::Commit => Decision::Commit,
+        };
+        let retired = self.retired;
+        let (matter, decision) = self.decided(transaction)?;
+        let misled = matter.missing.difference(retired);
+        if decision != presumed && !misled.is_empty() {
+            return Err(ForgetError::Unacknowledged(misled));
+        }
+        matter.phase = Phase::Forgetting(decision);
+        Ok(())
+    }
+
+    /// A transaction that occupies a slot, and its final outcome.
+    pub(super) fn decided(
+        &mut self,
+        transaction: Transaction,
+    ) -> Result<(&mut Matter, Decision), ForgetError> {
+        let matter = self.find(transaction).filter(|it| !it.is_over());
+        let matter = matter.ok_or(ForgetError::Unknown)?;
+        let decision = matter.decision().ok_or(ForgetError::Undecided)?;
+        Ok((matter, decision))
+    }
+}

@@ -1,0 +1,398 @@
+//! A participant that refuses late work, and whose transactions an operator can force.
+
+mod values;
+
+use clocks::{Duration, Instant};
+use heapless::Vec;
+use quorum::Member;
+
+use super::{JoinError, Participant, Phase, Promise, Standing, VoteError};
+use crate::commit::{Contradiction, Decision, Full, Message, Parties, Transaction, Transmit, Vote};
+
+pub use values::{AdmitError, Branch, Change, Entry, HeuristicError};
+
+/// An outcome that an operator has forced.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+struct Heuristic {
+    transaction: Transaction,
+    forced: Decision,
+    /// `Forced` or `Mismatch`, or `Closed` until that is stored.
+    state: Change,
+    is_stored: bool,
+}
+
+/// A participant in up to `TRANSACTIONS` transactions at a time that is safe under every
+/// presumption, however late or often the request for the work arrives.
+///
+/// It has the calls of [`Participant`], and stores an [`Entry`] where that stores a [`Promise`].
+/// For operators it has [`transactions`](Self::transactions), [`force`](Self::force) and
+/// [`forget`](Self::forget). A call takes `TRANSACTIONS`² steps at most.
+///
+/// # The watermark
+///
+/// A participant that has voted no or acknowledged an abort lets the coordinator forget the
+/// transaction. If it did the work afterwards, a delayed `Prepare` would leave it in doubt, and a
+/// presumed commit would commit it alone. So no answer leaves before a number at least as great as
+/// its transaction's is stored, and [`join`](Self::join) refuses what may have been answered. The
+/// number is part of every entry. It costs a write of its own only before a read-only vote, or an
+/// answer about a transaction that was not joined.
+///
+/// **Transaction numbers must increase**, over all coordinators that use this participant. Safety
+/// does not depend on that, but work with an old number is refused. Work may arrive out of order
+/// until a later transaction has left the table or was refused, or the participant restarts.
+///
+/// To replace a [`Participant`], recover each of its promises as an entry whose watermark is the
+/// greatest number that any coordinator has used.
+///
+/// ```
+/// use coordination_core::commit::*;
+/// use coordination_core::{Duration, Instant, Member, MemberSet};
+///
+/// let (now, coordinator, payment) = (Instant::ZERO, Member::FIRST, Transaction(7));
+/// let mut bank = ResourceManager::<8>::new(Duration::from_millis(100));
+///
+/// // The question overtakes the work. The answer waits for the watermark.
+/// bank.handle_message(now, coordinator, payment, Message::Prepare)?;
+/// assert_eq!(bank.poll_transmit(), None);
+/// let entry = bank.poll_persist().expect("the watermark has moved");
+/// bank.handle_persisted(now, entry); // once it is durable
+/// assert_eq!(bank.poll_transmit().map(|it| it.message), Some(Message::Voted(Vote::No)));
+///
+/// // The work is refused, also after a restart.
+/// let mut bank = ResourceManager::<8>::new(Duration::from_millis(100));
+/// bank.recover(now, entry)?;
+/// let coordinators = MemberSet::single(coordinator);
+/// let parties = Parties { coordinators, participants: MemberSet::EMPTY };
+/// let joined = bank.join(now, payment, parties, Instant::MAX);
+/// assert_eq!(joined, Err(AdmitError::Late { watermark: payment }));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[doc(alias("XA", "XAResource"))]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub struct ResourceManager<const TRANSACTIONS: usize> {
+    participant: Participant<TRANSACTIONS>,
+    /// The greatest transaction that was joined or answered.
+    watermark: Option<Transaction>,
+    /// The greatest one that may have been answered and is not in the table.
+    floor: Option<Transaction>,
+    /// The greatest one whose answers rest on the watermark.
+    needed: Option<Transaction>,
+    /// The watermark in storage.
+    stored: Option<Transaction>,
+    /// Answers that wait for the watermark. Without room one is lost, and asked for again.
+    held: Vec<Transmit, TRANSACTIONS>,
+    heuristics: Vec<Heuristic, TRANSACTIONS>,
+}
+
+impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
+    /// A resource manager without transactions. For `patience` see [`Participant::new`].
+    #[must_use]
+    pub const fn new(patience: Duration) -> Self {
+        Self {
+            participant: Participant::new(patience),
+            watermark: None,
+            floor: None,
+            needed: None,
+            stored: None,
+            held: Vec::new(),
+            heuristics: Vec::new(),
+        }
+    }
+
+    /// After a restart, before any other call: this was stored. Give the entries in their order, or
+    /// only those that [`Entry`] says to keep. Work that was not prepared is lost; undo it.
+    ///
+    /// # Errors
+    ///
+    /// [`Full`]: more transactions are open than there is room for. Do not go on without this one.
+    pub fn recover(&mut self, now: Instant, stored: Entry) -> Result<(), Full> {
+        if let Some(change) = stored.change {
+            self.recover_change(now, change)?;
+        }
+        self.mark_stored(stored.watermark);
+        self.floor = self.stored;
+        Ok(())
+    }
+
+    /// Begins to work for a transaction. Unless it has voted yes, it is aborted at `until`.
+    ///
+    /// # Errors
+    ///
+    /// [`AdmitError`].
+    pub fn join(
+        &mut self,
+        now: Instant,
+        transaction: Transaction,
+        parties: Parties,
+        until: Instant,
+    ) -> Result<(), AdmitError> {
+        let displaced = self.participant.displaced(transaction);
+        if Some(transaction) <= self.floor && displaced != Some(transaction) {
+            let watermark = self.watermark.unwrap_or(transaction);
+            return Err(AdmitError::Late { watermark });
+        }
+        let joined = self.participant.join(transaction, parties, until);
+        joined.map_err(|error| match error {
+            JoinError::Full => AdmitError::Full,
+            JoinError::Known => AdmitError::Known,
+        })?;
+        self.participant.observe(now);
+        // `until` rests on this reading, so a correction must not move it.
+        if let Some(part) = self.participant.find(transaction) {
+            part.timer = until;
+        }
+        raise(&mut self.floor, displaced);
+        raise(&mut self.watermark, Some(transaction));
+        Ok(())
+    }
+
+    /// The work is done, or cannot be done. After [`Vote::Yes`] only the decision can undo it.
+    ///
+    /// # Errors
+    ///
+    /// [`VoteError`].
+    pub fn vote(&mut self, transaction: Transaction, vote: Vote) -> Result<(), VoteError> {
+        self.participant.vote(transaction, vote)?;
+        // The other votes store a promise, which carries the watermark.
+        if vote == Vote::ReadOnly {
+            raise(&mut self.needed, Some(transaction));
+        }
+        Ok(())
+    }
+
+    /// A message has arrived. A late or repeated one is `Ok` and does no harm.
+    ///
+    /// # Errors
+    ///
+    /// [`Contradiction`], as for [`Participant::handle_message`].
+    pub fn handle_message(
+        &mut self,
+        now: Instant,
+        from: Member,
+        transaction: Transaction,
+        message: Message,
+    ) -> Result<(), Contradiction> {
+        self.participant
+            .handle_message(from, transaction, message)?;
+        self.participant.observe(now);
+        let is_final = matches!(message, Message::Prepare | Message::Decided { .. });
+        if is_final && self.participant.find(transaction).is_none() {
+            for number in [&mut self.watermark, &mut self.floor, &mut self.needed] {
+                raise(number, Some(transaction));
+            }
+        }
+        Ok(())
+    }
+
+    /// Time has passed. Too early is a no-op.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        self.participant.handle_timeout(now);
+    }
+
+    /// This entry is stored, with all that it means. Store entries in the order in which they were
+    /// given.
+    pub fn handle_persisted(&mut self, now: Instant, stored: Entry) {
+        self.participant.observe(now);
+        self.mark_stored(stored.watermark);
+        let Some(change) = stored.change else {
+            return;
+        };
+        self.participant.handle_persisted(now, promise(change));
+        let Some(heuristic) = self.heuristic_mut(change.transaction()) else {
+            return;
+        };
+        match (heuristic.state, change) {
+            (_, Change::Closed(transaction, _)) => self.close(transaction),
+            (Change::Forced(..), Change::Forced(..) | Change::Mismatch(..)) => {
+                (heuristic.state, heuristic.is_stored) = (change, true);
+            }
+            _ => {}
+        }
+    }
+
+    /// What has to be stored next. It is the same until [`handle_persisted`](Self::handle_persisted)
+    /// has it, or something later has taken its place.
+    #[must_use]
+    pub fn poll_persist(&self) -> Option<Entry> {
+        let unstored = self.heuristics.iter().find(|it| !it.is_stored);
+        let change = unstored.map(|it| it.state).or_else(|| {
+            let promise = self.participant.poll_persist()?;
+            let Promise::Decided(transaction, real) = promise else {
+                return Some(Change::Promise(promise));
+            };
+            Some(match self.forced(transaction) {
+                None => Change::Promise(promise),
+                Some(forced) if forced == real => Change::Closed(transaction, real),
+                Some(_) => Change::Mismatch(transaction, real),
+            })
+        });
+        let watermark = self.watermark?;
+        (change.is_some() || self.needed > self.stored).then_some(Entry { watermark, change })
+    }
+
+    /// The next message.
+    pub fn poll_transmit(&mut self) -> Option<Transmit> {
+        let stored = self.stored;
+        // "I do not know" promises nothing.
+        let can_leave =
+            |it: &Transmit| Some(it.transaction) <= stored || it.message == Message::InDoubt;
+        if let Some(ready) = self.held.iter().copied().find(can_leave) {
+            self.held.retain(|it| *it != ready);
+            return Some(ready);
+        }
+        loop {
+            let next = self.participant.poll_transmit()?;
+            if can_leave(&next) {
+                return Some(next);
+            }
+            self.held.push(next).unwrap_or(());
+        }
+    }
+
+    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.participant.poll_timeout()
+    }
+
+    /// What the protocol knows of a transaction, as long as it is in the table.
+    #[doc(alias = "status")]
+    #[must_use]
+    pub fn standing(&self, transaction: Transaction) -> Option<Standing> {
+        self.participant.standing(transaction)
+    }
+
+    /// The open transactions, oldest first, and then the mismatches that are not forgotten yet.
+    #[doc(alias = "xa_recover")]
+    pub fn transactions(&self) -> impl Iterator<Item = Branch> {
+        let mismatches = self.heuristics.iter().filter_map(|it| match it.state {
+            Change::Mismatch(transaction, real) | Change::Closed(transaction, real) => {
+                Some((transaction, Standing::Decided(real)))
+            }
+            Change::Promise(_) | Change::Forced(..) => None,
+        });
+        let all = self.participant.transactions().chain(mismatches);
+        all.map(|(transaction, standing)| Branch {
+            transaction,
+            standing,
+            forced: self.forced(transaction),
+        })
+    }
+
+    /// Forces the outcome of a transaction that is in doubt, to free its locks. **It may differ from
+    /// the outcome elsewhere.** Apply it when [`poll_persist`](Self::poll_persist) offers
+    /// [`Change::Forced`].
+    ///
+    /// No other node is told. The transaction keeps its slot and asks for the real outcome, also
+    /// after a restart, and ends with [`Change::Closed`] or [`Change::Mismatch`]. If its coordinator
+    /// is lost for good, establish one outcome for all participants, and pass it to their
+    /// [`handle_message`](Self::handle_message) as a [`Message::Decided`].
+    ///
+    /// # Errors
+    ///
+    /// [`HeuristicError`].
+    #[doc(alias("heuristic commit", "heuristic rollback"))]
+    pub fn force(
+        &mut self,
+        transaction: Transaction,
+        decision: Decision,
+    ) -> Result<(), HeuristicError> {
+        if self.forced(transaction).is_some() {
+            return Err(HeuristicError::AlreadyForced);
+        }
+        let part = self.participant.find(transaction);
+        let part = part.filter(|part| part.phase == Phase::Prepared);
+        let parties = part.ok_or(HeuristicError::NotInDoubt)?.parties;
+        let heuristic = Heuristic {
+            transaction,
+            forced: decision,
+            state: Change::Forced(transaction, parties, decision),
+            is_stored: false,
+        };
+        let pushed = self.heuristics.push(heuristic);
+        pushed.map_err(|_| HeuristicError::Full)
+    }
+
+    /// The operator has repaired a mismatch. It leaves the list once [`Change::Closed`] is stored.
+    ///
+    /// # Errors
+    ///
+    /// [`HeuristicError::NoMismatch`].
+    #[doc(alias = "xa_forget")]
+    pub fn forget(&mut self, transaction: Transaction) -> Result<(), HeuristicError> {
+        let heuristic = self.heuristic_mut(transaction);
+        let heuristic = heuristic.ok_or(HeuristicError::NoMismatch)?;
+        let Change::Mismatch(_, real) = heuristic.state else {
+            return Err(HeuristicError::NoMismatch);
+        };
+        (heuristic.state, heuristic.is_stored) = (Change::Closed(transaction, real), false);
+        Ok(())
+    }
+
+    fn recover_change(&mut self, now: Instant, change: Change) -> Result<(), Full> {
+        let transaction = change.transaction();
+        let forced = match change {
+            Change::Forced(.., forced) => Some(forced),
+            Change::Mismatch(_, Decision::Commit) => Some(Decision::Abort),
+            Change::Mismatch(_, Decision::Abort) => Some(Decision::Commit),
+            Change::Promise(_) | Change::Closed(..) => None,
+        };
+        if forced.is_some() && self.heuristics.is_full() && self.forced(transaction).is_none() {
+            return Err(Full);
+        }
+        let promise = promise(change);
+        // A transaction that has ended needs no slot, because the watermark covers it.
+        if self.participant.recover(now, promise).is_err()
+            && matches!(promise, Promise::Prepared(..))
+        {
+            return Err(Full);
+        }
+        self.close(transaction);
+        let Some(forced) = forced else {
+            return Ok(());
+        };
+        let heuristic = Heuristic {
+            transaction,
+            forced,
+            state: change,
+            is_stored: true,
+        };
+        self.heuristics.push(heuristic).map_err(|_| Full)
+    }
+
+    fn mark_stored(&mut self, watermark: Transaction) {
+        raise(&mut self.stored, Some(watermark));
+        raise(&mut self.watermark, Some(watermark));
+    }
+
+    fn close(&mut self, transaction: Transaction) {
+        self.heuristics.retain(|it| it.transaction != transaction);
+    }
+
+    fn forced(&self, transaction: Transaction) -> Option<Decision> {
+        let mut heuristics = self.heuristics.iter();
+        Some(heuristics.find(|it| it.transaction == transaction)?.forced)
+    }
+
+    fn heuristic_mut(&mut self, transaction: Transaction) -> Option<&mut Heuristic> {
+        let mut heuristics = self.heuristics.iter_mut();
+        heuristics.find(|it| it.transaction == transaction)
+    }
+}
+
+/// What a change means to the protocol, for which a forced transaction is still in doubt.
+const fn promise(change: Change) -> Promise {
+    match change {
+        Change::Promise(promise) => promise,
+        Change::Forced(transaction, parties, _) => Promise::Prepared(transaction, parties),
+        Change::Mismatch(transaction, real) | Change::Closed(transaction, real) => {
+            Promise::Decided(transaction, real)
+        }
+    }
+}
+
+fn raise(number: &mut Option<Transaction>, to: Option<Transaction>) {
+    *number = to.max(*number);
+}
