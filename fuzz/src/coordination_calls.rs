@@ -14,6 +14,9 @@ use coordination_core::{Member, MemberSet};
 
 use crate::Bytes;
 
+mod manager;
+use manager::resource_managers;
+
 const OPERATIONS_MAX: usize = 400;
 /// No machine of a few members has more to say after one call.
 const MESSAGES_MAX: usize = 300;
@@ -33,6 +36,7 @@ pub fn coordination_calls(data: &[u8]) {
     }
     match kind % 5 {
         0 => locks(&mut bytes),
+        1 if kind >= 110 => resource_managers(&mut bytes),
         1 => participants(&mut bytes),
         2 => coordinators(&mut bytes),
         3 => elections(&mut bytes),
@@ -258,6 +262,13 @@ fn coordinators(bytes: &mut Bytes<'_>) {
                     assert_eq!(coordinator, before);
                 }
             }
+            1 if bytes.one_in(4) => {
+                if coordinator.forget(transaction).is_err() {
+                    assert_eq!(coordinator, before);
+                }
+                coordinator.set_retired(MemberSet::from_bits(bytes.number(2)));
+                assert!(coordinator.transactions().count() <= 3);
+            }
             2 => {
                 coordinator.handle_timeout(at);
                 let next = coordinator.poll_timeout();
@@ -318,6 +329,11 @@ fn several_coordinators(bytes: &mut Bytes<'_>) {
                 let participants = MemberSet::from_bits(bytes.number(6));
                 let until = Instant::from_micros(bytes.number(now));
                 if chair.begin(at, transaction, participants, until).is_err() {
+                    assert_eq!(chair, before);
+                }
+            }
+            1 if operation >= 224 => {
+                if chair.forget(transaction).is_err() {
                     assert_eq!(chair, before);
                 }
             }
