@@ -5,7 +5,7 @@
 //! locks is the state of a replicated log; this program is the log, and has nobody else to agree with.
 
 use coordination_core::fence::{Fence, Mark, Refused, Token};
-use coordination_core::lock::{Grant, Lease, Mode, Owner, Stamp, Standing, Table};
+use coordination_core::lock::{Holder, Lease, Mode, Owner, Stamp, Standing, Table};
 use coordination_core::{Duration, Instant};
 
 const TIME: Duration = Duration::from_secs(10);
@@ -63,7 +63,7 @@ pub(crate) fn run() -> Journal {
         for owner in [1, 2].map(Owner) {
             let _ = table.acquire("leader", owner, Mode::Exclusive, TIME);
         }
-        while let Some(Grant { owner, token, .. }) = table.next_grant(told) {
+        while let Some(Holder { owner, token, .. }) = table.next_holder(told) {
             told = Some(token);
             let name = names[owner.0 as usize];
             println!("{name} leads from second {} on", at.as_micros() / 1_000_000);

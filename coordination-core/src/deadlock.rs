@@ -14,12 +14,29 @@
 //!
 //! Here each wait has a number, which the probe notes. When it has come back, it goes round once more and asks everybody whether that very
 //! wait still lasts, of the one that waits and of the one that keeps it waiting. If all say so, there was a moment between the two rounds
-//! at which all of them waited. So [`Detector`] reports no phantom, and each circle is reported by one of its members, which is to give up.
+//! at which all of them waited. So [`Detector`] reports no phantom.
+//!
+//! The highest member of a cycle reports it and gives up. If it is the highest member of several
+//! cycles, it reports one per timeout; giving up all its waits breaks them all.
+//!
+//! As in the paper, a process forwards only the first probe of each search. Probes do not number
+//! their searches, so a process forgets at each of its own timeouts which initiators it has served.
+//! A lost probe, or one whose path has changed, therefore only delays the report. Give all
+//! processes the same timeout.
+//!
+//! # Requirements
+//!
+//! - Wait numbers grow across restarts; see [`Detector::new`]. The detector stores nothing, so it
+//!   cannot tell that the counter behind them was lost, damaged or rolled back.
+//! - A waiting process repeats its requests, because a process that restarts forgets them.
+//! - Probes name neither a cluster nor an incarnation. The transport keeps out other clusters, and
+//!   a second process with the number of a running member.
 //!
 //! # Bounds
 //!
-//! `MEMBERS` processes, some 30 bytes for each. A probe has 8 bytes for each member of the circle. `tests/deadlock.rs` visits all orders of
-//! events of a few processes.
+//! `MEMBERS` processes, some 30 bytes for each. A probe has 8 bytes for each member of the cycle.
+//! Between two of its timeouts, a process sends at most one probe per wait edge, initiator and
+//! [`Round`]. `tests/deadlock.rs` visits all orders of events of a few processes.
 
 mod detector;
 

@@ -15,6 +15,18 @@
 //! The leader repeats that it leads, so that the others notice when it is gone. A bid is stored before anybody hears of it, so that no
 //! token is used twice. In the ring, bids are compared, and not numbers of members: after a change that not all have heard of, the member
 //! that knows more wins.
+//!
+//! A member whose bid is not stored within one timeout stands aside until it is, so that a hung
+//! disk does not keep the others from electing a leader.
+//!
+//! # Requirements
+//!
+//! - A member cannot tell that its stored token was lost or replaced by an older one, and may then
+//!   lead with a token that it has used before. Restore such a member with a token above all that
+//!   were used, such as the greatest [`Mark::latest`](crate::fence::Mark::latest) plus 2^32. Do not
+//!   start a member whose stored token is damaged.
+//! - Messages name neither a cluster nor an incarnation. The transport keeps out other clusters,
+//!   and a second process with the number of a running member.
 
 mod bully;
 mod ring;

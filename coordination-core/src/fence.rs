@@ -17,6 +17,11 @@
 //! The greatest token has to survive a restart of the resource, so it is stored before anything is done with it. A [`Fence`] lets nobody
 //! pass before.
 //!
+//! A fence cannot tell that its mark was lost or replaced by an older one, and would let earlier
+//! holders pass again. Keep the mark on the same storage as the data, with a checksum, and do not
+//! serve if it is damaged. After restoring a resource from a backup, acquire its lock and show the
+//! new token to the fence before you accept other requests. One resource has one fence.
+//!
 //! # Shared locks
 //!
 //! Holders of a shared lock have tokens of their own, and all of them may pass. So a shared token is compared only with those of exclusive
@@ -102,6 +107,13 @@ impl Mark {
         latest: None,
         exclusive: None,
     };
+
+    /// The greatest token that the resource has seen.
+    #[inline]
+    #[must_use]
+    pub const fn latest(self) -> Option<Token> {
+        self.latest
+    }
 
     /// The form in which a resource can store it: the greatest token, then the greatest exclusive
     /// one, each as a little-endian `u64` that is 0 if there is none. So [`BLANK`](Self::BLANK) is

@@ -59,12 +59,12 @@
 //!
 //! | you need | use |
 //! |---|---|
-//! | a lock, a semaphore or leader election on a log | [`lock::Table`], [`lock::Lease`] |
+//! | a lock, a semaphore or leader election on a log | [`lock::Table`], [`lock::Stamper`], [`lock::Lease`] |
 //! | to reject writers that have lost their lock | [`fence::Fence`], [`fence::Token`] |
 //! | leader election without a log | [`election::Bully`], [`election::Ring`] |
 //! | two-phase commit (2PC) | [`commit::Coordinator`], [`commit::ResourceManager`] |
 //! | non-blocking atomic commit | [`commit::paxos::Coordinator`] |
-//! | a saga | [`saga::Saga`], [`saga::choreography::Station`] |
+//! | a saga | [`saga::Orchestrator`], [`saga::choreography::Station`], [`saga::Barrier`] |
 //! | deadlock prevention or detection | [`deadlock::wait_die`], [`deadlock::Detector`] |
 //!
 //! # Features
@@ -81,13 +81,15 @@
 //! - [`commit::Presumption::Commit`] needs [`commit::ResourceManager`]s. With a plain
 //!   [`commit::Participant`], the caller must refuse late work, or it can commit alone.
 //! - A lock protects a resource only together with a fence. Only the leader of the log may stamp a
-//!   lock command, and a lease may be made only from the reply to `acquire` or `renew`.
+//!   lock command.
 //! - Three-phase commit and both elections are unsafe under a network partition.
 //!
 //! The README has the full list.
 
 #[cfg(feature = "commit")]
 pub mod commit;
+#[cfg(any(feature = "deadlock", feature = "election", feature = "saga"))]
+mod countdown;
 #[cfg(feature = "deadlock")]
 pub mod deadlock;
 #[cfg(feature = "election")]

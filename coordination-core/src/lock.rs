@@ -26,11 +26,16 @@
 //! # Duties of the state machine
 //!
 //! - Every command calls [`Table::handle_time`] with its stamp, then does what it wants, on all replicas.
-//! - The leader puts the stamp on a command when it proposes it, also if the command comes from another machine.
+//! - The leader puts the stamp on a command when it proposes it, also if the command comes from
+//!   another machine. It takes the stamp from a [`Stamper`], which corrects a wrong clock.
 //! - The table is part of every snapshot. It is a value: equal logs make equal tables.
 //! - Clients repeat commands whose answer was lost. `raft_core::session` lets each take effect once.
-//! - When [`Table::poll_timeout`] says so, the leader proposes a command that brings nothing but the time.
-//! - After each command, [`Table::next_grant`] names the clients that have got a lock and have to be told.
+//! - When [`Stamper::poll_timeout`] says so, the leader proposes a command that brings nothing but the time.
+//! - After each command, [`Table::next_holder`] names the clients that have got a lock and have to be told.
+//! - The table cannot tell that it was lost or restored from a backup. Before it serves again, wait
+//!   for the longest lease to end, and apply [`Table::skip_past`].
+//! - Each resource takes tokens from one table only, and no two clients are the same [`Owner`].
+//!   Tokens and commands do not name their cluster, so the transport keeps other clusters out.
 //!
 //! # Elections and queues
 //!
@@ -44,6 +49,8 @@
 //! at each claim once, and once more for each lease that ends.
 
 mod lease;
+mod stamper;
+mod status;
 
 use core::fmt;
 
@@ -53,6 +60,8 @@ use heapless::Vec;
 use crate::fence::Token;
 
 pub use lease::Lease;
+pub use stamper::Stamper;
+pub use status::{Holder, Status};
 
 /// A client that claims locks: the number of its session, say. A client that comes back after a crash is another owner, or late requests of
 /// its earlier life would count as its own.
@@ -117,8 +126,7 @@ pub struct Grant<K> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "the lock may not be granted yet"]
 pub enum Standing<K> {
-    /// The lock is granted. Make a [`Lease`] of the grant only if it answers [`Table::acquire`]:
-    /// its time is the full duration, not what is left.
+    /// The lock is granted. Make a [`Lease`] of the grant that [`Table::acquire`] returns.
     Granted(Grant<K>),
     /// Others are before it. Acquire it again before the time of the claim is over, to keep the place.
     Waits,
@@ -161,6 +169,22 @@ impl fmt::Display for Stale {
 
 impl core::error::Error for Stale {}
 
+/// The token is in the upper half of all tokens, so skipping past it could leave too few. It is
+/// probably damaged. Nothing changed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[non_exhaustive]
+pub struct TokenTooLarge;
+
+impl fmt::Display for TokenTooLarge {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the token is too large to skip past; check where it was read")
+    }
+}
+
+impl core::error::Error for TokenTooLarge {}
+
 /// A claim, held or waiting.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -185,6 +209,10 @@ impl<K: Copy + Eq> Claim<K> {
         })
     }
 
+    fn standing(&self) -> Standing<K> {
+        self.grant().map_or(Standing::Waits, Standing::Granted)
+    }
+
     fn is_of(&self, lock: K, owner: Owner) -> bool {
         self.lock == lock && self.owner == owner
     }
@@ -207,7 +235,7 @@ impl<K: Copy + Eq> Claim<K> {
 ///
 /// // Anna has vanished.
 /// table.handle_time(stamp(1_000));
-/// let next = table.next_grant(Some(first.token)).expect("it is Ben's turn");
+/// let next = table.next_holder(Some(first.token)).expect("it is Ben's turn");
 /// assert_eq!(next.owner, ben);
 /// assert!(next.token > first.token);
 /// assert!(table.renew(first.token).is_err());
@@ -243,6 +271,8 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
     }
 
     /// A command of the log was stamped then. Leases end, and those whose turn it is get their locks.
+    ///
+    /// The table believes every stamp, so take stamps from a [`Stamper`].
     pub fn handle_time(&mut self, stamp: Stamp) {
         if stamp.term == self.latest.term {
             let passed = stamp.at.saturating_since(self.latest.at);
@@ -258,6 +288,9 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
     }
 
     /// Claims a lock for `time`, or keeps the claim for as long from now on: a client that waits repeats this, and a holder may.
+    ///
+    /// A shorter `time` shortens the claim, so a holder drops its earlier [`Lease`] before it asks
+    /// for one.
     ///
     /// # Errors
     ///
@@ -287,7 +320,8 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
                 self.grant(lock);
             }
         }
-        Ok(self.standing(lock, owner).unwrap_or(Standing::Waits))
+        let claim = self.claim(lock, owner);
+        Ok(claim.map_or(Standing::Waits, Claim::standing))
     }
 
     /// Keeps a lock for as long from now on as it was claimed for.
@@ -317,15 +351,23 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         Ok(())
     }
 
-    /// Waits no longer for a lock. If it is granted already, nothing happens but that this gives the grant, to be released.
-    pub fn withdraw(&mut self, lock: K, owner: Owner) -> Option<Grant<K>> {
-        match self.standing(lock, owner)? {
-            Standing::Granted(grant) => Some(grant),
-            Standing::Waits => {
-                self.remove(lock, owner);
-                None
-            }
+    /// Makes every later token greater than `token`. This is a command of the log, for a table that
+    /// was lost or restored from a backup and would otherwise issue its tokens again.
+    ///
+    /// Pass a token above all that were ever issued: the greatest
+    /// [`Mark::latest`](crate::fence::Mark::latest) of all fences, plus a generous margin such as
+    /// 2^32 for grants that no fence has seen. Locks that are held keep their old tokens, which a
+    /// fence may refuse; their holders release them and acquire them again.
+    ///
+    /// # Errors
+    ///
+    /// [`TokenTooLarge`] for values from 2^63 on.
+    pub fn skip_past(&mut self, token: Token) -> Result<(), TokenTooLarge> {
+        if token.value() > u64::MAX >> 1 {
+            return Err(TokenTooLarge);
         }
+        self.grants = self.grants.max(token.value() >> 1);
+        Ok(())
     }
 
     /// An owner is gone for good: its session has ended. All that it claims is free.
@@ -335,17 +377,10 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         }
     }
 
-    /// The first grant after this one that still holds. Its owner is to be told next.
-    #[must_use]
-    pub fn next_grant(&self, after: Option<Token>) -> Option<Grant<K>> {
-        let grants = self.claims.iter().filter_map(Claim::grant);
-        grants
-            .filter(|grant| Some(grant.token) > after)
-            .min_by_key(|grant| grant.token)
-    }
-
     /// When the leader of this term shall propose a command with nothing but the time, by its own clock: a lease ends then. One at a time
     /// is enough. A new leader does so at once, for only then time goes on.
+    ///
+    /// The result is in the time of the stamps. With a [`Stamper`], use [`Stamper::poll_timeout`].
     #[must_use]
     pub fn poll_timeout(&self, term: u64) -> Option<Instant> {
         let until = self.claims.iter().map(|claim| claim.until).min()?;
@@ -354,14 +389,6 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         }
         let left = until.saturating_sub(self.elapsed);
         Some(self.latest.at.saturating_add(left))
-    }
-
-    /// The status of a claim, if there is one.
-    #[doc(alias = "status")]
-    #[must_use]
-    pub fn standing(&self, lock: K, owner: Owner) -> Option<Standing<K>> {
-        let claim = self.claims.iter().find(|it| it.is_of(lock, owner))?;
-        Some(claim.grant().map_or(Standing::Waits, Standing::Granted))
     }
 
     /// Whose claim on this lock stands right before that of `owner`, which has nobody else to watch. `None` if it is the first.
@@ -375,6 +402,10 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
             before = Some(claim.owner);
         }
         None
+    }
+
+    fn claim(&self, lock: K, owner: Owner) -> Option<&Claim<K>> {
+        self.claims.iter().find(|claim| claim.is_of(lock, owner))
     }
 
     fn find_last(&self, is_meant: impl Fn(&Claim<K>, Duration) -> bool) -> Option<Claim<K>> {

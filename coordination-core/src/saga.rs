@@ -21,32 +21,46 @@
 //!
 //! # Which one
 //!
-//! [`Saga`] is orchestrated: one process calls the services, and knows how far things are. In a [`choreography`] each service knows only
-//! the one before and the one after it.
+//! An [`Orchestrator`] calls the services from one process. It repeats unanswered tasks, and can be
+//! cancelled. [`Saga`] is its core, for callers that have their own timeouts. In a [`choreography`]
+//! each service knows only the one before and the one after it.
 //!
 //! # Duties of the services
 //!
-//! - A step that is asked for again is done once, and answered as before: `raft_core::session` does that for replicated ones.
-//! - A compensation can come before its step, if the outcome of that is unknown. Then it leaves a mark, and the step is refused when it
-//!   comes.
-//! - A step that reports [`Outcome::NoEffect`] has had none, in no earlier attempt either.
+//! A [`Barrier`] keeps the first three.
+//!
+//! - A step that is asked for again is done once, and answered as before.
+//! - A compensation can overtake its step, after a timeout or a cancellation. It then has nothing to
+//!   undo and reports [`Outcome::Done`], and the step is refused when it comes.
+//! - A step that reports [`Outcome::NoEffect`] has had none, and no earlier attempt can still have one.
+//! - A saga, a station or a barrier cannot tell that its record was lost or replaced by an older one.
+//!   Keep the record with a checksum, and do not run on one that is damaged, lost or restored until
+//!   an operator has compared it with the services.
+//! - One process at a time runs a saga or a station, and the transport keeps other clusters out.
+//!   Tasks and messages name neither.
 //!
 //! # Bounds
 //!
-//! 8 bytes each, constant time, a write for each step.
+//! Constant size and time; a write for each step, and for each attempt of an [`Orchestrator`].
 
+mod barrier;
 pub mod choreography;
+mod orchestrator;
 
 use core::fmt;
+
+pub use barrier::{Admission, Barrier};
+pub use orchestrator::{Orchestrator, OtherSteps, Progress, Retries};
 
 /// What came of a step or of a compensation.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Outcome {
-    /// It is done.
+    /// It is done. A compensation that finds nothing to undo is done too.
     Done,
-    /// It was refused, and has changed nothing, in no earlier attempt either.
+    /// It was refused, and has changed nothing, in no earlier attempt either. For a compensation
+    /// this means that the effect of the step **remains**, so the saga is stuck.
     NoEffect,
     /// Nobody can tell: no answer came in time.
     Unknown,
@@ -80,6 +94,21 @@ pub enum State {
     Undone,
 }
 
+/// The saga has gone too far to be cancelled here. Nothing changed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[non_exhaustive]
+pub struct TooLate;
+
+impl fmt::Display for TooLate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the saga has gone too far to be cancelled here")
+    }
+}
+
+impl core::error::Error for TooLate {}
+
 /// The saga does not wait for help. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -94,7 +123,7 @@ impl fmt::Display for NotStuck {
 
 impl core::error::Error for NotStuck {}
 
-/// An orchestrated saga, which one process drives.
+/// An orchestrated saga, which one process drives. [`Orchestrator`] adds retries and cancellation.
 ///
 /// ```
 /// use coordination_core::saga::{Outcome, Saga, State, Task};
@@ -118,7 +147,6 @@ impl core::error::Error for NotStuck {}
 /// assert_eq!(saga.state(), Some(State::Undone));
 /// assert_eq!(done[2..], [Task::Act(2), Task::Compensate(2), Task::Compensate(1), Task::Compensate(0)]);
 /// ```
-#[doc(alias = "orchestrator")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Saga {
@@ -147,11 +175,20 @@ impl Saga {
 
     /// After a restart: the same number of steps, and the latest state that was stored. What was under way is given out again; if the
     /// service cannot be asked what became of it, the outcome is [`Outcome::Unknown`].
+    ///
+    /// If the stored state names a step that is not among `steps`, the saga is
+    /// [`Stuck`](State::Stuck), also after a [`retry`](Self::retry). It gives out no task and leaves
+    /// the stored state as it is, so restore it again with the steps that it began with.
     #[must_use]
     pub const fn restore(steps: u16, stored: State) -> Self {
         Self {
             steps,
-            state: stored,
+            state: match stored {
+                State::Acting(step) | State::Compensating(step) if step >= steps => {
+                    State::Stuck(step)
+                }
+                _ => stored,
+            },
             is_stored: true,
             is_given: false,
         }
@@ -159,25 +196,27 @@ impl Saga {
 
     /// What came of a task. Only that of the present one counts, and once.
     pub fn handle_outcome(&mut self, task: Task, outcome: Outcome) {
-        if !self.is_given || self.task() != Some(task) {
-            return;
+        if self.is_given && self.task() == Some(task) {
+            self.become_next(self.after(task, outcome));
         }
+    }
+
+    /// The state that follows from an outcome.
+    fn after(&self, task: Task, outcome: Outcome) -> State {
         let before = |step: u16| match step.checked_sub(1) {
             Some(before) => State::Compensating(before),
             None => State::Undone,
         };
-        let state = match (task, outcome) {
-            (Task::Act(step), Outcome::Done) => match step.checked_add(1) {
-                Some(next) if next < self.steps => State::Acting(next),
-                _ => State::Done,
-            },
+        match (task, outcome) {
+            // A task's step is below `steps`, so nothing wraps.
+            (Task::Act(step), Outcome::Done) if step.wrapping_add(1) == self.steps => State::Done,
+            (Task::Act(step), Outcome::Done) => State::Acting(step.wrapping_add(1)),
             (Task::Act(step), Outcome::Unknown) => State::Compensating(step),
             (Task::Act(step), Outcome::NoEffect) | (Task::Compensate(step), Outcome::Done) => {
                 before(step)
             }
             (Task::Compensate(step), Outcome::NoEffect | Outcome::Unknown) => State::Stuck(step),
-        };
-        self.become_next(state);
+        }
     }
 
     /// The compensation that has failed can be tried again: somebody has removed the cause.
@@ -189,7 +228,9 @@ impl Saga {
         let State::Stuck(step) = self.state else {
             return Err(NotStuck);
         };
-        self.become_next(State::Compensating(step));
+        if step < self.steps {
+            self.become_next(State::Compensating(step));
+        }
         Ok(())
     }
 

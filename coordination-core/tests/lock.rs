@@ -80,14 +80,14 @@ fn clocks_of_two_leaders_are_never_compared() {
             at: at(millis + 99),
         });
         assert_eq!(table.poll_timeout(term), Some(at(millis + 100)));
-        assert_eq!(table.next_grant(Some(anna.token)), None);
+        assert_eq!(table.next_holder(Some(anna.token)), None);
     }
     table.handle_time(Stamp {
         term: 3,
         at: at(105),
     });
     let next = table
-        .next_grant(Some(anna.token))
+        .next_holder(Some(anna.token))
         .expect("her time is over");
     assert_eq!(next.owner, BEN);
 }
@@ -106,7 +106,7 @@ fn who_waits_and_vanishes_gets_no_turn() {
     assert_eq!(table.predecessor(0, CARL), Some(BEN));
     // Anna and Ben are gone.
     table.handle_time(stamp(100));
-    let next = table.next_grant(None).expect("it is free");
+    let next = table.next_holder(None).expect("it is free");
     assert_eq!((next.owner, table.predecessor(0, CARL)), (CARL, None));
 }
 
@@ -123,10 +123,10 @@ fn writers_are_not_starved_by_readers() {
         Ok(Standing::Waits)
     );
     assert_eq!(table.release(reader.token), Ok(()));
-    let writer = table.next_grant(Some(reader.token)).expect("his turn");
+    let writer = table.next_holder(Some(reader.token)).expect("his turn");
     assert_eq!(writer.owner, BEN);
     assert!(reader.token.is_shared() && !writer.token.is_shared());
-    assert_eq!(table.next_grant(Some(writer.token)), None);
+    assert_eq!(table.next_holder(Some(writer.token)), None);
 }
 
 #[test]
@@ -167,10 +167,10 @@ fn who_withdraws_too_late_is_told_what_to_release() {
     let mut table = Table::<u8, 4>::new();
     let anna = granted(table.acquire(0, ANNA, Mode::Exclusive, TIME).unwrap());
     let _ = table.acquire(0, BEN, Mode::Exclusive, TIME);
-    assert_eq!(table.withdraw(0, ANNA), Some(anna));
-    assert_eq!(table.withdraw(0, BEN), None);
-    assert_eq!(table.standing(0, BEN), None);
-    assert_eq!(table.withdraw(0, BEN), None);
+    assert_eq!(table.stop_waiting(0, ANNA), Some(anna.token));
+    assert_eq!(table.stop_waiting(0, BEN), None);
+    assert_eq!(table.status(0, BEN), None);
+    assert_eq!(table.stop_waiting(0, BEN), None);
 }
 
 #[test]

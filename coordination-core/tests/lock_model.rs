@@ -1,6 +1,6 @@
 //! The table beside one that is written as one would explain it.
 
-use coordination_core::lock::{Mode, Owner, Stamp, Standing, Table};
+use coordination_core::lock::{Mode, Owner, Stamp, Status, Table};
 use coordination_core::{Duration, Instant};
 use proptest::prelude::*;
 
@@ -96,8 +96,8 @@ proptest! {
         for (kind, lock, owner, limit, time) in steps {
             let before = table.clone();
             let name = Owner(owner);
-            let held = match table.standing(lock, name) {
-                Some(Standing::Granted(grant)) => Some(grant.token),
+            let held = match table.status(lock, name) {
+                Some(Status::Holding(token)) => Some(token),
                 _ => None,
             };
             match kind {
@@ -119,7 +119,7 @@ proptest! {
                 }
                 5 => {
                     let is_held = held.is_some();
-                    prop_assert_eq!(table.withdraw(lock, name).is_some(), is_held);
+                    prop_assert_eq!(table.stop_waiting(lock, name).is_some(), is_held);
                     model.claims.retain(|it| is_held || !(it.lock == lock && it.owner == owner));
                     model.settle();
                 }
@@ -150,10 +150,10 @@ proptest! {
             let mut tokens = Vec::new();
             for (lock, owner) in (0..2).flat_map(|lock| (1..5).map(move |owner| (lock, owner))) {
                 let known = model.claims.iter().find(|it| it.lock == lock && it.owner == owner);
-                let standing = table.standing(lock, Owner(owner));
+                let standing = table.status(lock, Owner(owner));
                 prop_assert_eq!(standing.is_some(), known.is_some());
                 let token = match standing {
-                    Some(Standing::Granted(grant)) => Some(grant.token),
+                    Some(Status::Holding(token)) => Some(token),
                     _ => None,
                 };
                 prop_assert_eq!(token.is_some(), known.is_some_and(|it| it.grant.is_some()));
@@ -169,8 +169,8 @@ proptest! {
             for lock in 0..2 {
                 let mut of_lock: Vec<&Claim> = model.claims.iter().filter(|it| it.lock == lock).collect();
                 of_lock.sort_by_key(|it| it.grant);
-                let tokens = of_lock.iter().filter_map(|it| match table.standing(lock, Owner(it.owner)) {
-                    Some(Standing::Granted(grant)) => Some(grant.token),
+                let tokens = of_lock.iter().filter_map(|it| match table.status(lock, Owner(it.owner)) {
+                    Some(Status::Holding(token)) => Some(token),
                     _ => None,
                 });
                 prop_assert!(tokens.is_sorted());
@@ -178,7 +178,7 @@ proptest! {
             // Whoever has to be told is told in the order of the grants.
             tokens.sort_unstable();
             let (mut told, mut after) = (Vec::new(), None);
-            while let Some(grant) = table.next_grant(after) {
+            while let Some(grant) = table.next_holder(after) {
                 told.push(grant.token);
                 after = Some(grant.token);
             }

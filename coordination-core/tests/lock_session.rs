@@ -37,8 +37,9 @@ impl Locks {
                         _ => None,
                     },
                     Want::Release => {
-                        let grant = self.table.withdraw(0, owner);
-                        grant.and_then(|grant| self.table.release(grant.token).err());
+                        let held = self.table.stop_waiting(0, owner);
+                        held.into_iter()
+                            .for_each(|token| self.table.release(token).unwrap());
                         None
                     }
                 };
@@ -80,7 +81,7 @@ fn a_late_copy_of_a_wish_takes_no_lock() {
     // The network has kept a copy of the first one.
     assert_eq!(locks.apply(5, request(0), Want::Acquire), token);
     assert_eq!(
-        locks.table.standing(0, Owner(session.value())),
+        locks.table.status(0, Owner(session.value())),
         None,
         "it stays free"
     );

@@ -100,7 +100,7 @@ impl Peer {
             }
         }
         out.keep(0, table);
-        while let Some(grant) = table.next_grant(*told) {
+        while let Some(grant) = table.next_holder(*told) {
             *told = Some(grant.token);
             out.tell(Fact::Lent(grant.token, grant.owner));
             out.say(grant.owner.0 as usize % PLACES, &Say::Turn);

@@ -9,7 +9,7 @@ use coordination_core::commit::{
 use coordination_core::deadlock::{Detector, Probe, Round, Wait};
 use coordination_core::election::{Bully, BullyMessage, Ring, RingMessage};
 use coordination_core::fence::{Fence, Mark, Refused, Token};
-use coordination_core::lock::{self, Lease, Mode, Owner, Stamp, Table};
+use coordination_core::lock::{self, Lease, Mode, Owner, Stamp, Stamper, Table};
 use coordination_core::{Member, MemberSet};
 
 use crate::Bytes;
@@ -34,6 +34,9 @@ pub fn coordination_calls(data: &[u8]) {
     if kind >= 220 {
         return several_coordinators(&mut bytes);
     }
+    if kind >= 200 {
+        return crate::saga_calls::sagas(&mut bytes);
+    }
     match kind % 5 {
         0 => locks(&mut bytes),
         1 if kind >= 110 => resource_managers(&mut bytes),
@@ -44,7 +47,7 @@ pub fn coordination_calls(data: &[u8]) {
     }
 }
 
-fn instant(bytes: &mut Bytes<'_>, now: &mut u64) -> Instant {
+pub(crate) fn instant(bytes: &mut Bytes<'_>, now: &mut u64) -> Instant {
     let by = u64::from(bytes.u16());
     *now = if bytes.one_in(16) {
         bytes.number(*now)
@@ -77,6 +80,7 @@ fn locks(bytes: &mut Bytes<'_>) {
         table = postcard::from_bytes(bytes.take(300)).unwrap_or(table);
     }
     let mut fence = Fence::restore(Mark::BLANK);
+    let mut stamper = Stamper::new(Instant::ZERO);
     let (mut now, mut greatest) = (0, None);
     for _ in 0..OPERATIONS_MAX {
         let Some(operation) = bytes.first() else {
@@ -85,8 +89,8 @@ fn locks(bytes: &mut Bytes<'_>) {
         let at = instant(bytes, &mut now);
         let (lock, owner) = (operation >> 7, Owner(bytes.below(5) as u64));
         let before = table.clone();
-        let token = match table.standing(lock, owner) {
-            Some(lock::Standing::Granted(grant)) => Some(grant.token),
+        let token = match table.status(lock, owner) {
+            Some(lock::Status::Holding(token)) => Some(token),
             _ => Token::new(bytes.number(4)),
         };
         match operation % 8 {
@@ -113,8 +117,18 @@ fn locks(bytes: &mut Bytes<'_>) {
                 assert!(is_known || table == before);
                 assert_eq!(table.release(token).is_ok(), is_known);
             }
-            4 => drop(table.withdraw(lock, owner)),
+            4 => drop(table.stop_waiting(lock, owner)),
             5 if bytes.one_in(4) => table.handle_vanished(owner),
+            5 if bytes.one_in(4) => {
+                let skipped = Token::new(bytes.number(1_000)).map(|token| table.skip_past(token));
+                assert!(skipped == Some(Ok(())) || table == before);
+            }
+            6 => {
+                let term = u64::from(operation >> 6);
+                table.handle_time(stamper.stamp(&table, term, at));
+                let next = stamper.poll_timeout(&table, term);
+                assert_eq!(next.is_some(), table.poll_timeout(term).is_some());
+            }
             _ => {
                 let term = u64::from(operation >> 6);
                 table.handle_time(Stamp { term, at });
@@ -132,7 +146,7 @@ fn locks(bytes: &mut Bytes<'_>) {
         }
         let mut told = None;
         let grants = drain(|| {
-            let grant = table.next_grant(told)?;
+            let grant = table.next_holder(told)?;
             told = Some(grant.token);
             Some(grant)
         });

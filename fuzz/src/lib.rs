@@ -12,7 +12,7 @@
 //! | [`raft_window`] | operations on a log | the ring is a list |
 //! | [`raft_values`] | a value, or settings | it comes back; what is accepted works |
 //! | [`service_calls`] | rules, then what becomes of calls to a service | nothing is sent too late, no timer runs for ever, what is shared says the same |
-//! | [`coordination_calls`] | what happens to locks, transactions, elections and deadlocks | what is refused changes nothing; no decision is taken back, no timer runs for ever |
+//! | [`coordination_calls`] | what happens to locks, transactions, elections, sagas and deadlocks | what is refused changes nothing; no decision is taken back, no timer runs for ever |
 //! | [`replica_exchanges`] | changes, states and deltas of CRDTs; frames of a reconciliation | joins keep their laws; what is refused changes nothing; honest frames give exactly the difference |
 //! | [`replication_calls`] | what happens to quorum registers, a chain and a causal broadcast | what is refused changes nothing; no timer runs for ever, no machine says more than its bound |
 //! | [`session_table`] | a table, and commands of sessions | nothing is executed twice, or for another's nonce; a snapshot changes nothing, an enlarged table no answer |
@@ -64,6 +64,7 @@ mod raft_values;
 mod raft_window;
 mod replica_exchanges;
 mod replication_calls;
+mod saga_calls;
 mod service_calls;
 mod session_table;
 mod swim_frames;

@@ -4,6 +4,8 @@ use clocks::{Duration, Instant};
 use heapless::Vec;
 use quorum::{Member, MemberSet};
 
+use crate::countdown::Countdown;
+
 /// A process that waits, and which of its waits it is.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -57,8 +59,11 @@ pub struct Detector<const MEMBERS: usize> {
     probe: Option<Probe<MEMBERS>>,
     unsent: MemberSet,
     circle: Option<Vec<Wait, MEMBERS>>,
-    timer: Instant,
-    patience: Duration,
+    /// The initiators whose first round this process has served since its latest timeout.
+    searched: MemberSet,
+    /// The same for the second round.
+    confirmed: MemberSet,
+    countdown: Countdown,
 }
 
 impl<const MEMBERS: usize> Detector<MEMBERS> {
@@ -76,15 +81,17 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
             probe: None,
             unsent: MemberSet::EMPTY,
             circle: None,
-            timer: Instant::ZERO,
-            patience: patience.max(Duration::from_micros(1)),
+            searched: MemberSet::EMPTY,
+            confirmed: MemberSet::EMPTY,
+            countdown: Countdown::new(Instant::ZERO, patience),
         }
     }
 
     /// This process begins to wait for another one. Send the number along with the request, also if that is repeated.
     pub fn wait(&mut self, now: Instant, other: Member) -> u32 {
+        self.countdown.correct(now);
         if self.waited().is_empty() {
-            self.timer = now.saturating_add(self.patience);
+            self.begin_period(now);
         }
         self.number = self.number.saturating_add(1);
         if let Some(wait) = self.waits.get_mut(other.index()) {
@@ -129,8 +136,8 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
-        if self.poll_timeout().is_some_and(|timer| now >= timer) {
-            self.timer = now.saturating_add(self.patience);
+        if self.countdown.is_due(now) && !self.waited().is_empty() {
+            self.begin_period(now);
             self.pass_on(Vec::new());
         }
     }
@@ -138,7 +145,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
     /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        (!self.waited().is_empty()).then_some(self.timer)
+        (!self.waited().is_empty()).then_some(self.countdown.poll_timeout())
     }
 
     /// The next probe, and its receiver.
@@ -160,6 +167,11 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
     /// A circle that was there, in which each waits for the next one. This process is the one that has to give up; no other one reports it.
     pub fn poll_deadlock(&mut self) -> Option<Vec<Wait, MEMBERS>> {
         self.circle.take()
+    }
+
+    fn begin_period(&mut self, now: Instant) {
+        self.countdown.restart(now);
+        (self.searched, self.confirmed) = (MemberSet::EMPTY, MemberSet::EMPTY);
     }
 
     fn waited(&self) -> MemberSet {
@@ -190,17 +202,19 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
         let (Some(first), Some(last)) = (probe.path.first(), probe.path.last()) else {
             return;
         };
-        if !self.keeps_waiting(*last) {
+        // Of each cycle only the probe of the highest member comes round.
+        let is_own = first.member == self.me;
+        let is_new = first.member > self.me && !probe.path.iter().any(|it| it.member == self.me);
+        if !((is_own || is_new) && self.keeps_waiting(*last) && self.searched.insert(first.member))
+        {
             return;
         }
-        if first.member == self.me {
+        if is_own {
             // It has come round. The second time it goes the same way.
-            let next = probe.path.get(1).map(|wait| wait.member);
-            self.unsent = next.into_iter().collect();
+            self.unsent = MemberSet::single(probe.path.get(1).unwrap_or(first).member);
             let round = Round::Second;
             self.probe = Some(Probe { round, ..probe });
-        } else if first.member > self.me && !probe.path.iter().any(|it| it.member == self.me) {
-            // Of each circle only the probe of the highest member comes round.
+        } else {
             self.pass_on(probe.path);
         }
     }
@@ -216,6 +230,12 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
             return;
         };
         if !self.keeps_waiting(*before) || self.wait_for(next.member) != Some(mine.number) {
+            return;
+        }
+        if !path
+            .first()
+            .is_some_and(|first| self.confirmed.insert(first.member))
+        {
             return;
         }
         if place == 0 {

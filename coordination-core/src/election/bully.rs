@@ -4,6 +4,7 @@ use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
 
 use super::{Leader, bid};
+use crate::countdown::Countdown;
 use crate::fence::Token;
 
 /// What members say to each other.
@@ -29,12 +30,14 @@ enum Phase {
     Yields,
     /// Nobody above answers. Leads as soon as the bid is stored.
     Bids(Token),
+    /// The bid was not stored in time. The member is silent, so that one below it can win.
+    Stalled(Token),
     Leads(Token),
 }
 
 /// A member of the bully algorithm. `[GarciaMolina82]`
 ///
-/// Messages: in the worst case one for each pair of members. 80 bytes, constant time.
+/// Messages: in the worst case one for each pair of members. 88 bytes, constant time.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Bully {
@@ -46,8 +49,7 @@ pub struct Bully {
     unsent: MemberSet,
     /// Those that are to hear that this one is there.
     asked: MemberSet,
-    timer: Instant,
-    patience: Duration,
+    countdown: Countdown,
 }
 
 impl Bully {
@@ -60,7 +62,6 @@ impl Bully {
         stored: Option<Token>,
         patience: Duration,
     ) -> Self {
-        let patience = patience.max(Duration::from_micros(1));
         Self {
             me,
             members,
@@ -69,8 +70,7 @@ impl Bully {
             latest: stored,
             unsent: MemberSet::EMPTY,
             asked: MemberSet::EMPTY,
-            timer: now.saturating_add(patience),
-            patience,
+            countdown: Countdown::new(now, patience),
         }
     }
 
@@ -82,6 +82,7 @@ impl Bully {
 
     /// A message has arrived.
     pub fn handle_message(&mut self, now: Instant, from: Member, message: BullyMessage) {
+        self.countdown.correct(now);
         match message {
             BullyMessage::Election => {
                 self.asked.insert(from);
@@ -90,7 +91,7 @@ impl Bully {
                     Phase::Leads(_) => {
                         self.unsent.insert(from);
                     }
-                    Phase::Asks | Phase::Yields | Phase::Bids(_) => {}
+                    Phase::Asks | Phase::Yields | Phase::Bids(_) | Phase::Stalled(_) => {}
                 }
             }
             BullyMessage::Answer(latest) => {
@@ -98,7 +99,7 @@ impl Bully {
                 match self.phase {
                     Phase::Asks if from > self.me => {
                         self.phase = Phase::Yields;
-                        self.wait(now, 3);
+                        self.wait_for_leader(now);
                     }
                     // This one has slept, and there was another leader since.
                     Phase::Leads(token) if self.latest > Some(token) => self.become_bidding(now),
@@ -111,13 +112,16 @@ impl Bully {
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
-        if now < self.timer {
+        if !self.countdown.is_due(now) {
             return;
         }
         match self.phase {
             Phase::Follows | Phase::Yields => self.hold_election(now),
             Phase::Asks => self.become_bidding(now),
-            Phase::Bids(_) => self.wait(now, 1),
+            Phase::Bids(token) | Phase::Stalled(token) => {
+                self.phase = Phase::Stalled(token);
+                self.countdown.restart(now);
+            }
             Phase::Leads(_) => self.announce(now),
         }
     }
@@ -126,14 +130,14 @@ impl Bully {
     #[must_use]
     pub const fn poll_persist(&self) -> Option<Token> {
         match self.phase {
-            Phase::Bids(token) => Some(token),
+            Phase::Bids(token) | Phase::Stalled(token) => Some(token),
             _ => None,
         }
     }
 
     /// This bid is stored.
     pub fn handle_persisted(&mut self, now: Instant, stored: Token) {
-        if self.phase == Phase::Bids(stored) {
+        if self.poll_persist() == Some(stored) {
             self.phase = Phase::Leads(stored);
             self.leader = Some(stored);
             self.announce(now);
@@ -142,6 +146,9 @@ impl Bully {
 
     /// The next message.
     pub fn poll_transmit(&mut self) -> Option<(Member, BullyMessage)> {
+        if let Phase::Stalled(_) = self.phase {
+            return None;
+        }
         if let Some(to) = self.asked.iter().next() {
             self.asked.remove(to);
             return Some((to, BullyMessage::Answer(self.latest)));
@@ -158,7 +165,7 @@ impl Bully {
     /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
-        Some(self.timer)
+        Some(self.countdown.poll_timeout())
     }
 
     fn on_victory(&mut self, now: Instant, from: Member, token: Token) {
@@ -172,7 +179,7 @@ impl Bully {
             self.phase = Phase::Follows;
             self.leader = Some(token);
             self.unsent = MemberSet::EMPTY;
-            self.wait(now, 3);
+            self.wait_for_leader(now);
         } else if matches!(self.phase, Phase::Follows | Phase::Leads(_)) {
             // That is what gives the algorithm its name.
             self.hold_election(now);
@@ -183,7 +190,7 @@ impl Bully {
         let above = self.members.iter().filter(|member| *member > self.me);
         (self.phase, self.leader) = (Phase::Asks, None);
         self.unsent = above.collect();
-        self.wait(now, 1);
+        self.countdown.restart(now);
         if self.unsent.is_empty() {
             self.become_bidding(now);
         }
@@ -192,7 +199,7 @@ impl Bully {
     fn become_bidding(&mut self, now: Instant) {
         self.unsent = MemberSet::EMPTY;
         self.leader = None;
-        self.wait(now, 1);
+        self.countdown.restart(now);
         if let Some(bid) = bid(self.latest, self.me) {
             self.latest = Some(bid);
             self.phase = Phase::Bids(bid);
@@ -201,10 +208,13 @@ impl Bully {
 
     fn announce(&mut self, now: Instant) {
         self.unsent = self.members.difference(MemberSet::single(self.me));
-        self.wait(now, 1);
+        self.countdown.restart(now);
     }
 
-    fn wait(&mut self, now: Instant, times: u64) {
-        self.timer = now.saturating_add(self.patience.saturating_mul(times));
+    /// A leader announces itself once in each timeout, and may miss two.
+    fn wait_for_leader(&mut self, now: Instant) {
+        self.countdown.restart(now);
+        self.countdown.extend();
+        self.countdown.extend();
     }
 }

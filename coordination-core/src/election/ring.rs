@@ -4,6 +4,7 @@ use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
 
 use super::{Leader, bid};
+use crate::countdown::Countdown;
 use crate::fence::Token;
 
 /// What a member says to the next one.
@@ -17,13 +18,23 @@ pub enum RingMessage {
     Elected(Token),
 }
 
+/// How far the write of a bid is.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+enum Write {
+    Pending,
+    /// It has taken more than a timeout. The member passes on all other bids.
+    Overdue,
+    Stored,
+}
+
 /// A member of the ring algorithm of Chang and Roberts. `[Chang79]`
 ///
 /// Each passes on what is greater than its own bid, and swallows what is smaller. So one bid comes back to its owner, which has won. The
 /// ring has to be whole: while a member does not pass anything on, nobody is elected. A failure detector says with
 /// [`set_members`](Self::set_members) which members do.
 ///
-/// Messages: about `n log n` on average, in the worst case one for each pair. 72 bytes, constant time.
+/// Messages: about `n log n` on average, in the worst case one for each pair. 80 bytes, constant time.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Ring {
@@ -31,12 +42,11 @@ pub struct Ring {
     members: MemberSet,
     /// What it has bidden, and whether that is stored.
     bid: Option<Token>,
-    is_stored: bool,
+    write: Write,
     leader: Option<Token>,
     latest: Option<Token>,
     unsent: Option<RingMessage>,
-    timer: Instant,
-    patience: Duration,
+    countdown: Countdown,
 }
 
 impl Ring {
@@ -50,21 +60,21 @@ impl Ring {
         stored: Option<Token>,
         patience: Duration,
     ) -> Self {
-        let patience = patience.max(Duration::from_micros(1));
         Self {
             me,
             members,
             bid: None,
-            is_stored: false,
+            write: Write::Pending,
             leader: None,
             latest: stored,
             unsent: None,
-            timer: now.saturating_add(patience),
-            patience,
+            countdown: Countdown::new(now, patience),
         }
     }
 
     /// These members pass messages on, as far as anybody can tell. Each sends to the next one of them.
+    ///
+    /// Bids and announcements of other members are not passed on any more.
     pub fn set_members(&mut self, members: MemberSet) {
         self.members = members;
     }
@@ -86,7 +96,8 @@ impl Ring {
             // A late copy.
             RingMessage::Candidate(token) if Some(token) <= self.latest => {}
             RingMessage::Candidate(token) => {
-                if Some(token) > self.bid.or_else(|| bid(self.latest, self.me)) {
+                let stands_aside = self.bid.is_some() && self.write == Write::Overdue;
+                if stands_aside || Some(token) > self.bid.or_else(|| bid(self.latest, self.me)) {
                     self.unsent = Some(message);
                 } else if self.bid.is_none() {
                     self.become_bidding(now);
@@ -98,18 +109,26 @@ impl Ring {
             RingMessage::Elected(token) => {
                 (self.bid, self.leader, self.latest) = (None, Some(token), Some(token));
                 self.unsent = Some(message);
-                self.timer = now.saturating_add(self.patience.saturating_mul(3));
+                // A leader announces itself once in each timeout, and may miss two.
+                self.countdown.restart(now);
+                self.countdown.extend();
+                self.countdown.extend();
             }
         }
     }
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
-        if now < self.timer {
+        if !self.countdown.is_due(now) {
             return;
         }
         match self.leader {
             Some(token) if Leader::of(token).member == self.me => self.announce(now, token),
+            // A new bid would need a new write, which a slow disk would not finish in time either.
+            _ if self.poll_persist().is_some() => {
+                self.write = Write::Overdue;
+                self.countdown.restart(now);
+            }
             _ => self.become_bidding(now),
         }
     }
@@ -117,13 +136,13 @@ impl Ring {
     /// The bid that has to be stored before anybody hears of it.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Token> {
-        self.bid.filter(|_| !self.is_stored)
+        self.bid.filter(|_| self.write != Write::Stored)
     }
 
     /// This bid is stored.
     pub fn handle_persisted(&mut self, stored: Token) {
-        if self.bid == Some(stored) && !self.is_stored {
-            self.is_stored = true;
+        if self.poll_persist() == Some(stored) {
+            self.write = Write::Stored;
             self.unsent = Some(RingMessage::Candidate(stored));
         }
     }
@@ -131,26 +150,34 @@ impl Ring {
     /// The next message, to the next member.
     pub fn poll_transmit(&mut self) -> Option<(Member, RingMessage)> {
         let message = self.unsent.take()?;
-        let after = self.members.iter().find(|member| *member > self.me);
-        let to = after.or_else(|| self.members.iter().next())?;
-        Some((to, message))
+        let (RingMessage::Candidate(token) | RingMessage::Elected(token)) = message;
+        let owner = Leader::of(token).member;
+        let (mut next, mut can_return) = (None, false);
+        for member in self.members {
+            can_return |= member == owner;
+            if next.is_none_or(|next| next <= self.me && member > self.me) {
+                next = Some(member);
+            }
+        }
+        // Only its owner takes a message off the ring, so a non-member's would circle for ever.
+        can_return.then_some((next?, message))
     }
 
     /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
-        Some(self.timer)
+        Some(self.countdown.poll_timeout())
     }
 
     fn become_bidding(&mut self, now: Instant) {
         self.leader = None;
         self.bid = bid(self.latest.max(self.bid), self.me);
-        self.is_stored = false;
-        self.timer = now.saturating_add(self.patience);
+        self.write = Write::Pending;
+        self.countdown.restart(now);
     }
 
     fn announce(&mut self, now: Instant, token: Token) {
         self.unsent = Some(RingMessage::Elected(token));
-        self.timer = now.saturating_add(self.patience);
+        self.countdown.restart(now);
     }
 }

@@ -16,6 +16,7 @@ const PART_BITS: u32 = 20;
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Lease {
     token: Token,
+    sent: Instant,
     until: Instant,
 }
 
@@ -35,14 +36,17 @@ impl Lease {
         let lost = whole.saturating_add(Duration::from_micros(rest + 1));
         Self {
             token: grant.token,
+            sent,
             until: sent.saturating_add(grant.time.saturating_sub(lost)),
         }
     }
 
     /// What to send along, if the lock is still held. Once this was `None` it stays so.
+    ///
+    /// A reading before the request was sent shows that the clock was wrong, and ends the lease.
     #[must_use]
     pub const fn token(&mut self, now: Instant) -> Option<Token> {
-        if now.as_micros() >= self.until.as_micros() {
+        if now.as_micros() < self.sent.as_micros() || now.as_micros() >= self.until.as_micros() {
             self.until = Instant::ZERO;
             return None;
         }

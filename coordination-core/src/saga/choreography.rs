@@ -6,13 +6,17 @@
 //!
 //! The first service knows the end of the whole: `Completed`, or `Undone`.
 //!
+//! To cancel a saga, call [`Station::cancel`] at any service that has not done its step yet. The last
+//! service accepts until the saga is complete.
+//!
 //! Each service has one [`Station`] for each saga, and keeps it for as long as a late message could begin the saga anew.
 
 use core::fmt;
 
 use clocks::{Duration, Instant};
 
-use super::{NotStuck, Outcome};
+use super::{NotStuck, Outcome, TooLate};
+use crate::countdown::Countdown;
 
 /// What neighbours say to each other.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -113,8 +117,7 @@ pub struct Station {
     owes_answer: bool,
     /// The next one is to hear that it can go on.
     owes_go: bool,
-    timer: Instant,
-    patience: Duration,
+    countdown: Countdown,
 }
 
 impl Station {
@@ -129,8 +132,7 @@ impl Station {
             is_blocked: false,
             owes_answer: true,
             owes_go: true,
-            timer: now.saturating_add(patience),
-            patience: patience.max(Duration::from_micros(1)),
+            countdown: Countdown::new(now, patience),
         }
     }
 
@@ -176,6 +178,29 @@ impl Station {
         });
     }
 
+    /// Gives out the current task again. Call it in place of
+    /// [`handle_outcome`](Self::handle_outcome) to retry an attempt that timed out.
+    pub const fn repeat_task(&mut self) {
+        self.is_given = false;
+    }
+
+    /// Refuses this service's step, or compensates it if it has begun; the services before it then
+    /// compensate theirs. The cancellation survives a crash once [`state`](Self::state) is `Some`
+    /// again. A station that is already being undone stays as it is.
+    ///
+    /// # Errors
+    ///
+    /// [`TooLate`] if its step is done. Ask a later service.
+    pub const fn cancel(&mut self) -> Result<(), TooLate> {
+        match self.state {
+            State::Idle => self.become_next(State::Undone),
+            State::Acting => self.become_next(State::Compensating),
+            State::Compensating | State::Stuck | State::Undone => {}
+            State::Waiting | State::Completed => return Err(TooLate),
+        }
+        Ok(())
+    }
+
     /// The compensation that has failed can be tried again: somebody has removed the cause.
     ///
     /// # Errors
@@ -191,9 +216,9 @@ impl Station {
 
     /// Time has passed. Too early is a no-op.
     pub fn handle_timeout(&mut self, now: Instant) {
-        if self.poll_timeout().is_some_and(|timer| now >= timer) {
+        if self.countdown.is_due(now) && self.state == State::Waiting {
             self.owes_go = true;
-            self.timer = now.saturating_add(self.patience);
+            self.countdown.restart(now);
         }
     }
 
@@ -208,7 +233,7 @@ impl Station {
         if stored == self.state && !self.is_stored {
             self.is_stored = true;
             (self.owes_answer, self.owes_go) = (true, true);
-            self.timer = now.saturating_add(self.patience);
+            self.countdown.restart(now);
         }
     }
 
@@ -246,7 +271,7 @@ impl Station {
     /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        (self.state == State::Waiting).then_some(self.timer)
+        (self.state == State::Waiting).then_some(self.countdown.poll_timeout())
     }
 
     /// How far it is, for sure. `None` while that is being stored.

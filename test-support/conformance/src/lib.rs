@@ -92,6 +92,7 @@ assert_all! { [Format + Serialize + DeserializeOwned]
     coordination_core::deadlock::Probe<3>,
     coordination_core::fence::Mark,
     coordination_core::lock::Grant<u8>,
+    coordination_core::lock::Holder<u8>,
     coordination_core::lock::Standing<u8>,
     coordination_core::lock::Table<u8, 8>,
     replication_core::causal::Full<u32>,

@@ -46,7 +46,7 @@ fn locks() -> (u64, u64) {
         } else {
             table.handle_vanished(owner);
         }
-        while let Some(grant) = table.next_grant(told) {
+        while let Some(grant) = table.next_holder(told) {
             told = Some(grant.token);
             grants += 1;
             let next = table.poll_timeout(term).unwrap_or(Instant::ZERO);

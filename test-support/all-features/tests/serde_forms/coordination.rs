@@ -20,7 +20,7 @@ fn coordination_core_keeps_its_forms() {
         fence::Token, fence::Mark,
         lock::Owner, lock::Mode, lock::Stamp, lock::Grant<u16>, lock::Standing<u16>,
         lock::AcquireError, lock::Stale,
-        saga::Outcome, saga::Task, saga::State,
+        saga::Outcome, saga::Task, saga::State, saga::Progress, saga::Barrier,
         choreography::Message, choreography::Place, choreography::State,
     );
     let mut table = lock::Table::<u16, 8>::new();

@@ -1,0 +1,101 @@
+//! Which owners hold a lock, as anything but the reply to `acquire` or `renew` may tell it.
+//!
+//! The table knows the time of its latest command only, so it cannot tell a reader how long a grant
+//! still lasts. These answers therefore have no duration, and no [`Lease`](super::Lease) can be
+//! made of them.
+
+use super::{Claim, Grant, Owner, Standing, Table};
+use crate::fence::Token;
+
+/// An owner that has been granted a lock. It calls [`Table::renew`] to get a lease.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[non_exhaustive]
+pub struct Holder<K> {
+    /// The lock.
+    pub lock: K,
+    /// Its holder.
+    pub owner: Owner,
+    /// The fencing token of the grant.
+    pub token: Token,
+}
+
+/// The status of a claim, as of the latest command.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[non_exhaustive]
+pub enum Status {
+    /// The lock was granted with this token. [`Table::renew`] gives a lease.
+    Holding(Token),
+    /// Other claims come first.
+    Waiting,
+}
+
+impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
+    /// The status of a claim, if there is one.
+    #[must_use]
+    pub fn status(&self, lock: K, owner: Owner) -> Option<Status> {
+        let token = self.claim(lock, owner)?.token;
+        Some(token.map_or(Status::Waiting, Status::Holding))
+    }
+
+    /// The holder with the smallest token above `after`, which is the next one to notify.
+    #[must_use]
+    pub fn next_holder(&self, after: Option<Token>) -> Option<Holder<K>> {
+        let claim = self.next_granted(after)?;
+        Some(Holder {
+            lock: claim.lock,
+            owner: claim.owner,
+            token: claim.token?,
+        })
+    }
+
+    /// Removes a waiting claim. If the lock has already been granted, nothing changes, and this
+    /// returns the token to [`release`](Self::release).
+    pub fn stop_waiting(&mut self, lock: K, owner: Owner) -> Option<Token> {
+        let token = self.claim(lock, owner)?.token;
+        if token.is_none() {
+            self.remove(lock, owner);
+        }
+        token
+    }
+
+    /// Like [`status`](Self::status). The time of a grant is what was left at the latest command.
+    #[deprecated(
+        since = "0.1.1",
+        note = "a lease made of this grant can outlast it: use `status`, then `renew`"
+    )]
+    #[must_use]
+    pub fn standing(&self, lock: K, owner: Owner) -> Option<Standing<K>> {
+        let claim = self.claim(lock, owner)?;
+        let time = claim.until.saturating_sub(self.elapsed);
+        Some(Claim { time, ..*claim }.standing())
+    }
+
+    /// Like [`next_holder`](Self::next_holder). The time of the grant is its full duration.
+    #[deprecated(
+        since = "0.1.1",
+        note = "a lease made of this grant can outlast it: use `next_holder`, then `renew`"
+    )]
+    #[must_use]
+    pub fn next_grant(&self, after: Option<Token>) -> Option<Grant<K>> {
+        self.next_granted(after)?.grant()
+    }
+
+    /// Like [`stop_waiting`](Self::stop_waiting). The time of the grant is its full duration.
+    #[deprecated(
+        since = "0.1.1",
+        note = "a lease made of this grant can outlast it: use `stop_waiting`"
+    )]
+    pub fn withdraw(&mut self, lock: K, owner: Owner) -> Option<Grant<K>> {
+        self.stop_waiting(lock, owner)?;
+        self.claim(lock, owner)?.grant()
+    }
+
+    fn next_granted(&self, after: Option<Token>) -> Option<&Claim<K>> {
+        let later = self.claims.iter().filter(|claim| claim.token > after);
+        later.min_by_key(|claim| claim.token)
+    }
+}
