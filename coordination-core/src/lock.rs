@@ -34,6 +34,9 @@
 //! - After each command, [`Table::next_holder`] names the clients that have got a lock and have to be told.
 //! - The table cannot tell that it was lost or restored from a backup. Before it serves again, wait
 //!   for the longest lease to end, and apply [`Table::skip_past`].
+//! - A full table remembers nothing of the clients that it refuses, so it serves them in no order.
+//!   Give it room for every claim that can exist at one time.
+//! - Snapshots and the log have checksums, and one table serves a cluster.
 //! - Each resource takes tokens from one table only, and no two clients are the same [`Owner`].
 //!   Tokens and commands do not name their cluster, so the transport keeps other clusters out.
 //!

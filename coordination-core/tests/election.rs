@@ -8,9 +8,12 @@ use coordination_core::{Member, MemberSet};
 use proof_kit::*;
 use serde::{Deserialize, Serialize};
 
+use crate::hazard_checks::{self, Timely, timeout_with};
 use crate::ms;
 
 const PATIENCE: Duration = ms(100);
+/// A planted bug: a ring member takes a bid for an announcement.
+const CREDULOUS: &str = "credulous";
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Kind {
@@ -32,7 +35,11 @@ enum Machine {
 
 #[derive(Clone)]
 struct Peer {
+    fault: &'static str,
     me: Member,
+    /// The member that the failure detector has given up. That member itself falls silent.
+    removed: Option<Member>,
+    members: MemberSet,
     machine: Machine,
     writing: Option<Token>,
     /// The reign that the laws know of.
@@ -47,6 +54,10 @@ impl Peer {
         }
     }
 
+    fn is_removed(&self) -> bool {
+        self.removed == Some(self.me)
+    }
+
     fn leads(&self) -> Option<Token> {
         let leader = self.leader().filter(|leader| leader.member == self.me);
         leader.map(|leader| leader.token)
@@ -58,11 +69,28 @@ type Reign = Token;
 
 impl Process for Peer {
     type Plan = Kind;
-    type Wish = ();
+    type Wish = Member;
     type Fact = Reign;
 
     fn plan(chance: &mut Random) -> (usize, Kind) {
         (2 + chance.index(4), chance.pick(&[Kind::Bully, Kind::Ring]))
+    }
+
+    fn response(hazard: Hazard) -> Option<Response> {
+        Some(match hazard {
+            Hazard::WipedDisk | Hazard::RolledBackDisk => {
+                Response::CallersDuty("Restore with a token above all earlier ones.")
+            }
+            Hazard::DamagedRecord => {
+                Response::CallersDuty("Checksum each record, and do not start from a damaged one.")
+            }
+            Hazard::DuplicateId => Response::CallersDuty("Run one process per member number."),
+            Hazard::ForeignCluster => {
+                Response::CallersDuty("Keep other clusters off the transport.")
+            }
+            Hazard::HungDisk | Hazard::ClockJump | Hazard::Overload => Response::Survives,
+            _ => return None,
+        })
     }
 
     fn start(seat: Seat<'_, Kind>) -> Self {
@@ -79,14 +107,26 @@ impl Process for Peer {
             }
         };
         Peer {
+            fault: seat.fault,
             me,
+            removed: None,
+            members,
             machine,
             writing: None,
             told: None,
         }
     }
 
-    fn handle(&mut self, now: Instant, input: Input<'_, ()>, out: &mut Out<Reign>) {
+    fn handle(&mut self, now: Instant, input: Input<'_, Member>, out: &mut Out<Reign>) {
+        if let Input::Wish(removed) = input {
+            self.removed = Some(*removed);
+            if let Machine::Ring(ring) = &mut self.machine {
+                ring.set_members(self.members.difference(MemberSet::single(*removed)));
+            }
+        }
+        if self.is_removed() {
+            return;
+        }
         let stored = match input {
             Input::Written(_, is_stored) => self.writing.take().filter(|_| is_stored),
             _ => None,
@@ -99,6 +139,12 @@ impl Process for Peer {
             }
             (Machine::Ring(ring), Input::Packet(_, packet)) => {
                 if let Some(Say::Ring(message)) = read(packet) {
+                    let message = match message {
+                        RingMessage::Candidate(bid) if self.fault == CREDULOUS => {
+                            RingMessage::Elected(bid)
+                        }
+                        _ => message,
+                    };
                     ring.handle_message(now, message);
                 }
             }
@@ -140,14 +186,15 @@ impl Process for Peer {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        match &self.machine {
+        let timeout = match &self.machine {
             Machine::Bully(bully) => bully.poll_timeout(),
             Machine::Ring(ring) => ring.poll_timeout(),
-        }
+        };
+        timeout_with(self.fault, timeout.filter(|_| !self.is_removed()))
     }
 
     fn print(&self, print: &mut Print<'_>) {
-        print.value(&(&self.machine, self.writing, self.told));
+        print.value(&(&self.machine, self.writing, self.told, self.removed));
         print.time(Instant::MAX);
     }
 
@@ -157,35 +204,70 @@ impl Process for Peer {
 }
 
 #[derive(Clone, Default, Hash)]
-struct Laws(BTreeSet<Token>);
+struct Laws {
+    tokens: BTreeSet<Token>,
+    removed: Option<Member>,
+}
 
 impl Judge<Peer> for Laws {
     fn laws() -> Vec<Law> {
-        vec![law(
-            "one-reign",
-            "no two leaders, and no leader twice, have the same token",
-            Fault::Forgets,
-        )]
+        vec![
+            law(
+                "one-reign",
+                "no two leaders, and no leader twice, have the same token",
+                Fault::Forgets,
+            ),
+            law(
+                "real-leader",
+                "a member follows only a leader that its cluster has elected",
+                Fault::Own(CREDULOUS),
+            ),
+        ]
     }
 
-    fn look(&mut self, _: &Group<'_, Peer>, event: &Event<'_, Peer>, court: &mut Court) {
+    fn look(&mut self, group: &Group<'_, Peer>, event: &Event<'_, Peer>, court: &mut Court) {
+        if let Event::Served(me) = event
+            && let Some(leader) = group.member(*me).and_then(Peer::leader)
+        {
+            let is_real = self.tokens.contains(&leader.token);
+            court.must("real-leader", is_real, || {
+                format!("{me} follows {leader:?}")
+            });
+        }
+        if let Event::Asked(_, removed) = event {
+            self.removed = Some(**removed);
+        }
         if let Event::Told(me, token) = event {
-            let is_new = self.0.insert(**token);
+            let is_new = self.tokens.insert(**token);
             court.must("one-reign", is_new, || {
                 format!("{me} leads with {token:?} again")
             });
         }
     }
 
-    /// All follow the same one.
+    /// In some runs a leader is removed. The members hear of it one by one, and after each restart.
+    fn wish(&self, group: &Group<'_, Peer>, chance: &mut Random) -> Option<(usize, Member)> {
+        let mut unaware = group.members().filter(|it| it.1.removed.is_none());
+        let (me, peer, _) = unaware.nth(chance.index(2))?;
+        let leader = peer.leader().filter(|_| chance.chance(20));
+        Some((me, self.removed.or(leader.map(|leader| leader.member))?))
+    }
+
+    /// All healthy members follow the same one, which was not removed.
     fn is_well(&self, group: &Group<'_, Peer>) -> bool {
-        let leaders = group.members().map(|(_, member, _)| member.leader());
-        let leaders: Vec<_> = leaders.collect();
-        leaders[0].is_some() && leaders.iter().all(|leader| *leader == leaders[0])
+        let healthy = group
+            .members()
+            .filter(|(me, peer, _)| !group.is_faulty(*me) && !peer.is_removed());
+        let leaders: Vec<_> = healthy.map(|(_, peer, _)| peer.leader()).collect();
+        let is_alive = |leader: Leader| Some(leader.member) != self.removed;
+        group.members().all(|it| it.1.removed == self.removed)
+            && leaders
+                .iter()
+                .all(|leader| *leader == leaders[0] && leader.is_some_and(is_alive))
     }
 
     fn print(&self, print: &mut Print<'_>) {
-        print.value(&self.0);
+        print.value(self);
     }
 }
 
@@ -219,8 +301,14 @@ impl Judge<Peer> for OneLeader {
 
 #[test]
 fn elections_end_and_no_token_is_used_twice() {
-    crate::storms::<Peer, Laws>(1_000);
-    crate::faults::<Peer, Laws>();
+    crate::storms::<Peer, (Laws, Timely)>(1_000);
+    crate::faults::<Peer, (Laws, Timely)>();
+}
+
+#[test]
+fn elections_respond_to_hazards_as_declared() {
+    hazard_checks::check::<Peer, (Laws, Timely)>("Bully and ring elections", 400);
+    hazard_checks::each_plan_needs_the_duties::<Peer, (Laws, Timely)>(&[Kind::Bully, Kind::Ring]);
 }
 
 #[test]

@@ -67,6 +67,19 @@ fn the_bid_of_a_removed_member_leaves_the_ring() {
 }
 
 #[test]
+fn a_ring_member_does_not_pass_on_its_own_earlier_bid() {
+    let mut ring = ring(0, 2);
+    ring.handle_timeout(at(100));
+    ring.handle_persisted(ring.poll_persist().unwrap());
+    let (_, earlier) = ring.poll_transmit().unwrap();
+    // It bids again, and that write hangs.
+    ring.handle_timeout(at(200));
+    ring.handle_timeout(at(300));
+    ring.handle_message(at(300), earlier);
+    assert_eq!(ring.poll_transmit(), None);
+}
+
+#[test]
 fn a_ring_elects_a_leader_although_the_highest_disk_hangs() {
     let (mut rings, mut wire) = ([0, 1, 2].map(|me| ring(me, 3)), Vec::new());
     (0..500).for_each(|now| step(&mut rings, &mut wire, now, MemberSet::first(2)));

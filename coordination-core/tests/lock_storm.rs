@@ -6,11 +6,14 @@
 use std::collections::BTreeMap;
 
 use coordination_core::fence::{Fence, Mark, Refused, Token};
-use coordination_core::lock::{Grant, Lease, Mode, Owner, Stamp, Standing, Table};
+use coordination_core::lock::{
+    AcquireError, Grant, Lease, Mode, Owner, Stale, Stamper, Standing, Table,
+};
 use proof_kit::storm::{self, Options};
 use proof_kit::*;
 use serde::{Deserialize, Serialize};
 
+use crate::hazard_checks::{self, Timely, timeout_with};
 use crate::ms;
 
 const TIME: Duration = ms(100);
@@ -19,9 +22,11 @@ const PAUSE: Duration = ms(30);
 /// In millionths, as far as the kit lets clocks be wrong.
 const DRIFT: u32 = 50_000;
 /// An owner is a member and its start: who comes back is somebody else, or late words of its earlier life would count.
-const PLACES: usize = 8;
+const PLACES: usize = 16;
 /// The resource takes whatever comes.
 const UNFENCED: &str = "unfenced";
+/// A client writes with the token of the next grant.
+const GUESSES: &str = "guesses";
 
 #[derive(Serialize, Deserialize, Debug)]
 enum Say {
@@ -50,6 +55,7 @@ enum Fact {
 enum Role {
     Keeper {
         table: Table<u8, 4>,
+        stamper: Stamper,
         term: u64,
         told: Option<Token>,
     },
@@ -77,25 +83,33 @@ struct Peer {
 
 impl Peer {
     fn keep(&mut self, now: Instant, input: &Input<'_, ()>, out: &mut Out<Fact>) {
-        let Role::Keeper { table, term, told } = &mut self.role else {
+        let Role::Keeper {
+            table,
+            stamper,
+            term,
+            told,
+        } = &mut self.role
+        else {
             return;
         };
-        table.handle_time(Stamp {
-            term: *term,
-            at: now,
-        });
+        table.handle_time(stamper.stamp(table, *term, now));
         let mut answer = None;
         if let Input::Packet(from, packet) = input {
             match read(packet) {
                 Some(Say::Acquire(owner, question)) => {
-                    if let Ok(Standing::Granted(grant)) =
-                        table.acquire(0, owner, Mode::Exclusive, TIME)
-                    {
-                        answer = Some((*from, Say::Granted(question, grant)));
+                    match table.acquire(0, owner, Mode::Exclusive, TIME) {
+                        Ok(Standing::Granted(grant)) => {
+                            answer = Some((*from, Say::Granted(question, grant)))
+                        }
+                        // The client asks again.
+                        Ok(Standing::Waits) | Err(AcquireError::Full) => {}
+                        Err(AcquireError::OtherMode) => panic!("all claims are exclusive"),
                     }
                 }
-                // A late copy is stale.
-                Some(Say::Release(token)) => drop(table.release(token)),
+                Some(Say::Release(token)) => match table.release(token) {
+                    // A late copy is stale.
+                    Ok(()) | Err(Stale) => {}
+                },
                 _ => {}
             }
         }
@@ -121,7 +135,7 @@ impl Peer {
         else {
             return;
         };
-        let mut asks = now >= asked.1.saturating_add(PAUSE);
+        let mut asks = !(asked.1..asked.1.saturating_add(PAUSE)).contains(&now);
         if let Input::Packet(_, packet) = input {
             match read(packet) {
                 // The release was lost, or comes later.
@@ -138,7 +152,8 @@ impl Peer {
         let token = lease.as_mut().and_then(|lease| lease.token(now));
         if let Some(token) = token {
             out.tell(Fact::Wrote);
-            out.say(resource, &Say::Write(token));
+            let guess = Token::new(token.value() + 2).filter(|_| self.fault == GUESSES);
+            out.say(resource, &Say::Write(guess.unwrap_or(token)));
             *writes += 1;
             if *writes == 3 {
                 (*writes, *lease, *released) = (0, None, Some(token));
@@ -151,7 +166,7 @@ impl Peer {
             *lease = None;
         }
         if asks {
-            if now > asked.1 {
+            if now != asked.1 {
                 *asked = (asked.0 + 1, now);
             }
             out.say(0, &Say::Acquire(self.me, asked.0));
@@ -199,10 +214,40 @@ impl Process for Peer {
         (4 + chance.index(2), ())
     }
 
+    fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, ()) {
+        match hazard {
+            Hazard::Overload => (PLACES, ()),
+            _ => Self::plan(chance),
+        }
+    }
+
+    fn response(hazard: Hazard) -> Option<Response> {
+        Some(match hazard {
+            Hazard::WipedDisk | Hazard::RolledBackDisk => Response::CallersDuty(
+                "Call `Table::skip_past`, and show a restored fence a new token.",
+            ),
+            Hazard::DamagedRecord => {
+                Response::CallersDuty("Checksum each record, and do not start from a damaged one.")
+            }
+            Hazard::DuplicateId => {
+                Response::CallersDuty("Run one table per cluster and one fence per resource.")
+            }
+            Hazard::ForeignCluster => {
+                Response::CallersDuty("Keep other clusters off the transport.")
+            }
+            Hazard::Overload => {
+                Response::CallersDuty("Give the table room for a claim of every client.")
+            }
+            Hazard::HungDisk | Hazard::ClockJump => Response::Survives,
+            _ => return None,
+        })
+    }
+
     fn start(seat: Seat<'_, ()>) -> Self {
         let role = match seat.me {
             0 => Role::Keeper {
                 table: seat.disk.last(0).unwrap_or_default(),
+                stamper: Stamper::new(seat.now),
                 term: seat.seed,
                 told: None,
             },
@@ -232,16 +277,27 @@ impl Process for Peer {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        match &self.role {
-            Role::Keeper { table, term, .. } => table.poll_timeout(*term),
+        let timeout = match &self.role {
+            Role::Keeper {
+                table,
+                stamper,
+                term,
+                ..
+            } => stamper.poll_timeout(table, *term),
             Role::Client { asked, .. } => Some(asked.1.saturating_add(PAUSE)),
             Role::Resource { .. } => None,
-        }
+        };
+        timeout_with(self.fault, timeout)
     }
 
     fn print(&self, print: &mut Print<'_>) {
         match &self.role {
-            Role::Keeper { table, term, told } => print.value(&(table, term, told)),
+            Role::Keeper {
+                table,
+                stamper,
+                term,
+                told,
+            } => print.value(&(table, stamper, term, told)),
             Role::Client {
                 asked,
                 lease,
@@ -265,6 +321,8 @@ struct Laws {
     taken: Option<Token>,
     /// Who has had the lock since the storm.
     served: u64,
+    /// How often each member has written under the lock.
+    writes: [u64; PLACES],
 }
 
 impl Judge<Peer> for Laws {
@@ -284,6 +342,11 @@ impl Judge<Peer> for Laws {
                 "fenced",
                 "after a holder has written, nobody writes who had the lock before",
                 Fault::Own(UNFENCED),
+            ),
+            law(
+                "issued",
+                "the resource takes only tokens that its table has issued",
+                Fault::Own(GUESSES),
             ),
         ]
     }
@@ -305,6 +368,7 @@ impl Judge<Peer> for Laws {
                 self.lent.insert(*token, *owner);
             }
             Fact::Wrote => {
+                self.writes[*me] += 1;
                 self.served |= u64::from(group.is_calm()) << me;
                 let holders = group.members().filter(|(_, member, now)| {
                     let Role::Client {
@@ -322,6 +386,9 @@ impl Judge<Peer> for Laws {
                 });
             }
             Fact::Taken(token) => {
+                court.must("issued", self.lent.contains_key(token), || {
+                    format!("{token:?}")
+                });
                 let latest = self.taken;
                 let what = || format!("{token:?} after {latest:?}");
                 court.must("fenced", Some(*token) >= latest, what);
@@ -329,6 +396,10 @@ impl Judge<Peer> for Laws {
             }
             Fact::TooLate => court.meet("writes that came too late", 1),
         }
+    }
+
+    fn answered(&self, group: &Group<'_, Peer>) -> Vec<u64> {
+        self.writes[1..group.len() - 1].to_vec()
     }
 
     fn is_well(&self, group: &Group<'_, Peer>) -> bool {
@@ -342,12 +413,34 @@ impl Judge<Peer> for Laws {
 
 #[test]
 fn laws_of_locks_hold_in_storms() {
-    crate::storms::<Peer, Laws>(1_000);
+    crate::storms::<Peer, (Laws, Timely)>(1_000);
 }
 
 #[test]
 fn each_law_of_locks_notices_its_fault_alone() {
-    crate::faults::<Peer, Laws>();
+    crate::faults::<Peer, (Laws, Timely)>();
+}
+
+#[test]
+fn locks_respond_to_hazards_as_declared() {
+    hazard_checks::check::<Peer, (Laws, Timely)>("locks (with `Stamper`) and fences", 150);
+}
+
+/// The table's own violations come first in most runs, so this looks at the fence alone.
+#[test]
+fn a_fence_needs_its_mark_too() {
+    let options = Options {
+        only: Some("fenced"),
+        ..Options::default()
+    };
+    for hazard in [
+        Hazard::WipedDisk,
+        Hazard::RolledBackDisk,
+        Hazard::DuplicateId,
+    ] {
+        let run = |seed| hazard::run::<Peer, (Laws, Timely)>(hazard, seed, options).breach;
+        assert!((1..2_000).find_map(run).is_some(), "{hazard:?}");
+    }
 }
 
 /// With clocks that keep their bound, and with any clocks for what the resource takes.
@@ -362,7 +455,7 @@ fn no_two_use_the_resource_in_a_hundred_million_events() {
     for options in [Options::default(), any_clocks] {
         let (mut events, mut seed) = (0, 0);
         while events < 100_000_000 {
-            let history = storm::run::<Peer, Laws>(seed, options);
+            let history = storm::run::<Peer, (Laws, Timely)>(seed, options);
             assert!(
                 history.breach.is_none(),
                 "seed {seed}: {:?}",

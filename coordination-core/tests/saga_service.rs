@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use coordination_core::saga::Outcome;
+use coordination_core::saga::choreography::Task;
+use coordination_core::saga::{Admission, Barrier, Outcome};
 use proof_kit::Out;
 use serde::{Deserialize, Serialize};
 
@@ -18,63 +19,53 @@ pub(crate) enum Fact {
         saga: u64,
         is_done: bool,
     },
-}
-
-/// What a service has stored of a step.
-#[derive(Serialize, Deserialize, Clone, Copy, PartialEq, Eq, Hash)]
-enum Trace {
-    Done,
-    Refused,
-    /// Taken back, perhaps before it was done.
-    Marked,
+    /// A client is told that the saga is cancelled.
+    Cancelled(u64),
 }
 
 /// A service with its memory. It answers the same question in the same way.
 #[derive(Serialize, Deserialize, Clone, Default, Hash)]
 pub(crate) struct Service {
-    traces: BTreeMap<u64, Trace>,
+    barriers: BTreeMap<u64, Barrier>,
     /// Compensations that have failed once.
     mended: BTreeMap<u64, bool>,
 }
 
 impl Service {
-    pub(crate) fn act(&mut self, saga: u64, step: usize, out: &mut Out<Fact>) -> Outcome {
-        let known = self.traces.get(&saga).copied();
-        let refuses = (3 * saga + step as u64).is_multiple_of(5);
-        let trace = known.unwrap_or(if refuses { Trace::Refused } else { Trace::Done });
-        if known.is_none() {
-            self.traces.insert(saga, trace);
-            out.keep(2, self);
-            if trace == Trace::Done {
-                let is_there = true;
+    pub(crate) fn serve(
+        &mut self,
+        task: Task,
+        saga: u64,
+        step: usize,
+        out: &mut Out<Fact>,
+    ) -> Outcome {
+        let barrier = self.barriers.entry(saga).or_default();
+        let outcome = if let Admission::Reply(outcome) = barrier.admit(task) {
+            outcome
+        } else {
+            let refuses = match task {
+                Task::Act => (3 * saga + step as u64).is_multiple_of(5),
+                Task::Compensate => {
+                    saga % 4 == 1 && step == 1 && self.mended.insert(saga, true).is_none()
+                }
+            };
+            let outcome = if refuses {
+                Outcome::NoEffect
+            } else {
+                Outcome::Done
+            };
+            barrier.handle_outcome(task, outcome);
+            if !refuses {
+                let is_there = task == Task::Act;
                 out.tell(Fact::Effect {
                     saga,
                     step,
                     is_there,
                 });
             }
-        }
-        match trace {
-            Trace::Done => Outcome::Done,
-            Trace::Refused | Trace::Marked => Outcome::NoEffect,
-        }
-    }
-
-    pub(crate) fn compensate(&mut self, saga: u64, step: usize, out: &mut Out<Fact>) -> Outcome {
-        let is_hard = saga % 4 == 1 && step == 1;
-        if is_hard && self.mended.insert(saga, true).is_none() {
-            out.keep(2, self);
-            return Outcome::NoEffect;
-        }
-        let before = self.traces.insert(saga, Trace::Marked);
+            outcome
+        };
         out.keep(2, self);
-        if before == Some(Trace::Done) {
-            out.tell(Fact::Effect {
-                saga,
-                step,
-                is_there: false,
-            });
-        }
-        Outcome::Done
+        outcome
     }
 }

@@ -6,23 +6,30 @@
 use std::collections::BTreeMap;
 
 use coordination_core::saga::choreography::{self, Neighbour, Place, Station};
-use coordination_core::saga::{Outcome, Saga, State, Task};
-use proof_kit::search::small::Bounds;
+use coordination_core::saga::{
+    NotStuck, Orchestrator, Outcome, Progress, Retries, Saga, State, Task, TooLate,
+};
 use proof_kit::*;
 use serde::{Deserialize, Serialize};
 
+use crate::hazard_checks::timeout_with;
 use crate::ms;
 use crate::saga_service::{Fact, Service};
 
 const PATIENCE: Duration = ms(100);
 /// Who hears nothing of a step takes it for refused.
-const HOPEFUL: &str = "hopeful";
+pub(crate) const HOPEFUL: &str = "hopeful";
 /// All steps are taken back at once.
-const HASTY: &str = "hasty";
+pub(crate) const HASTY: &str = "hasty";
+/// A cancellation is confirmed before it is stored.
+pub(crate) const EAGER: &str = "eager";
+const RETRIES: Retries = Retries::new(PATIENCE);
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum Kind {
+pub(crate) enum Kind {
+    /// By a `Saga`, with the timeouts of the driver.
     Conducted,
+    Orchestrated,
     Choreographed,
 }
 
@@ -34,13 +41,14 @@ enum Say {
 }
 
 #[derive(Serialize, Deserialize, Clone, PartialEq, Debug)]
-enum Want {
+pub(crate) enum Want {
     Begin,
+    Cancel(u64),
     Help,
 }
 
 #[derive(Clone)]
-struct Peer {
+pub(crate) struct Peer {
     fault: &'static str,
     kind: Kind,
     me: usize,
@@ -50,6 +58,9 @@ struct Peer {
     /// The latest one, and what it waits for: since when, and how often it has asked.
     saga: Option<(u64, Saga)>,
     asked: Option<(Task, Instant, u8)>,
+    orchestrator: Option<(u64, Orchestrator)>,
+    /// A cancellation that waits for its write.
+    cancelled: Option<u64>,
     stations: BTreeMap<u64, Station>,
     writing: Option<Record>,
     told: Option<u64>,
@@ -59,6 +70,7 @@ struct Peer {
 enum Record {
     Saga(u64, State),
     Station(u64, choreography::State),
+    Progress(u64, Progress),
 }
 
 impl Peer {
@@ -90,7 +102,7 @@ impl Peer {
             return;
         };
         if let Some((task, since, times)) = self.asked
-            && now >= since.saturating_add(PATIENCE)
+            && !(since..since.saturating_add(PATIENCE)).contains(&now)
         {
             if times == 2 && matches!(task, Task::Act(_)) {
                 self.asked = None;
@@ -104,23 +116,70 @@ impl Peer {
             self.asked = Some((task, now, 1));
             ask(*number, task, fault, out);
         }
-        if let Some(State::Done | State::Undone) = saga.state()
-            && self.told != Some(*number)
+    }
+
+    fn orchestrate(&mut self, now: Instant, out: &mut Out<Fact>) {
+        if let Some((number, saga)) = &mut self.orchestrator
+            && let Some(task) = saga.poll_task(now)
         {
-            self.told = Some(*number);
-            let (saga, is_done) = (*number, saga.state() == Some(State::Done));
+            ask(*number, task, self.fault, out);
+        }
+        if let Some((saga, Some(state @ (State::Done | State::Undone)))) = self.conducted()
+            && self.told.replace(saga) != Some(saga)
+        {
+            let is_done = state == State::Done;
             out.tell(Fact::Ended { saga, is_done });
         }
+    }
+
+    /// The latest saga of a conductor, and its stored state.
+    fn conducted(&self) -> Option<(u64, Option<State>)> {
+        let plain = self.saga.as_ref().map(|it| (it.0, it.1.state()));
+        plain.or(self.orchestrator.as_ref().map(|it| (it.0, it.1.state())))
+    }
+
+    fn cancel(&mut self, now: Instant, saga: u64) {
+        let result = match &mut self.orchestrator {
+            Some((number, orchestrator)) if *number == saga => orchestrator.cancel(),
+            _ if self.me == 0 && !self.stations.contains_key(&saga) => return,
+            _ if self.kind == Kind::Choreographed => self.station(now, saga).cancel(),
+            _ => return,
+        };
+        match result {
+            Ok(()) => self.cancelled = Some(saga),
+            Err(TooLate { .. }) => {}
+        }
+    }
+
+    fn help(&mut self) {
+        let saga = self.saga.as_mut().map(|it| it.1.retry());
+        let orchestrator = self.orchestrator.as_mut().map(|it| it.1.retry());
+        let stations = self.stations.values_mut().map(Station::retry);
+        // The operator tries all of them, and most are not stuck.
+        for Ok(()) | Err(NotStuck) in stations.chain(saga).chain(orchestrator) {}
+    }
+
+    pub(crate) fn is_stuck(&self) -> bool {
+        let mut stations = self.stations.values();
+        matches!(self.conducted(), Some((_, Some(State::Stuck(_)))))
+            || stations.any(|station| station.state() == Some(choreography::State::Stuck))
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.writing.is_none() && self.latest().is_some()
+    }
+
+    /// The number of the latest saga that it has heard of.
+    pub(crate) fn current(&self) -> Option<u64> {
+        let conducted = self.conducted().map(|(number, _)| number);
+        conducted.or(self.stations.keys().next_back().copied())
     }
 
     fn pass_on(&mut self, out: &mut Out<Fact>) {
         let (unknown, me, seed) = (self.unknown(), self.me, self.seed);
         for (saga, station) in &mut self.stations {
             if let Some(task) = station.poll_task() {
-                let outcome = match task {
-                    choreography::Task::Act => self.service.act(*saga, me, out),
-                    choreography::Task::Compensate => self.service.compensate(*saga, me, out),
-                };
+                let outcome = self.service.serve(task, *saga, me, out);
                 // Now and then a service does not hear of what it has done itself, and after a restart it may.
                 let is_lost = task == choreography::Task::Act && (saga ^ seed) % 5 == me as u64;
                 station.handle_outcome(task, if is_lost { unknown } else { outcome });
@@ -156,11 +215,21 @@ impl Peer {
         let stations = stations.filter_map(|(number, station)| {
             Some(Record::Station(*number, station.poll_persist()?))
         });
+        let progress = self
+            .orchestrator
+            .iter()
+            .filter_map(|(number, saga)| Some(Record::Progress(*number, saga.poll_persist()?)));
         if self.writing.is_none()
-            && let Some(record) = saga.chain(stations).next()
+            && let Some(record) = saga.chain(stations).chain(progress).next()
         {
             out.append(0, &write(&record));
             self.writing = Some(record);
+        }
+        if let Some(saga) = self
+            .cancelled
+            .take_if(|_| self.writing.is_none() || self.fault == EAGER)
+        {
+            out.tell(Fact::Cancelled(saga));
         }
     }
 
@@ -172,6 +241,11 @@ impl Peer {
                     .into_iter()
                     .for_each(|(_, saga)| saga.handle_persisted(state));
             }
+            Record::Progress(number, progress) => {
+                if let Some((_, saga)) = self.orchestrator.as_mut().filter(|it| it.0 == number) {
+                    saga.handle_persisted(progress);
+                }
+            }
             Record::Station(number, state) => {
                 self.station(now, number).handle_persisted(now, state)
             }
@@ -181,10 +255,10 @@ impl Peer {
     /// The latest saga, if it has ended or there was none.
     fn latest(&self) -> Option<u64> {
         match self.kind {
-            Kind::Conducted => match &self.saga {
+            Kind::Conducted | Kind::Orchestrated => match self.conducted() {
                 None => Some(0),
-                Some((number, saga)) => {
-                    matches!(saga.state(), Some(State::Done | State::Undone)).then_some(*number)
+                Some((number, state)) => {
+                    matches!(state, Some(State::Done | State::Undone)).then_some(number)
                 }
             },
             Kind::Choreographed => match self.stations.last_key_value() {
@@ -206,6 +280,9 @@ impl Peer {
                 self.saga = Some((latest + 1, Saga::new(self.steps())));
                 self.asked = None;
             }
+            Kind::Orchestrated => {
+                self.orchestrator = Some((latest + 1, Orchestrator::new(self.steps(), RETRIES)))
+            }
             Kind::Choreographed => self.station(now, latest + 1).begin().unwrap(),
         }
     }
@@ -225,8 +302,27 @@ impl Process for Peer {
     type Fact = Fact;
 
     fn plan(chance: &mut Random) -> (usize, Kind) {
-        let kind = chance.pick(&[Kind::Conducted, Kind::Choreographed]);
+        let kind = chance.pick(&[Kind::Conducted, Kind::Orchestrated, Kind::Choreographed]);
         (3 + chance.index(2), kind)
+    }
+
+    fn response(hazard: Hazard) -> Option<Response> {
+        Some(match hazard {
+            Hazard::WipedDisk | Hazard::RolledBackDisk => {
+                Response::CallersDuty("Compare a lost or restored record with the services first.")
+            }
+            Hazard::DamagedRecord => {
+                Response::CallersDuty("Checksum each record, and do not start from a damaged one.")
+            }
+            Hazard::DuplicateId => {
+                Response::CallersDuty("Run each saga and station in one process.")
+            }
+            Hazard::ForeignCluster => {
+                Response::CallersDuty("Keep other clusters off the transport.")
+            }
+            Hazard::HungDisk | Hazard::ClockJump | Hazard::Overload => Response::Survives,
+            _ => return None,
+        })
     }
 
     fn start(seat: Seat<'_, Kind>) -> Self {
@@ -239,6 +335,8 @@ impl Process for Peer {
             service: seat.disk.last(2).unwrap_or_default(),
             saga: None,
             asked: None,
+            orchestrator: None,
+            cancelled: None,
             stations: BTreeMap::new(),
             writing: None,
             told: None,
@@ -256,7 +354,11 @@ impl Process for Peer {
                     let station = Station::restore(seat.now, place, state, PATIENCE);
                     peer.stations.insert(number, station);
                 }
-                None => {}
+                Some(Record::Progress(number, progress)) => {
+                    let saga = Orchestrator::restore(peer.steps(), RETRIES, progress);
+                    peer.orchestrator = Some((number, saga.unwrap()));
+                }
+                None => panic!("a record cannot be read"),
             }
         }
         peer
@@ -266,14 +368,14 @@ impl Process for Peer {
         match input {
             Input::Packet(from, packet) => match read(packet) {
                 Some(Say::Do(saga, task)) => {
-                    let step = self.me - 1;
-                    let outcome = match task {
-                        Task::Act(_) => self.service.act(saga, step, out),
-                        Task::Compensate(_) => self.service.compensate(saga, step, out),
-                    };
+                    let outcome = self.service.serve(task.into(), saga, self.me - 1, out);
                     out.say(from, &Say::Did(saga, task, outcome));
                 }
                 Some(Say::Did(number, task, outcome)) => {
+                    if let Some((_, saga)) = self.orchestrator.as_mut().filter(|it| it.0 == number)
+                    {
+                        saga.handle_outcome(task, outcome);
+                    }
                     if let Some((known, saga)) = &mut self.saga
                         && *known == number
                     {
@@ -281,30 +383,33 @@ impl Process for Peer {
                         self.asked = self.asked.filter(|(asked, ..)| *asked != task);
                     }
                 }
-                Some(Say::Pass(saga, message)) => self.station(now, saga).handle_message(message),
+                // A later service may cancel a saga before the earlier ones have stored it.
+                Some(Say::Pass(saga, message)) => {
+                    if message == choreography::Message::Go || self.stations.contains_key(&saga) {
+                        self.station(now, saga).handle_message(message);
+                    }
+                }
                 None => {}
             },
             Input::Wish(Want::Begin) => self.begin(now),
-            Input::Wish(Want::Help) => {
-                // Nobody else waits for help.
-                if let Some((_, saga)) = &mut self.saga {
-                    let _ = saga.retry();
-                }
-                for station in self.stations.values_mut() {
-                    let _ = station.retry();
-                }
-            }
+            Input::Wish(Want::Cancel(saga)) => self.cancel(now, *saga),
+            Input::Wish(Want::Help) => self.help(),
             Input::Written(_, is_stored) => {
                 if let Some(record) = self.writing.take().filter(|_| is_stored) {
                     self.on_stored(now, record);
                 }
             }
-            Input::Time => self
-                .stations
-                .values_mut()
-                .for_each(|station| station.handle_timeout(now)),
+            Input::Time => {
+                self.stations
+                    .values_mut()
+                    .for_each(|it| it.handle_timeout(now));
+                self.orchestrator
+                    .iter_mut()
+                    .for_each(|it| it.1.handle_timeout(now));
+            }
         }
         self.conduct(now, out);
+        self.orchestrate(now, out);
         self.pass_on(out);
         self.store(out);
     }
@@ -314,162 +419,21 @@ impl Process for Peer {
             .asked
             .map(|(_, since, _)| since.saturating_add(PATIENCE));
         let stations = self.stations.values().filter_map(Station::poll_timeout);
-        stations.chain(asked).min()
+        let attempt = self
+            .orchestrator
+            .as_ref()
+            .and_then(|it| it.1.poll_timeout());
+        timeout_with(self.fault, stations.chain(asked).chain(attempt).min())
     }
 
     fn print(&self, print: &mut Print<'_>) {
         print.value(&(&self.service, &self.saga, self.asked, self.told));
         print.value(&(&self.stations, self.writing, self.seed));
+        print.value(&(&self.orchestrator, self.cancelled));
         print.time(Instant::MAX);
     }
 
     fn words(packet: &[u8]) -> String {
         words::<Say>(packet)
-    }
-}
-
-#[derive(Clone, Default, Hash)]
-struct Laws {
-    /// The steps whose effects are there.
-    effects: BTreeMap<u64, u32>,
-    ended: BTreeMap<u64, bool>,
-}
-
-fn is_stuck(member: &Peer) -> bool {
-    let saga = member
-        .saga
-        .iter()
-        .any(|(_, saga)| matches!(saga.state(), Some(State::Stuck(_))));
-    let stuck = Some(choreography::State::Stuck);
-    saga || member
-        .stations
-        .values()
-        .any(|station| station.state() == stuck)
-}
-
-impl Judge<Peer> for Laws {
-    fn laws() -> Vec<Law> {
-        vec![
-            law(
-                "all-or-nothing",
-                "when a saga has ended, the effects of all steps are there, or of none, and it stays so",
-                Fault::Own(HOPEFUL),
-            ),
-            law(
-                "in-reverse",
-                "a step is taken back when nothing is left of those after it",
-                Fault::Own(HASTY),
-            ),
-        ]
-    }
-
-    fn cases() -> &'static [&'static str] {
-        &["sagas done", "sagas undone", "stuck"]
-    }
-
-    fn look(&mut self, group: &Group<'_, Peer>, event: &Event<'_, Peer>, court: &mut Court) {
-        match event {
-            Event::Asked(_, Want::Help) => court.meet("stuck", 1),
-            Event::Told(
-                _,
-                Fact::Effect {
-                    saga,
-                    step,
-                    is_there,
-                },
-            ) => {
-                let effects = self.effects.entry(*saga).or_default();
-                let later = *effects >> step >> 1;
-                match is_there {
-                    true => *effects |= 1 << step,
-                    false => {
-                        *effects &= !(1 << step);
-                        court.must("in-reverse", later == 0, || {
-                            format!("{saga}: {later:b} after {step}")
-                        });
-                    }
-                }
-                let is_over = self.ended.contains_key(saga);
-                court.must("all-or-nothing", !is_over, || {
-                    format!("{saga} changes after its end")
-                });
-            }
-            Event::Told(_, Fact::Ended { saga, is_done }) => {
-                court.meet(
-                    if *is_done {
-                        "sagas done"
-                    } else {
-                        "sagas undone"
-                    },
-                    1,
-                );
-                let steps = match group.plan {
-                    Kind::Conducted => group.len() - 1,
-                    Kind::Choreographed => group.len(),
-                };
-                let effects = self.effects.get(saga).copied().unwrap_or(0);
-                let expected = if *is_done { (1 << steps) - 1 } else { 0 };
-                let what = || format!("{saga}, done: {is_done}, has {effects:b}");
-                court.must("all-or-nothing", effects == expected, what);
-                self.ended.insert(*saga, *is_done);
-            }
-            _ => {}
-        }
-    }
-
-    fn wish(&self, group: &Group<'_, Peer>, _: &mut Random) -> Option<(usize, Want)> {
-        let stuck = group.members().find(|(_, member, _)| is_stuck(member));
-        match stuck {
-            Some((me, ..)) => Some((me, Want::Help)),
-            None => (!group.is_calm()).then_some((0, Want::Begin)),
-        }
-    }
-
-    fn is_well(&self, group: &Group<'_, Peer>) -> bool {
-        let is_idle = |member: &Peer| member.writing.is_none() && member.latest().is_some();
-        group.members().all(|(me, member, _)| {
-            is_idle(member) || me > 0 && !is_stuck(member) && member.poll_timeout().is_none()
-        })
-    }
-
-    fn print(&self, print: &mut Print<'_>) {
-        print.value(self);
-    }
-}
-
-#[test]
-fn laws_of_sagas_hold_in_storms() {
-    crate::storms::<Peer, Laws>(1_000);
-}
-
-#[test]
-fn laws_of_sagas_hold_wherever_a_member_crashes_while_it_writes() {
-    crate::crash_points::<Peer, Laws>(20);
-}
-
-#[test]
-fn each_law_of_sagas_notices_its_fault_alone() {
-    crate::faults::<Peer, Laws>();
-}
-
-/// Two sagas, every order of events, two crashes. The first one is stuck on its way back.
-#[test]
-fn laws_of_sagas_hold_in_every_state_of_small_worlds() {
-    let both = vec![Want::Begin, Want::Help, Want::Begin];
-    for (name, group, wishes) in [
-        ("conducted", (4, Kind::Conducted), vec![both.clone()]),
-        (
-            "choreographed",
-            (3, Kind::Choreographed),
-            vec![both, vec![Want::Help]],
-        ),
-    ] {
-        let bounds = Bounds {
-            wishes,
-            crashes: 2,
-            is_reduced: true,
-            ..Bounds::default()
-        };
-        crate::search::<Peer, Laws>(name, group, bounds);
     }
 }

@@ -93,6 +93,9 @@ impl Ring {
                 self.latest = self.latest.max(self.leader);
                 self.announce(now, token);
             }
+            // An announcement has gone round, or an earlier bid. No other member would remove it.
+            RingMessage::Candidate(token) | RingMessage::Elected(token)
+                if Leader::of(token).member == self.me => {}
             // A late copy.
             RingMessage::Candidate(token) if Some(token) <= self.latest => {}
             RingMessage::Candidate(token) => {
@@ -103,9 +106,8 @@ impl Ring {
                     self.become_bidding(now);
                 }
             }
-            // It has gone round, or the sender has slept.
-            RingMessage::Elected(token)
-                if Leader::of(token).member == self.me || Some(token) < self.latest => {}
+            // The sender has slept.
+            RingMessage::Elected(token) if Some(token) < self.latest => {}
             RingMessage::Elected(token) => {
                 (self.bid, self.leader, self.latest) = (None, Some(token), Some(token));
                 self.unsent = Some(message);
