@@ -151,3 +151,15 @@ fn a_follower_waits_three_timeouts_for_its_leader() {
         [Some(at(350)); 2]
     );
 }
+
+#[test]
+fn a_bully_does_not_follow_a_victory_under_its_own_number() {
+    let mut bully = bully(0, 2);
+    let token = Token::new(1 << 7).unwrap();
+    bully.handle_message(at(0), member(0), BullyMessage::Victory(token));
+    assert_eq!(bully.leader(), None);
+    assert_eq!(
+        bully.poll_transmit(),
+        Some((member(1), BullyMessage::Election))
+    );
+}

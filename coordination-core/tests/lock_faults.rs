@@ -164,3 +164,9 @@ fn a_lease_that_was_requested_at_a_reading_far_ahead_is_over() {
     assert_eq!(lease.token(at(20_000)), None);
     assert_eq!(lease.token(at(DAY)), None);
 }
+
+#[test]
+fn a_token_shows_its_grant_and_kind_in_logs() {
+    let tokens = [6, 7].map(|value| Token::new(value).unwrap());
+    assert_eq!(format!("{tokens:?}"), "[Token(3), Token(3 shared)]");
+}
