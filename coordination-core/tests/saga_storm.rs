@@ -351,7 +351,12 @@ impl Process for Peer {
                         true => Place::Last,
                         false => Place::Inner,
                     };
-                    let station = Station::restore(seat.now, place, state, PATIENCE);
+                    let mut station = Station::restore(seat.now, place, state, PATIENCE);
+                    // A finished station answers when it is asked. If all of them spoke at every
+                    // start, frequent restarts would flood the simulated network.
+                    if let choreography::State::Completed | choreography::State::Undone = state {
+                        while station.poll_transmit().is_some() {}
+                    }
                     peer.stations.insert(number, station);
                 }
                 Some(Record::Progress(number, progress)) => {
