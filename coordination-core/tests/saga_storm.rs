@@ -145,10 +145,10 @@ impl Peer {
             _ if self.kind == Kind::Choreographed => self.station(now, saga).cancel(),
             _ => return,
         };
-        match result {
-            Ok(()) => self.cancelled = Some(saga),
-            Err(TooLate { .. }) => {}
-        }
+        self.cancelled = match result {
+            Ok(()) => Some(saga),
+            Err(TooLate { .. }) => self.cancelled,
+        };
     }
 
     fn help(&mut self) {
@@ -389,11 +389,10 @@ impl Process for Peer {
                     }
                 }
                 // A later service may cancel a saga before the earlier ones have stored it.
-                Some(Say::Pass(saga, message)) => {
-                    if message == choreography::Message::Go || self.stations.contains_key(&saga) {
-                        self.station(now, saga).handle_message(message);
-                    }
-                }
+                Some(Say::Pass(saga, message))
+                    if message != choreography::Message::Go
+                        && !self.stations.contains_key(&saga) => {}
+                Some(Say::Pass(saga, message)) => self.station(now, saga).handle_message(message),
                 None => {}
             },
             Input::Wish(Want::Begin) => self.begin(now),
