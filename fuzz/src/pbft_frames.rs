@@ -10,14 +10,16 @@ use pbft_core::*;
 use crate::Bytes;
 
 const LIAR: u8 = 0;
+/// Room for a batch of two commands.
+const B: usize = 160;
 const OPERATIONS_MAX: usize = 400;
 /// Frames that are kept on their way, and that one member may send at once.
 const FLIGHT_MAX: usize = 200;
 const BURST_MAX: usize = 120;
 
-type Member = Replica<Toy, 1, 4, 2, 8>;
-type Restart = Recovery<Toy, 1, 4, 2, 8>;
-type State = Replicated<Chain, 2, 8>;
+type Member = Replica<Toy, 1, 4, 2, B>;
+type Restart = Recovery<Toy, 1, 4, 2, B>;
+type State = Replicated<Chain, 2, B>;
 
 /// The hash of all commands in their order.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -120,9 +122,13 @@ impl World {
             }
             7 => self.request(me, bytes),
             8 => self.wait(Duration::from_millis(10 * u64::from(bytes.u8()))),
+            9 if operation >= 192 => self
+                .hosts
+                .iter_mut()
+                .for_each(|it| it.member.set_batching(Batching::Propose)),
             9 => self.hosts[usize::from(me)].member.suspect(self.now),
             10 => self.write(me, bytes.one_in(4)),
-            11 => self.restart(me),
+            11 => self.restart(me, operation >= 192),
             12 => self.spoil(me, bytes),
             // All goes well for a while, or for all but one member.
             13 => self.settle(Some(me)),
@@ -217,7 +223,9 @@ impl World {
                 checkpoint,
                 offset,
             })) => {
-                let part = &host.snapshots[&checkpoint.sequence][offset as usize..];
+                // A lost snapshot of the default state needs no repair, and cannot be served.
+                let snapshot = host.snapshots.get(&checkpoint.sequence);
+                let part = snapshot.map_or(&[][..], |it| &it[offset as usize..]);
                 self.flight.extend(
                     host.member
                         .part(to, offset, part, &mut [0; Member::FRAME_BYTES])
@@ -244,19 +252,21 @@ impl World {
             &mut self.hosts[usize::from(me)],
             &mut [0; Member::RECORD_BYTES],
         );
+        let mut is_within_batch = false;
         loop {
             let executed = host.member.executed();
             let agreed = self
                 .states
                 .entry(executed)
                 .or_insert_with(|| host.state.clone());
-            assert_eq!(
-                *agreed, host.state,
+            assert!(
+                is_within_batch || *agreed == host.state,
                 "member {me} disagrees after slot {executed}"
             );
             match host.member.poll_committed() {
                 Some(Committed::Execute(_, request)) => {
-                    _ = request.map(|it| host.state.execute(&it))
+                    _ = request.map(|it| host.state.execute(&it));
+                    is_within_batch = host.member.executed() == executed;
                 }
                 Some(Committed::Checkpoint) => host.member.checkpoint(&host.state),
                 Some(Committed::Save(checkpoint)) => {
@@ -327,14 +337,16 @@ impl World {
         let mut recovery =
             Restart::new(Config::new(self.group, me), Toy::member(me), self.starts).ok()?;
         journal.iter().for_each(|record| recovery.read(record));
-        let state = match recovery.stable() {
-            Some(it) => load(self.hosts[usize::from(me)].snapshots.get(&it.sequence)?)?,
-            None => State::default(),
-        };
-        Some((recovery.finish(self.now, &state).ok()?, state))
+        let snapshots = &self.hosts[usize::from(me)].snapshots;
+        let snapshot = recovery.stable().and_then(|it| snapshots.get(&it.sequence));
+        let mut state = snapshot.and_then(|it| load(it)).unwrap_or_default();
+        Some((recovery.finish_or_fetch(self.now, &mut state).ok()?, state))
     }
 
-    fn restart(&mut self, me: u8) {
+    fn restart(&mut self, me: u8, loses_snapshot: bool) {
+        if loses_snapshot {
+            self.hosts[usize::from(me)].snapshots.clear();
+        }
         let journal = self.hosts[usize::from(me)].journal.clone();
         let (member, state) = self.recover(me, &journal).expect("its own journal");
         let host = &mut self.hosts[usize::from(me)];

@@ -5,6 +5,8 @@
 
 use core::fmt;
 
+use clocks::{Latest, Reading};
+
 use crate::keys::domain;
 use crate::members::{Set, Table};
 use crate::request::Held;
@@ -21,7 +23,7 @@ pub struct Client<K, const B: usize> {
     keys: K,
     me: u16,
     interval: Duration,
-    now: Instant,
+    time: Latest,
     request: Held<B>,
     /// When the request is sent again; `None` once it has an outcome.
     again: Option<Instant>,
@@ -78,7 +80,7 @@ impl<K: Keys, const B: usize> Client<K, B> {
             keys,
             me,
             interval: interval.max(Duration::from_micros(1)),
-            now: Instant::ZERO,
+            time: Latest::default(),
             request: Held::NULL,
             again: None,
             owed: Set::EMPTY,
@@ -111,7 +113,9 @@ impl<K: Keys, const B: usize> Client<K, B> {
         let request = Request::new(self.group, &self.keys, self.me, number, command);
         self.request = Held::new(Some(&request));
         (self.answered, self.beyond) = (Set::EMPTY, Set::EMPTY);
-        self.send(now);
+        // Sending restarts the only timer, so a correction of the clock needs nothing more.
+        _ = self.time.observe(now);
+        self.send();
         Ok(())
     }
 
@@ -156,10 +160,18 @@ impl<K: Keys, const B: usize> Client<K, B> {
         Ok(Some(outcome))
     }
 
-    /// Time has passed.
+    /// Time has passed. A clock reading far in the future is corrected by later calls, see
+    /// [`clocks::Latest`].
     pub fn handle_timeout(&mut self, now: Instant) {
-        if self.again.is_some_and(|again| again <= now) {
-            self.send(now);
+        let Some(due) = self.poll_timeout() else {
+            return;
+        };
+        if now < due && now >= self.time.now() {
+            return;
+        }
+        let is_corrected = matches!(self.time.observe(now), Reading::Corrected { .. });
+        if is_corrected || self.again.is_some_and(|again| again <= now) {
+            self.send();
         }
     }
 
@@ -178,12 +190,14 @@ impl<K: Keys, const B: usize> Client<K, B> {
 
     /// When to call [`handle_timeout`](Client::handle_timeout); `None` while no request waits for its outcome.
     pub const fn poll_timeout(&self) -> Option<Instant> {
-        self.again
+        match (self.again, self.time.poll_timeout()) {
+            (Some(_), Some(recheck)) => Some(recheck),
+            (again, _) => again,
+        }
     }
 
-    fn send(&mut self, now: Instant) {
-        self.now = self.now.max(now);
-        self.again = Some(self.now.saturating_add(self.interval));
+    fn send(&mut self) {
+        self.again = Some(self.time.now().saturating_add(self.interval));
         self.owed = self.group.all();
     }
 }

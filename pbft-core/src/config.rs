@@ -87,7 +87,9 @@ pub struct Config {
     pub me: u8,
     /// How often it asks the others for what it lacks. Choose a little more than a round trip and a write.
     pub retransmit_interval: Duration,
-    /// How long a request may wait before the primary is suspected: at least three intervals. It doubles with each view that fails.
+    /// How long waiting requests may make no progress before the primary is suspected: at least
+    /// three intervals. It doubles with each view change, and comes down again with progress.
+    /// Choose at least twice the time of a request, and twice that of a state transfer.
     pub view_timeout: Duration,
     /// The doubling ends here. A group whose view change takes longer than this makes no progress.
     pub view_timeout_max: Duration,
@@ -118,6 +120,30 @@ impl Config {
             && self.view_timeout <= self.view_timeout_max;
         is_ordered.then_some(()).ok_or(ConfigError::Times)
     }
+}
+
+/// Whether a slot may hold several requests. See [`set_batching`](crate::Replica::set_batching).
+///
+/// A batch takes the room of one command, `B` bytes, and each request in it takes 76 bytes and its
+/// command. So `B` = 1,024 holds 11 commands of 16 bytes, and `B` below 152 holds no batch. The
+/// primary never waits to fill a batch: batches form when requests wait for a free slot.
+///
+/// Members of release a278bbd8 cannot read batches. In a running group, upgrade all members, then
+/// set `Accept` on all, and then `Propose`. To go back, set `Accept` on all, wait until all have
+/// passed two more checkpoints, and then set `Off`. A wrong order cannot break agreement, but a
+/// member does not vote for the proposals that it refuses.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[non_exhaustive]
+pub enum Batching {
+    /// The member refuses a proposal of a batch with [`Capacity`](crate::Refusal::Capacity).
+    #[default]
+    Off,
+    /// It votes for batches, and proposes single requests.
+    Accept,
+    /// It also proposes batches.
+    Propose,
 }
 
 /// Settings that cannot work. The caller has to change them.

@@ -81,6 +81,7 @@
 //! | [`Keys`], [`Verifier`] | Your cryptography: a hash, signatures and message authentication codes. |
 //! | [`Group`], [`Config`] | The size of the group, and the timeouts of one replica. |
 //! | [`Replica`] | Orders requests, with view changes, checkpoints and state transfer. |
+//! | [`Batching`] | Several requests in one slot, and how a running group turns that on. |
 //! | [`Client`] | Sends a request, and accepts a result once f + 1 replicas agree on it. |
 //! | [`Write`], [`Recovery`] | What a replica must store, and how it restarts from that. |
 //! | [`Evidence`] | Proof of equivocation that any party can verify. |
@@ -96,10 +97,13 @@
 //!
 //! - Replicas and clients are fixed, with at most 13 replicas. You distribute the keys. Nothing is
 //!   encrypted, and there has been no outside audit.
-//! - A replica that loses its storage counts as one of the f faulty ones.
-//! - A slot holds one request, and a client has one request in flight.
-//! - Every checkpoint hashes and stores the whole state, so the state must be small.
-//! - A Byzantine primary can delay each request by up to the current view timeout.
+//! - A replica whose storage is lost, rolled back or hung, or whose id is used twice, counts as
+//!   one of the f faulty ones. The caller must checksum each record, as the disks of `pbft-driver`
+//!   do.
+//! - A client has one request in flight.
+//! - Every checkpoint hashes and stores the whole state. Under load, a state transfer must take
+//!   less than half the view timeout.
+//! - A Byzantine primary can slow the group to one request per view timeout.
 //!
 //! The README has an example with a service and replies, all limits, and the cost of a request.
 
@@ -120,7 +124,7 @@ mod wire;
 pub use client::{Client, Outcome, RequestError};
 pub use clocks;
 pub use clocks::{Duration, Instant};
-pub use config::{Config, ConfigError, Group};
+pub use config::{Batching, Config, ConfigError, Group};
 pub use keys::{Digest, Keys, Party, Signature, Statement, Tag, Verifier};
 pub use message::{Message, Status};
 pub use proof::{Checkpoint, Evidence, Prepared, Quorum, ViewChange, Vote};

@@ -128,13 +128,25 @@ pub struct Status {
     pub prepared: u64,
     /// Slots for which it needs no more commits.
     pub committed: u64,
-    /// The Byzantine members against which it has evidence, a bit for each.
+    /// The Byzantine members against which it has evidence, a bit for each. The highest bit is no
+    /// member: see [`is_suspecting`](Status::is_suspecting).
     #[doc(alias = "byzantine")]
     pub liars: u16,
 }
 
+impl Status {
+    /// The bit of `liars` that says that the sender's view timer has expired.
+    pub(crate) const SUSPECTING: u16 = 1 << 15;
+
+    /// Whether the sender suspects the primary of its view, and will leave if enough others do.
+    #[must_use]
+    pub const fn is_suspecting(&self) -> bool {
+        self.liars & Self::SUSPECTING != 0
+    }
+}
+
 impl<'a> Message<'a> {
-    /// The request in it, unless there is none or it is null.
+    /// The request or [batch](Request::is_batch) in it, unless there is none or it is null.
     #[must_use]
     pub const fn request(&self) -> Option<&Request<'a>> {
         match self {
@@ -159,7 +171,8 @@ impl<'a> Message<'a> {
     /// Whether all signatures in a message of this member are right. It needs no secret, so an auditor can ask it too.
     pub fn is_signed(&self, sender: u8, group: Group, verifier: &impl Verifier) -> bool {
         let digest = Request::digest(self.request(), verifier);
-        let is_signed = |request: &Request<'_>| request.is_signed(digest, group, verifier);
+        let is_signed =
+            |request: &Request<'_>| request.is_signed(digest, group, verifier, &|_| false);
         self.request().is_none_or(is_signed) && self.has_votes(sender, &digest, group, verifier)
     }
 

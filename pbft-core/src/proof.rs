@@ -1,5 +1,7 @@
 //! What anybody with the public keys can check: votes, certificates, view changes, and evidence against a liar.
 
+use core::num::NonZeroU8;
+
 use crate::bytes::{Reader, Writer};
 use crate::keys::domain;
 use crate::members::Set;
@@ -248,23 +250,31 @@ impl Evidence {
 /// Up to 2F votes for one statement. The vote that completes the quorum goes straight into a [`Certificate`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Tally<const F: usize> {
-    len: u8,
+    /// One more than the number of votes. It is never zero, so an optional certificate needs no
+    /// room for its tag.
+    next: NonZeroU8,
     votes: [[RawVote; 2]; F],
 }
 
 impl<const F: usize> Tally<F> {
     pub(crate) const EMPTY: Self = Tally {
-        len: 0,
+        next: NonZeroU8::MIN,
         votes: [[[0; 65]; 2]; F],
     };
 
     /// Whether one more vote makes a quorum.
     pub(crate) fn is_full(&self, group: Group) -> bool {
-        usize::from(self.len) + 1 >= group.quorum()
+        usize::from(self.next.get()) >= group.quorum()
     }
 
     pub(crate) fn find(&self, signer: u8) -> Option<&RawVote> {
         self.votes().iter().find(|[it, ..]| *it == signer)
+    }
+
+    pub(crate) fn signers(&self) -> Set {
+        let mut signers = Set::EMPTY;
+        self.votes().iter().for_each(|[it, ..]| signers.insert(*it));
+        signers
     }
 
     /// Counts a vote, once for each signer, and says whether it makes a quorum. That vote is not kept here.
@@ -288,15 +298,20 @@ impl<const F: usize> Tally<F> {
     }
 
     fn push(&mut self, vote: &RawVote) {
-        if let Some(place) = self.votes.as_flattened_mut().get_mut(usize::from(self.len)) {
+        let len = self.len();
+        if let Some(place) = self.votes.as_flattened_mut().get_mut(len) {
             *place = *vote;
-            self.len += 1;
+            self.next = self.next.saturating_add(1);
         }
+    }
+
+    fn len(&self) -> usize {
+        usize::from(self.next.get() - 1)
     }
 
     fn votes(&self) -> &[RawVote] {
         let votes = self.votes.as_flattened();
-        votes.get(..usize::from(self.len)).unwrap_or_default()
+        votes.get(..self.len()).unwrap_or_default()
     }
 }
 

@@ -1,8 +1,10 @@
 //! One member of a group: it orders requests with the others, and says what to execute, to store and to send.
 //!
-//! This file has the state. Beneath `replica/` there is a file for each concern: [`admit`] (what is worth checking), [`order`] (the
-//! three phases), [`view`] (the view change), [`checkpoint`], [`transfer`] (of a state), [`repair`] (of lost frames), [`evidence`],
-//! [`durable`] and [`record`] (what is stored), and [`poll`] (what is sent).
+//! This file has the state. Beneath `replica/` there is a file for each concern: [`admit`] (what is
+//! worth checking), [`queue`] (waiting requests), [`order`] (the three phases), [`timer`] and
+//! [`view`] (the view change), [`checkpoint`], [`transfer`] and [`pause`] (state transfer),
+//! [`repair`] (of lost frames), [`evidence`], [`durable`] and [`record`] (what is stored), and
+//! [`poll`] (what is sent).
 
 mod admit;
 mod checkpoint;
@@ -10,10 +12,13 @@ mod durable;
 mod evidence;
 mod handle;
 mod order;
+mod pause;
 mod poll;
+mod queue;
 mod record;
 mod repair;
 mod slot;
+mod timer;
 mod transfer;
 mod view;
 
@@ -23,18 +28,22 @@ pub use durable::{Ticket, Write};
 pub use handle::Errand;
 pub use record::{Recovery, RestoreError};
 
+use clocks::Latest;
+
 use self::checkpoint::{Ballot, Proven};
 use self::durable::Storage;
-use self::order::Waiting;
+use self::pause::Pause;
 use self::poll::Owed;
+use self::queue::Queue;
 use self::slot::Slot;
+use self::timer::ViewTimer;
 use self::transfer::Transfer;
 use self::view::Change;
 use crate::members::{Set, Table};
 use crate::service::BLOCK_BYTES;
 use crate::wire::{ENVELOPE_BYTES, PART_BYTES, REQUEST_BYTES};
 use crate::{
-    Checkpoint, Config, ConfigError, Digest, Duration, Evidence, Instant, Keys, Sequence,
+    Batching, Checkpoint, Config, ConfigError, Digest, Evidence, Instant, Keys, Sequence,
     Statement, View, Vote,
 };
 
@@ -49,11 +58,13 @@ use crate::{
 /// | begin | [`found`](Replica::found), [`Recovery`] |
 /// | something happened | [`handle_frame`](Replica::handle_frame), [`handle_timeout`](Replica::handle_timeout), [`handle_persisted`](Replica::handle_persisted) |
 /// | the replica wants | [`poll_persist`](Replica::poll_persist), [`poll_committed`](Replica::poll_committed), [`poll_transmit`](Replica::poll_transmit), [`poll_timeout`](Replica::poll_timeout) |
-/// | the application wants | [`suspect`](Replica::suspect) |
+/// | the application wants | [`suspect`](Replica::suspect), [`set_batching`](Replica::set_batching) |
+/// | what is wrong | [`is_suspecting`](Replica::is_suspecting), [`lag`](Replica::lag), [`diverged`](Replica::diverged) |
 ///
 /// After each call, poll until nothing is left. The `Node` of `pbft-driver` is such a loop.
 ///
-/// A call takes O(n·W + C·W) steps. It checks at most 2f + 3 signatures, and makes at most W + 2.
+/// A call takes O(n·W) steps, and O(C) for each request that it proposes or executes. It checks at
+/// most 2f + 3 signatures and those of the requests in one batch, and makes at most W + 2.
 #[doc(alias = "PBFT")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: usize> {
@@ -61,8 +72,8 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     keys: K,
     /// All members but this one.
     peers: Set,
-    /// The latest time that was seen.
-    now: Instant,
+    batching: Batching,
+    time: Latest,
 
     view: View,
     /// False from the moment a view is entered until its new view is complete.
@@ -72,17 +83,17 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     basis: Set,
     /// The latest view that each member is known to have entered.
     views: Table<View, F>,
-    /// The view timeout as it is now.
-    patience: Duration,
-    /// Since when a quorum has waited for the new view.
-    changing_since: Option<Instant>,
+    timer: ViewTimer,
 
     /// The window: slot `sequence % W`, for the `W` numbers after the stable checkpoint.
     slots: [Slot<F, B>; W],
-    clients: [Waiting<B>; C],
+    queue: Queue<C, B>,
     /// All slots up to here are committed.
     decided: Sequence,
+    /// Below the stable checkpoint only while a damaged snapshot is being replaced.
     executed: Sequence,
+    /// How many requests of the slot after `executed` have been handed out.
+    executed_in_batch: u16,
     /// What the members in `reporters` say was decided in the slot after `decided`.
     reports: Table<Digest, F>,
     reporters: Set,
@@ -93,6 +104,7 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     proven: Option<Proven<F>>,
     ballot: Ballot<F>,
     transfer: Transfer,
+    pause: Pause,
 
     /// When the others are next asked for what is missing.
     tick: Option<Instant>,
@@ -159,24 +171,26 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             config,
             keys,
             peers: config.group.all().without(Set::one(config.me)),
-            now: Instant::ZERO,
+            batching: Batching::Off,
+            time: Latest::default(),
             view: 0,
             is_established: true,
             changes: Table::new(Change::NONE),
             basis: Set::EMPTY,
             views: Table::new(0),
-            patience: config.view_timeout,
-            changing_since: None,
+            timer: ViewTimer::NEW,
             slots: [Slot::EMPTY; W],
-            clients: [Waiting::NONE; C],
+            queue: Queue::EMPTY,
             decided: 0,
             executed: 0,
+            executed_in_batch: 0,
             reports: Table::new(Digest::NULL),
             reporters: Set::EMPTY,
             stable: Proven::FIRST,
             proven: None,
             ballot: Ballot::EMPTY,
             transfer: Transfer::NONE,
+            pause: Pause::NONE,
             tick: None,
             level: Set::EMPTY,
             deferred: Set::EMPTY,
@@ -188,7 +202,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// Writes all of the state once, and asks the others how far they are.
     fn begin(&mut self, now: Instant) {
-        self.now = now;
+        self.time = Latest::new(now);
         self.storage.mark_all();
         self.mark_question(self.peers);
         self.mark_moved();
@@ -197,6 +211,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// Its settings.
     pub const fn config(&self) -> &Config {
         &self.config
+    }
+
+    /// Sets whether it accepts and proposes batches. The setting is not stored: make this call
+    /// after each start. [`Batching`] says how to change it in a running group.
+    pub const fn set_batching(&mut self, batching: Batching) {
+        self.batching = batching;
     }
 
     /// Its keys.
@@ -227,6 +247,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// The checkpoint at which the window begins; `None` before the first one.
     pub fn stable(&self) -> Option<Checkpoint> {
         self.stable.later().map(|stable| stable.checkpoint)
+    }
+
+    const fn now(&self) -> Instant {
+        self.time.now()
     }
 
     fn primary(&self) -> u8 {

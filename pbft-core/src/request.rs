@@ -2,10 +2,16 @@
 //!
 //! A request is signed and not only tagged. Otherwise a client could make one that the primary accepts and the backups refuse, and
 //! so cause one view change after the other, `[Clement09]`.
+//!
+//! A batch has the form of a request whose command is a list of signed requests. So frames, records
+//! and certificates carry it like any other, and their sizes do not depend on batching.
 
 use crate::bytes::{Reader, Writer, copy};
 use crate::keys::domain;
 use crate::{Digest, Group, Keys, Party, Signature, Statement, Verifier};
+
+/// The client of a batch. Real clients are below 32,768.
+const BATCH: u16 = u16::MAX;
 
 /// A command of a client. Where a request is optional, `None` is the null request, which fills a gap and does nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,11 +56,50 @@ impl<'a> Request<'a> {
         })
     }
 
-    pub(crate) fn is_signed(&self, digest: Digest, group: Group, verifier: &impl Verifier) -> bool {
-        let statement = Statement::Request(digest).to_bytes(group);
-        verifier.verify(Party::Client(self.client), &statement, &self.signature)
+    /// Whether this stands for several [`requests`](Request::requests) in one slot. Only messages
+    /// between members hold batches; [`Committed`](crate::Committed) gives their requests singly.
+    #[must_use]
+    pub const fn is_batch(&self) -> bool {
+        self.client == BATCH
     }
 
+    /// The requests of a batch in order, or else this request alone.
+    pub fn requests(&self) -> impl Iterator<Item = Request<'a>> + use<'a> {
+        let mut single = (!self.is_batch()).then_some(*self);
+        let mut rest = Reader(if self.is_batch() { self.command } else { &[] });
+        core::iter::from_fn(move || single.take().or_else(|| Request::read(&mut rest)))
+    }
+
+    /// A batch of `count` requests that were written one behind the other.
+    pub(crate) const fn batch(count: u64, requests: &'a [u8]) -> Self {
+        Request {
+            client: BATCH,
+            number: count,
+            command: requests,
+            signature: Signature([0; 64]),
+        }
+    }
+
+    /// Whether its client has signed it, or each request of a batch. The digest is that of the
+    /// whole. Requests for which `is_checked` holds are not checked again.
+    pub(crate) fn is_signed(
+        &self,
+        digest: Digest,
+        group: Group,
+        verifier: &impl Verifier,
+        is_checked: &impl Fn(&Request<'_>) -> bool,
+    ) -> bool {
+        self.requests().filter(|it| !is_checked(it)).all(|it| {
+            let digest = match self.is_batch() {
+                true => Request::digest(Some(&it), verifier),
+                false => digest,
+            };
+            let statement = Statement::Request(digest).to_bytes(group);
+            verifier.verify(Party::Client(it.client), &statement, &it.signature)
+        })
+    }
+
+    #[inline(never)]
     pub(crate) fn read(from: &mut Reader<'a>) -> Option<Self> {
         Some(Request {
             client: from.u16()?,

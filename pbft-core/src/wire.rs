@@ -121,6 +121,7 @@ pub enum Refusal {
     #[doc(alias = "non-member")]
     Stranger,
     /// The frame does not fit the capacities of this replica. All members need the same `W`, `C` and `B`.
+    /// Or it proposes a batch, and [`Batching`](crate::Batching) is off here.
     Capacity,
     /// The tag is wrong: the frame was changed, or is forged, or the two parties have different keys or groups.
     WrongTag,

@@ -1,11 +1,14 @@
 //! All tests of this crate, in one program.
 
+mod batches;
 mod golden;
 mod judge;
 mod laws;
 mod liar;
+mod load;
 mod medium;
 mod member;
+mod net;
 mod rules;
 mod search;
 #[cfg(feature = "serde")]
@@ -13,16 +16,20 @@ mod serde_checks;
 mod stage;
 mod stories;
 mod storm;
+mod timers;
+mod transfer;
 mod traps;
 
 use harness::pbft_keys::{Toy, hash};
 use pbft_core::{Duration, Instant, Service};
 
-/// All tests share one instance of the code: up to 13 members, 4 slots, 3 clients, commands of 16 bytes.
+/// Most tests share one instance of the code: up to 13 members, 4 slots, and 3 clients.
 pub(crate) const W: usize = 4;
-pub(crate) type Replica = pbft_core::Replica<Toy, 4, W, 3, 16>;
-pub(crate) type Node = pbft_driver::Node<Log, medium::Medium, Toy, Vec<u8>, 4, W, 3, 16>;
-pub(crate) type State = pbft_core::Replicated<Log, 3, 16>;
+/// Room for a batch of two commands of 16 bytes.
+pub(crate) const B: usize = 184;
+pub(crate) type Replica = pbft_core::Replica<Toy, 4, W, 3, B>;
+pub(crate) type Node = pbft_driver::Node<Log, medium::Medium, Toy, Vec<u8>, 4, W, 3, B>;
+pub(crate) type State = pbft_core::Replicated<Log, 3, B>;
 pub(crate) type Client = pbft_core::Client<Toy, 16>;
 
 /// So many milliseconds after the beginning.
@@ -42,7 +49,7 @@ pub(crate) struct Log {
     pub(crate) hash: u64,
 }
 
-const PADDING: usize = 700;
+const PADDING: usize = 1_000;
 
 impl Log {
     pub(crate) fn to_bytes(self) -> [u8; 16] {
@@ -54,11 +61,12 @@ impl Service for Log {
     fn execute(&mut self, client: u16, command: &[u8], result: &mut [u8]) -> usize {
         self.count += 1;
         self.hash = hash(self.hash ^ u64::from(client), &[command]);
-        result.copy_from_slice(&self.to_bytes());
+        result[..16].copy_from_slice(&self.to_bytes());
         16
     }
 
     fn save(&self, out: &mut impl FnMut(&[u8])) {
+        stage::count_step();
         out(&[0; PADDING]);
         out(&self.to_bytes());
     }

@@ -7,7 +7,7 @@ use pbft_core::{Digest, Frame, Message, Sequence, Service, View};
 use proof_kit::{Court, Event, Fault, Group, Judge, Law, Print, Random, law, own_law};
 
 use crate::liar::LYING_CLIENT;
-use crate::member::{Fact, HONEST_CLIENTS, Member, TOO_MANY, Wish, command};
+use crate::member::{Executed, Fact, HONEST_CLIENTS, Member, TOO_MANY, Wish, command};
 use crate::{Log, W};
 
 /// The honest members that have said something of a slot in a view.
@@ -18,8 +18,8 @@ pub(crate) struct Laws {
     liars: BTreeSet<usize>,
     prepares: Voters,
     commits: Voters,
-    /// For each slot its digest, and the service and the sessions after it.
-    order: Vec<(Digest, Log, [u64; 3])>,
+    /// For each slot its requests, and the service and the sessions after it.
+    order: Vec<(Vec<Executed>, Log, [u64; 3])>,
     results: BTreeMap<(u16, u64), Log>,
     requested: [u64; HONEST_CLIENTS],
     /// Requests that each client has made after the storm.
@@ -96,15 +96,9 @@ impl Laws {
         }
     }
 
-    fn on_executed(
-        &mut self,
-        sequence: Sequence,
-        digest: Digest,
-        request: Option<&(u16, u64, Vec<u8>)>,
-        court: &mut Court,
-    ) {
+    fn on_executed(&mut self, sequence: Sequence, requests: &[Executed], court: &mut Court) {
         if let Some((known, ..)) = self.order.get(sequence as usize - 1) {
-            return court.must("one-order", *known == digest, || {
+            return court.must("one-order", known == requests, || {
                 format!("slot {sequence} has two requests")
             });
         }
@@ -113,40 +107,36 @@ impl Laws {
             self.order.len() + 1 == sequence as usize,
             || format!("a gap before {sequence}"),
         );
-        let (_, mut log, mut numbers) =
-            self.order
-                .last()
-                .copied()
-                .unwrap_or((digest, Log::default(), [0; 3]));
-        match request {
-            Some((client, number, bytes)) => {
-                let place = usize::from(*client);
-                let is_true = *client == LYING_CLIENT
-                    || (*number <= self.requested[place] && *bytes == command(*client, *number));
-                court.must("requested", is_true, || {
-                    format!("client {client} has not made request {number}")
-                });
-                court.meet(
-                    "requests ordered twice",
-                    u64::from(*number <= numbers[place]),
-                );
-                if *number > numbers[place] {
-                    numbers[place] = *number;
-                    log.execute(*client, bytes, &mut [0; 16]);
-                    self.results.insert((*client, *number), log);
-                }
+        let before = self.order.last().map(|(_, log, numbers)| (*log, *numbers));
+        let (mut log, mut numbers) = before.unwrap_or_default();
+        court.meet("null requests", u64::from(requests.is_empty()));
+        court.meet("batches", u64::from(requests.len() > 1));
+        for (_, client, number, bytes) in requests {
+            let place = usize::from(*client);
+            let is_true = *client == LYING_CLIENT
+                || (*number <= self.requested[place] && *bytes == command(*client, *number));
+            court.must("requested", is_true, || {
+                format!("client {client} has not made request {number}")
+            });
+            court.meet(
+                "requests ordered twice",
+                u64::from(*number <= numbers[place]),
+            );
+            if *number > numbers[place] {
+                numbers[place] = *number;
+                log.execute(*client, bytes, &mut [0; 16]);
+                self.results.insert((*client, *number), log);
             }
-            None => court.meet("null requests", 1),
         }
-        self.order.push((digest, log, numbers));
+        self.order.push((requests.to_vec(), log, numbers));
     }
 
     fn on_fact(&mut self, group: &Group<'_, Member>, me: usize, fact: &Fact, court: &mut Court) {
         match fact {
             Fact::Lies => _ = self.liars.insert(me),
-            Fact::Executed(sequence, digest, request) => {
+            Fact::Executed(sequence, requests) => {
                 self.executed.insert(me, *sequence);
-                self.on_executed(*sequence, *digest, request.as_ref(), court);
+                self.on_executed(*sequence, requests, court);
             }
             Fact::Has(0, ..) => {}
             Fact::Has(sequence, log, numbers) => {
@@ -241,6 +231,7 @@ impl Judge<Member> for Laws {
             "pieces of new views",
             "requests proposed again",
             "null requests",
+            "batches",
             "requests ordered twice",
             "decisions passed on",
             "states fetched",

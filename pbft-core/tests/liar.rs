@@ -7,8 +7,9 @@ use pbft_driver::Output;
 use proof_kit::Random;
 use proof_kit::random::Stream;
 
+use crate::batches::{batch, pack};
 use crate::medium::Medium;
-use crate::member::start;
+use crate::member::{Plan, start};
 use crate::{Node, W};
 
 /// The client whose key all liars have.
@@ -57,6 +58,7 @@ impl Liar {
                 0
             }
         };
+        let batching = Plan::batching(character);
         let character = Character {
             is_twins: rate(1) > 0,
             flatters: rate(2_000),
@@ -67,7 +69,11 @@ impl Liar {
             censors: rate(2) > 1,
             withheld: rate(1 << 16),
         };
-        let twin = || start(config, keys, Medium::default(), seed, now);
+        let twin = || {
+            let mut node = start(config, keys, Medium::default(), seed, now);
+            node.set_batching(batching);
+            node
+        };
         Liar {
             group: config.group,
             keys,
@@ -288,6 +294,10 @@ impl Liar {
                 prepared.filter(|_| self.chance.chance(500)),
             ),
         };
+        // It may put a second request, which may be forged, into a batch with the first.
+        let second = self.other_request().filter(|_| self.chance.chance(200));
+        let packed = request.zip(second).map(|(one, other)| pack(&[one, other]));
+        let request = packed.as_deref().map(|it| batch(2, it)).or(request);
         self.say(
             to,
             self.keys.pre_prepare(self.group, slot, request, prepared),

@@ -1,9 +1,7 @@
 //! A disk with no more than `raft_driver::Disk` promises: a journal, and room for two snapshots.
 
 use proof_kit::{Out, read, write};
-use raft_driver::{Disk, EntryId, Part, Snapshot, Stored};
-
-type State = pbft_driver::Saved<crate::Log, 3, 16>;
+use raft_driver::{Disk, EntryId, Part, Snapshot, State, Stored};
 
 /// The files of the kit: the journal, then the two snapshots.
 pub(crate) const JOURNAL: u8 = 0;
@@ -49,6 +47,11 @@ impl Medium {
         }
     }
 
+    /// The bytes of the snapshot that the journal names.
+    pub(crate) fn stable_snapshot(&mut self) -> &mut Vec<u8> {
+        &mut self.snapshots[usize::from(self.snapshots[0].0 != self.named)].1
+    }
+
     pub(crate) fn handle_written(&mut self, file: u8, is_stored: bool) {
         self.has_failed |= !is_stored;
         self.is_writing[usize::from(file != JOURNAL)] = false;
@@ -58,6 +61,7 @@ impl Medium {
     }
 
     fn begin(&mut self, file: u8, is_anew: bool, record: Vec<u8>) -> Result<Stored, ()> {
+        crate::stage::count_step();
         let kind = usize::from(file != JOURNAL);
         assert!(!self.is_writing[kind], "two writes of one kind at a time");
         self.is_writing[kind] = true;
@@ -85,7 +89,7 @@ fn saved(stored: Stored) -> Stored<Snapshot> {
     }
 }
 
-impl Disk<State> for Medium {
+impl<S: State> Disk<S> for Medium {
     type Error = ();
 
     fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> Result<(), ()> {
@@ -109,19 +113,21 @@ impl Disk<State> for Medium {
         self.begin(JOURNAL, anew.is_some(), bytes)
     }
 
-    fn save(&mut self, state: &State, last: EntryId) -> Result<Stored<Snapshot>, ()> {
+    fn save(&mut self, state: &S, last: EntryId) -> Result<Stored<Snapshot>, ()> {
         let mut bytes = Vec::new();
         let of = raft_driver::save(state, last, |part| bytes.extend(part));
-        self.keep(&Part {
+        let part = Part {
             of,
             offset: 0,
             bytes: &bytes,
-        })
-        .map(saved)
+        };
+        Disk::<S>::keep(self, &part).map(saved)
     }
 
     fn keep(&mut self, part: &Part<'_>) -> Result<Stored, ()> {
-        let free = usize::from(self.snapshots[0].0 == self.named);
+        // A damaged snapshot is replaced where it is.
+        let is_repair = part.of.last.index.value() == self.named;
+        let free = usize::from((self.snapshots[0].0 == self.named) != is_repair);
         let snapshot = &mut self.snapshots[free];
         if part.offset == 0 {
             *snapshot = (part.of.last.index.value(), Vec::new());
@@ -129,7 +135,11 @@ impl Disk<State> for Medium {
         let place = (part.of.last.index.value(), part.offset as usize);
         assert_eq!((snapshot.0, snapshot.1.len()), place, "parts come in order");
         snapshot.1.extend(part.bytes);
-        let record = write(snapshot);
+        let record = if self.is_slow {
+            write(snapshot)
+        } else {
+            Vec::new()
+        };
         self.begin(1 + free as u8, true, record)
     }
 

@@ -1,5 +1,7 @@
 //! Members, liars and clients as processes of the kit. The two honest clients come after the members.
 
+use std::collections::BTreeMap;
+
 use harness::pbft_keys::{self, Toy};
 use pbft_core::*;
 use pbft_driver::Output;
@@ -30,6 +32,11 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
+    /// Half of the simulations have batches.
+    pub(crate) fn batching(character: u64) -> Batching {
+        [Batching::Off, Batching::Propose][(character % 2) as usize]
+    }
+
     /// The process of a party; the lying client has none.
     pub(crate) fn place(&self, party: Party) -> Option<usize> {
         match party {
@@ -53,8 +60,8 @@ pub(crate) enum Wish {
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Fact {
     Lies,
-    /// A slot with its digest, and the client, number and command unless it is null.
-    Executed(Sequence, Digest, Option<(u16, u64, Vec<u8>)>),
+    /// A slot with the digest, client, number and command of each request in it.
+    Executed(Sequence, Vec<Executed>),
     /// The service and the numbers of the sessions after a slot.
     Has(Sequence, Log, [u64; 3]),
     Accuses(u8),
@@ -63,6 +70,8 @@ pub(crate) enum Fact {
     Requested(u16, u64),
     Answered(u16, u64, Vec<u8>),
 }
+
+pub(crate) type Executed = (Digest, u16, u64, Vec<u8>);
 
 /// The one command that an honest client has for a number.
 pub(crate) fn command(client: u16, number: u64) -> Vec<u8> {
@@ -107,6 +116,7 @@ impl Member {
         let (Role::Honest(node), plan) = (&mut self.role, &self.plan) else {
             return;
         };
+        let mut slots = BTreeMap::<Sequence, Vec<Executed>>::new();
         let mut take = |output: Output<'_>| match output {
             Output::Send(to, frame) => {
                 assert!(frame.len() <= Replica::FRAME_BYTES);
@@ -116,8 +126,9 @@ impl Member {
                     .inspect(|to| out.send(*to, frame));
             }
             Output::Executed(sequence, request) => {
-                let parts = request.map(|it| (it.client, it.number, it.command.to_vec()));
-                out.tell(Fact::Executed(sequence, pbft_keys::digest(request), parts));
+                let digest = pbft_keys::digest(request);
+                let parts = request.map(|it| (digest, it.client, it.number, it.command.to_vec()));
+                slots.entry(sequence).or_default().extend(parts);
             }
             Output::Refused(_) => {}
         };
@@ -125,6 +136,9 @@ impl Member {
             Some(frame) => node.handle_frame(now, frame, &mut take),
             None => node.serve(now, &mut take),
         };
+        for (sequence, requests) in slots {
+            out.tell(Fact::Executed(sequence, requests));
+        }
         // Only its disk may stop a node.
         assert!(result.is_ok() || node.disk().has_failed, "{result:?}");
         self.has_stopped |= result.is_err();
@@ -223,7 +237,9 @@ impl Process for Member {
             let mut medium = Medium::of(seat.disk);
             medium.records_max = plan.records_max;
             let seed = if plan.script.is_some() { 0 } else { seat.seed };
-            Role::Honest(Box::new(start(config, keys, medium, seed, seat.now)))
+            let mut node = start(config, keys, medium, seed, seat.now);
+            node.set_batching(Plan::batching(plan.character));
+            Role::Honest(Box::new(node))
         } else if plan.script.is_some() {
             Role::Scripted
         } else {

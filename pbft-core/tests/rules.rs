@@ -119,7 +119,7 @@ fn a_certificate_goes_with_its_request() {
 #[test]
 fn a_new_primary_takes_only_a_later_certificate_of_an_earlier_view() {
     let mut stage = Stage::new(Some(0));
-    stage.suspect(&[2, 2]);
+    stage.pull(2, 2);
     let mut offer = |view, command| {
         let request = Some(request(2, 1, command));
         let votes = votes(&[0, 1, 3], Statement::Prepare(view, 1, digest(request)));

@@ -1,5 +1,6 @@
 //! A group for stories that are written by hand: disks take no time, and the test decides which frames arrive.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 
 use harness::pbft_keys::{Toy, digest};
@@ -14,6 +15,20 @@ use crate::{Node, Replica, at, ms};
 pub(crate) type Filter<'a> = &'a dyn Fn(u8, u8, &Message<'_>) -> bool;
 
 pub(crate) const ALL: Filter<'static> = &|_, _, _| true;
+
+/// More outputs, writes and saves than any story needs while no time passes.
+const STEPS_MAX: u32 = 20_000;
+
+thread_local! {
+    /// The steps of the current [`Stage::run`], or `None` outside of one.
+    static STEPS: Cell<Option<u32>> = const { Cell::new(None) };
+}
+
+/// Fails the test if the group spins: by frames that cause each other, or within one node's loop.
+pub(crate) fn count_step() {
+    STEPS.set(STEPS.get().map(|steps| steps + 1));
+    assert!(STEPS.get() < Some(STEPS_MAX), "the group spins");
+}
 
 #[derive(Clone)]
 pub(crate) struct Stage {
@@ -156,6 +171,17 @@ impl Stage {
             .for_each(|me| self.nodes[usize::from(*me)].suspect(self.now));
     }
 
+    /// Two others tell a member that they have entered this view, so it follows.
+    pub(crate) fn pull(&mut self, me: u8, view: View) {
+        let status = Message::Status(Status {
+            view,
+            ..Status::default()
+        });
+        for from in (0..4).filter(|from| *from != me).take(2) {
+            self.drive(me, Some(&frame(from, me, status)));
+        }
+    }
+
     pub(crate) fn restart(&mut self, me: u8) {
         let node = &mut self.nodes[usize::from(me)];
         *node = start(
@@ -169,6 +195,7 @@ impl Stage {
 
     /// Carries frames until none is left. No time passes.
     pub(crate) fn run(&mut self, filter: Filter<'_>) {
+        STEPS.set(Some(0));
         self.honest()
             .into_iter()
             .for_each(|me| _ = self.drive(me, None));
@@ -181,6 +208,7 @@ impl Stage {
                 self.drive(to, Some(&bytes));
             }
         }
+        STEPS.set(None);
     }
 
     /// So many milliseconds pass, in steps of 50.
@@ -197,10 +225,12 @@ impl Stage {
         let (node, mut refusal) = (&mut self.nodes[usize::from(me)], None);
         let mut take = |output: Output<'_>| match output {
             Output::Send(_, frame) => {
+                count_step();
                 self.flight.push_back(frame.to_vec());
                 self.sent.push(frame.to_vec());
             }
             Output::Executed(sequence, request) => {
+                count_step();
                 self.executed[usize::from(me)].push((sequence, digest(request)))
             }
             Output::Refused(why) => refusal = Some(why),

@@ -72,7 +72,10 @@ fn a_primary_with_two_proposals_is_exposed_to_all_and_never_leads_again() {
             matches!(evidence[..], [it] if it.liar == 0 && it.is_proof(group(), &Toy::client(1)))
         );
     }
-    (0..3).for_each(|_| stage.suspect(&[1, 2, 3]));
+    for _ in 0..3 {
+        stage.suspect(&[1, 2, 3]);
+        stage.run(ALL);
+    }
     assert_eq!(stage.views(), [5; 3]);
 }
 
@@ -280,7 +283,7 @@ fn wrong_settings_and_wrong_disks_are_refused_with_their_reason() {
         Some(Failure::Restore(RestoreError::Damaged))
     );
     let mut recovery =
-        Recovery::<Toy, 4, { crate::W }, 3, 16>::new(config, Toy::member(1), 2).unwrap();
+        Recovery::<Toy, 4, { crate::W }, 3, { crate::B }>::new(config, Toy::member(1), 2).unwrap();
     sound
         .journal
         .iter()

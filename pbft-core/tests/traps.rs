@@ -84,7 +84,7 @@ fn b2_what_was_prepared_survives_restarts_and_two_view_changes() {
 fn b2_a_backup_refuses_a_proposal_that_ignores_a_claim() {
     let (a, b) = (request(0, 1, "a"), request(2, 1, "b"));
     let mut stage = Stage::new(Some(2));
-    stage.suspect(&[3, 3]);
+    stage.pull(3, 2);
     let (none, early, late) = (claims(0), claims(1), claims(2));
     for (signer, claims) in [(0, &early), (1, &late), (2, &none)] {
         stage.lie(

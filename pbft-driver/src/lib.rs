@@ -58,6 +58,7 @@
 //! |---|---|
 //! | [`Node`] | A replica with its service and storage. [`Node::start`] resumes from the disk. |
 //! | [`Output`] | Frames to send, executed requests and refused frames. |
+//! | [`Event`] | View changes, lag, a damaged snapshot and a diverged checkpoint. |
 //! | [`Failure`] | Why a node did not start, or has stopped. Start it again from its disk. |
 //! | [`Saved`] | Adapts a service to any [`Disk`]: files, flash or your own. |
 //!
@@ -76,15 +77,17 @@
 //! - A node needs a buffer of [`Node::BUFFER_BYTES`].
 //! - [`Node::start`] returns the node by value, and needs more stack than any other call.
 
+mod event;
 mod node;
 mod snapshot;
 
+pub use event::Event;
 pub use node::{Failure, Node, Output};
 pub use snapshot::Saved;
 
 pub use pbft_core::{
-    Client, Config, Digest, Duration, Group, Instant, Keys, Party, Refusal, Replica, Replicated,
-    Request, Sequence, Service, Signature, Tag, Verifier,
+    Batching, Checkpoint, Client, Config, Digest, Duration, Group, Instant, Keys, Party, Refusal,
+    Replica, Replicated, Request, Sequence, Service, Signature, Tag, Verifier, View,
 };
 pub use raft_driver::{Disk, Stored};
 

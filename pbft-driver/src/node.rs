@@ -5,11 +5,12 @@
 use core::fmt;
 
 use pbft_core::{
-    Checkpoint, Committed, Config, ConfigError, Errand, Instant, Keys, Party, Recovery, Refusal,
-    Replica, Replicated, Request, RestoreError, Sequence, Service, Ticket,
+    Batching, Checkpoint, Committed, Config, ConfigError, Errand, Instant, Keys, Party, Recovery,
+    Refusal, Replica, Replicated, Request, RestoreError, Sequence, Service, Ticket,
 };
 use raft_driver::{Disk, Part, Snapshot, Stored};
 
+use crate::event::{Event, Reporter};
 use crate::snapshot::{Saved, load, name};
 
 /// A member with its service `S`, its disk `D`, and a buffer `M` of [`BUFFER_BYTES`](Node::BUFFER_BYTES) or more.
@@ -26,6 +27,7 @@ pub struct Node<S, D, K, M, const F: usize, const W: usize, const C: usize, cons
     record: Option<Ticket>,
     /// What is on its way to the snapshot.
     job: Option<Job>,
+    reporter: Reporter,
     has_stopped: bool,
 }
 
@@ -44,6 +46,7 @@ pub enum Output<'a> {
     /// Send this frame. It may be lost, doubled or late. It has at most [`Replica::FRAME_BYTES`].
     Send(Party, &'a [u8]),
     /// A slot was executed; `None` is the null request. This is for logs: slots come again after a restart, and a snapshot skips some.
+    /// It comes once for each request of a [batch](Batching).
     Executed(Sequence, Option<Request<'a>>),
     /// A frame was refused.
     Refused(Refusal),
@@ -104,6 +107,9 @@ where
 
     /// Goes on from what the disk holds; on a blank disk it begins. The seed must differ at each start.
     ///
+    /// If the journal is intact and the snapshot is missing or damaged, the node starts with the
+    /// default state, reports [`Event::SnapshotDamaged`], and fetches the snapshot from the others.
+    ///
     /// # Errors
     ///
     /// See [`Failure`].
@@ -121,12 +127,19 @@ where
         let mut recovery = Recovery::new(config, keys, seed).map_err(Failure::Config)?;
         disk.open(&mut |record| recovery.read(record))
             .map_err(Failure::Disk)?;
-        let state = match recovery.stable() {
-            Some(checkpoint) => load(&mut disk, &checkpoint, buffer.as_mut())?,
-            None => Saved::default(),
+        let loaded = recovery
+            .stable()
+            .map(|it| load(&mut disk, &it, buffer.as_mut()));
+        let mut state = match loaded {
+            Some(Ok(state)) => state,
+            None | Some(Err(Failure::Restore(_))) => Saved::default(),
+            Some(Err(failure)) => return Err(failure),
         };
-        let replica = recovery.finish(now, &state.0).map_err(Failure::Restore)?;
+        let replica = recovery
+            .finish_or_fetch(now, &mut state.0)
+            .map_err(Failure::Restore)?;
         Ok(Node {
+            reporter: Reporter::new(replica.lag()),
             replica,
             state,
             disk,
@@ -170,8 +183,10 @@ where
         self.guarded(|node| {
             // First what has arrived is executed, so that a driver that comes late does not suspect the primary.
             node.work(now, out)?;
-            if node.replica.poll_timeout().is_some_and(|at| at <= now) {
-                node.replica.handle_timeout(now);
+            let is_due = node.replica.poll_timeout().is_some_and(|at| at <= now);
+            // An early call lets the replica notice that the clock was corrected.
+            node.replica.handle_timeout(now);
+            if is_due {
                 node.work(now, out)?;
             }
             Ok(())
@@ -181,6 +196,18 @@ where
     /// See [`Replica::suspect`].
     pub fn suspect(&mut self, now: Instant) {
         self.replica.suspect(now);
+    }
+
+    /// See [`Replica::set_batching`].
+    pub const fn set_batching(&mut self, batching: Batching) {
+        self.replica.set_batching(batching);
+    }
+
+    /// The next change in the node's health. Call it after [`serve`](Node::serve) until it gives
+    /// `None`. The node does not wait for that, and changes between two polls are merged: of
+    /// several view changes only the latest is reported, and likewise of several faults.
+    pub fn poll_event(&mut self) -> Option<Event> {
+        self.reporter.poll(&self.replica)
     }
 
     /// When to [`serve`](Node::serve) at the latest.
@@ -210,7 +237,10 @@ where
         if self.has_stopped {
             return Err(Failure::Stopped);
         }
-        call(self).inspect_err(|_| self.has_stopped = true)
+        let result = call(self);
+        self.has_stopped = result.is_err();
+        self.reporter.note_diverged(self.replica.diverged());
+        result
     }
 
     fn work(

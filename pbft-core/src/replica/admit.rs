@@ -6,7 +6,8 @@
 use super::Replica;
 use super::slot::{Slot, Stance};
 use crate::{
-    Digest, Frame, Keys, Message, Party, Prepared, Refusal, Request, Sequence, View, ViewChange,
+    Batching, Digest, Frame, Keys, Message, Party, Prepared, Refusal, Request, Sequence, View,
+    ViewChange,
 };
 
 /// What to do with a frame.
@@ -61,7 +62,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             (Party::Member(from), message) => self.admit_message(from, message),
             (Party::Client(from), Message::Request(request)) if request.client == from => {
                 // A client that repeats an executed request gets its reply again.
-                Admit::only_if(self.is_new(request) || self.is_done(request))
+                Admit::only_if(self.queue.is_new(request) || self.queue.is_done(request))
             }
             (Party::Client(_), _) => Admit::Drop,
         })
@@ -88,8 +89,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let (group, message) = (self.config.group, frame.message());
         frame.authenticate(&self.config.group, &self.keys)?;
         let has_client = message.request().is_none_or(|request| {
-            let is_repeated = matches!(message, Message::Request(_)) && self.is_done(request);
-            is_repeated || self.is_waiting(request) || request.is_signed(*digest, group, &self.keys)
+            let is_repeated = matches!(message, Message::Request(_)) && self.queue.is_done(request);
+            is_repeated || request.is_signed(*digest, group, &self.keys, &|it| self.queue.holds(it))
         });
         let is_signed = has_client
             && match frame.sender() {
@@ -111,13 +112,25 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
         let fits = match frame.message() {
             Message::ViewChange(change) | Message::NewView(change) => change.claims.len() == W,
+            Message::Request(request) if request.is_batch() => false,
+            Message::PrePrepare {
+                request: Some(request),
+                ..
+            } if request.is_batch() && self.batching == Batching::Off => false,
             message => message.request().is_none_or(Self::has_room_for),
         };
         fits.then_some(()).ok_or(Refusal::Capacity)
     }
 
     pub(super) fn has_room_for(request: &Request<'_>) -> bool {
-        usize::from(request.client) < C && request.command.len() <= B
+        let mut count = 0;
+        let has_clients = request.requests().all(|it| {
+            count += 1;
+            usize::from(it.client) < C
+        });
+        has_clients
+            && request.command.len() <= B
+            && (!request.is_batch() || request.number == count)
     }
 
     fn admit_message(&self, from: u8, message: &Message<'_>) -> Admit {
@@ -155,7 +168,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                     slot.prepared_view() < Some(prepared.view) && prepared.view < self.view;
                 Admit::only_if(self.is_collecting() && is_better && slot.allows(request))
             }),
-            Message::Request(ref request) => Ok(Admit::only_if(self.is_new(request))),
+            Message::Request(ref request) => Ok(Admit::only_if(self.queue.is_new(request))),
             Message::Checkpoint(ref checkpoint, _) => Ok(self.admit_checkpoint(from, checkpoint)),
             Message::Stable(ref checkpoint, _) => Ok(self.admit_stable(from, checkpoint)),
             Message::ViewChange(ref change) => {

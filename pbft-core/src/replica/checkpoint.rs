@@ -14,6 +14,7 @@ use super::transfer::Transfer;
 use super::{Admit, Replica};
 use crate::members::Set;
 use crate::proof::{Certificate, RawVote, Tally};
+use crate::request::Held;
 use crate::{
     Checkpoint, Digest, Instant, Keys, Replicated, Request, Sequence, Service, Statement, Vote,
 };
@@ -24,7 +25,8 @@ use crate::{
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Committed<'a> {
     /// Give the request to [`Replicated::execute`], and send the frame of [`Replica::reply`]. `None` is the null request.
-    /// After a restart, the slots after the stable checkpoint come again.
+    /// After a restart, the slots after the stable checkpoint come again. The requests of a
+    /// [batch](crate::Batching) come one by one, with the same sequence number.
     Execute(
         Sequence,
         #[cfg_attr(feature = "serde", serde(borrow))] Option<Request<'a>>,
@@ -66,6 +68,8 @@ pub(super) struct Ballot<const F: usize> {
     checkpoint: Option<Checkpoint>,
     pub(super) is_own: bool,
     votes: Tally<F>,
+    /// Members that have voted for another checkpoint than the own one.
+    dissenters: Set,
 }
 
 impl<const F: usize> Ballot<F> {
@@ -73,6 +77,7 @@ impl<const F: usize> Ballot<F> {
         checkpoint: None,
         is_own: false,
         votes: Tally::EMPTY,
+        dissenters: Set::EMPTY,
     };
 
     pub(super) fn is_own(&self, checkpoint: &Checkpoint) -> bool {
@@ -80,12 +85,18 @@ impl<const F: usize> Ballot<F> {
     }
 }
 
+/// A request of a slot, by its position in the batch.
+#[inline(never)]
+fn nth<const B: usize>(held: &Held<B>, index: usize) -> Option<Request<'_>> {
+    held.get()?.requests().nth(index)
+}
+
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
     /// The next thing to do with the state, in order.
     pub fn poll_committed(&mut self) -> Option<Committed<'_>> {
-        if self.transfer.is_writing {
+        if self.transfer.is_writing || self.lacks_state() {
             return None;
         }
         if self.executed < self.next_checkpoint() {
@@ -111,7 +122,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
         let checkpoint = state.checkpoint(self.executed, &self.keys);
         if self.ballot.checkpoint != Some(checkpoint) {
-            self.ballot = Ballot::EMPTY;
+            self.ballot = Ballot {
+                dissenters: self.ballot.votes.signers(),
+                ..Ballot::EMPTY
+            };
         }
         self.ballot.is_own = true;
         self.on_checkpoint(checkpoint, &self.sign(&Statement::Checkpoint(checkpoint)));
@@ -128,20 +142,33 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
+    /// This member's checkpoint, while it is known to differ from that of an honest member: f + 1
+    /// members have voted for other ones, or a quorum has signed another one.
+    ///
+    /// Either [`Service`] is not deterministic, as when `save` iterates over a `HashMap`, or a
+    /// state is corrupt. If a quorum agrees, this member fetches its state and the answer returns
+    /// to `None`. Otherwise the group stops at this checkpoint until the service is fixed.
+    pub fn diverged(&self) -> Option<Checkpoint> {
+        let own = self.ballot.checkpoint.filter(|_| self.ballot.is_own)?;
+        let is_outvoted = self.target().is_some_and(|it| it.sequence == own.sequence);
+        (is_outvoted || self.ballot.dissenters.len() > self.config.group.liars_max()).then_some(own)
+    }
+
     fn execute_next(&mut self) -> Option<Committed<'_>> {
-        self.executed += 1;
-        let request = self.slots.get(self.place(self.executed)?)?.request.get();
-        if let Some(request) = &request
-            && let Some(client) = self.clients.get_mut(usize::from(request.client))
-        {
-            // The doubled timeout is kept until a request shows that the first one is enough.
-            let is_in_time = self.now.saturating_since(client.since) < self.config.view_timeout;
-            if self.is_established && client.waits() && is_in_time {
-                self.patience = self.config.view_timeout;
-            }
-            client.done = client.done.max(request.number);
+        let sequence = self.executed + 1;
+        let (place, index) = (self.place(sequence)?, usize::from(self.executed_in_batch));
+        let held = self.slots.get(place)?.request;
+        let (request, following) = (nth(&held, index), nth(&held, index + 1));
+        (self.executed, self.executed_in_batch) = match following {
+            Some(_) => (self.executed, self.executed_in_batch + 1),
+            None => (sequence, 0),
+        };
+        if request.is_some_and(|it| self.queue.complete(&it)) && self.is_established {
+            self.timer.decay(&self.config, self.now());
+            self.restart_timer();
         }
-        Some(Committed::Execute(self.executed, request))
+        let request = nth(&self.slots.get(place)?.request, index);
+        Some(Committed::Execute(sequence, request))
     }
 
     pub(super) fn next_checkpoint(&self) -> Sequence {
@@ -176,7 +203,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
         if ballot.checkpoint.is_some_and(|it| it != *checkpoint) {
             return if ballot.is_own {
-                Admit::Drop
+                Admit::only_if(!ballot.dissenters.contains(from))
             } else {
                 Admit::Defer
             };
@@ -186,7 +213,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     pub(super) fn on_checkpoint(&mut self, checkpoint: Checkpoint, vote: &Vote) {
-        self.ballot.checkpoint = Some(checkpoint);
+        if *self.ballot.checkpoint.get_or_insert(checkpoint) != checkpoint {
+            self.ballot.dissenters.insert(vote.signer);
+            return;
+        }
         if self.ballot.votes.add(vote, self.config.group) {
             let certificate = self.ballot.votes.complete(vote);
             self.proven = Some(Proven {
@@ -211,7 +241,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.stable = proven;
         (self.ballot, self.transfer) = (Ballot::EMPTY, Transfer::NONE);
         (self.executed, self.decided) = (low, self.decided.max(low));
-        self.reporters = Set::EMPTY;
+        (self.executed_in_batch, self.reporters) = (0, Set::EMPTY);
         self.storage.mark_all();
         self.advance_decided();
         self.mark_deferred();

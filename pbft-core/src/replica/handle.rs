@@ -1,5 +1,7 @@
 //! Frames and time come in.
 
+use clocks::Reading;
+
 use super::{Admit, Replica, Verified};
 use crate::{Checkpoint, Digest, Frame, Instant, Keys, Message, Party, Refusal, Request, Vote};
 
@@ -78,28 +80,50 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         None
     }
 
-    /// Time has passed. A call before [`poll_timeout`](Replica::poll_timeout) does nothing.
+    /// Time has passed. A call before [`poll_timeout`](Replica::poll_timeout) does nothing, except
+    /// that it can correct an earlier clock reading far in the future, see [`clocks::Latest`].
     pub fn handle_timeout(&mut self, now: Instant) {
         let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= now);
-        if is_due(self.view_deadline()) {
-            self.suspect(now);
+        if now >= self.now() && !is_due(self.poll_timeout()) {
+            return;
+        }
+        self.advance(now);
+        if is_due(self.timer.deadline(&self.config)) {
+            self.on_timer_expired();
+        }
+        if is_due(self.pause.deadline(&self.config)) {
+            self.stop_waiting_for(self.peers);
         }
         if is_due(self.tick) {
-            self.advance(now);
             self.on_tick();
         }
     }
 
-    /// When to call [`handle_timeout`](Replica::handle_timeout). `None` in a group that is idle and whose members are all level.
+    /// When to call [`handle_timeout`](Replica::handle_timeout). `None` in an idle group whose
+    /// members have all caught up.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        match (self.tick, self.view_deadline()) {
-            (Some(tick), Some(deadline)) => Some(tick.min(deadline)),
-            (tick, deadline) => tick.or(deadline),
-        }
+        let earlier = |one: Option<Instant>, other: Option<Instant>| match (one, other) {
+            (Some(one), Some(other)) => Some(one.min(other)),
+            _ => one.or(other),
+        };
+        earlier(
+            earlier(self.tick, self.time.poll_timeout()),
+            earlier(
+                self.timer.deadline(&self.config),
+                self.pause.deadline(&self.config),
+            ),
+        )
     }
 
+    #[inline(never)]
     pub(super) fn advance(&mut self, now: Instant) {
-        self.now = self.now.max(now);
+        if let Reading::Corrected { by } = self.time.observe(now) {
+            self.tick = None;
+            self.arm_tick();
+            self.restart_timer();
+            self.pause.move_back(by);
+            self.transfer.since = now;
+        }
     }
 
     fn on_early(&mut self, now: Instant, from: u8) {
@@ -119,7 +143,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let (message, request) = (frame.message(), frame.message().request());
         let from = match (frame.sender(), request) {
             (Party::Member(from), _) => from,
-            (Party::Client(from), Some(it)) if self.is_done(it) => {
+            (Party::Client(from), Some(it)) if self.queue.is_done(it) => {
                 return Some(Errand::Reply(from));
             }
             (Party::Client(_), request) => {
@@ -164,7 +188,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             Message::Status(ref status) => self.on_status(from, status),
             Message::Decided { sequence, .. } => self.on_decided(from, sequence, request, digest),
             Message::Fetch { sequence, offset } => return self.on_fetch(from, sequence, offset),
-            Message::Part { bytes, .. } => return self.on_part(bytes),
+            Message::Part { offset, bytes, .. } => return self.on_part(offset, bytes),
             Message::Evidence(ref evidence) => self.convict(evidence),
             Message::Reply { .. } => {}
         }

@@ -10,85 +10,31 @@
 
 use super::Replica;
 use super::slot::{Say, Stance};
+use crate::bytes::Writer;
 use crate::members::Set;
 use crate::request::Held;
-use crate::{Digest, Instant, Keys, Request, Sequence, Statement, Vote};
-
-/// What a replica knows of one client.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(super) struct Waiting<const B: usize> {
-    /// The latest number that was executed.
-    pub(super) done: u64,
-    /// The latest request. It waits if its number is above `done`.
-    pub(super) request: Held<B>,
-    /// Since when it has waited in this view. Each request has its own clock, so a primary cannot starve one by serving others.
-    pub(super) since: Instant,
-    /// Whether it has a slot in this view.
-    pub(super) is_ordered: bool,
-    /// Members that it is to be passed on to.
-    pub(super) owed: Set,
-}
-
-impl<const B: usize> Waiting<B> {
-    pub(super) const NONE: Self = Waiting {
-        done: 0,
-        request: Held::NULL,
-        since: Instant::ZERO,
-        is_ordered: false,
-        owed: Set::EMPTY,
-    };
-
-    pub(super) const fn waits(&self) -> bool {
-        self.request.number() > self.done
-    }
-}
+use crate::{Batching, Digest, Keys, Request, Sequence, Statement, Vote};
 
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
-    fn client(&self, request: &Request<'_>) -> Option<&Waiting<B>> {
-        self.clients.get(usize::from(request.client))
-    }
-
-    pub(super) fn is_done(&self, request: &Request<'_>) -> bool {
-        self.client(request)
-            .is_some_and(|it| request.number <= it.done)
-    }
-
-    pub(super) fn is_new(&self, request: &Request<'_>) -> bool {
-        let latest = |it: &Waiting<B>| it.done.max(it.request.number());
-        self.client(request)
-            .is_some_and(|it| request.number > latest(it))
-    }
-
-    /// Whether this very request is held, so that its signature has been checked.
-    pub(super) fn is_waiting(&self, request: &Request<'_>) -> bool {
-        self.client(request)
-            .is_some_and(|it| it.request.get().as_ref() == Some(request))
-    }
-
     pub(super) fn on_request(&mut self, request: &Request<'_>) {
         self.note(request);
         self.maybe_propose();
     }
 
-    /// Starts the clock of a request, if it is new.
+    /// Queues a request, or those of a batch, if they are new.
     pub(super) fn note(&mut self, request: &Request<'_>) {
-        if self.is_new(request)
-            && let Some(client) = self.clients.get_mut(usize::from(request.client))
-        {
-            *client = Waiting {
-                done: client.done,
-                request: Held::new(Some(request)),
-                since: self.now,
-                ..Waiting::NONE
-            };
+        for request in request.requests() {
+            if self.queue.push(&request) && self.is_established {
+                self.timer.start(self.now());
+            }
         }
     }
 
     /// The primary gives the free slots to the requests that have waited longest.
     pub(super) fn maybe_propose(&mut self) {
-        if !self.is_primary() {
+        if !self.is_primary() || self.pause.deadline(&self.config).is_some() {
             return;
         }
         for sequence in self.decided + 1..self.window().end {
@@ -96,15 +42,31 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             if !slot.is_some_and(|slot| slot.stance == Stance::Open && !slot.is_decided) {
                 continue;
             }
-            let unordered = self
-                .clients
-                .iter()
-                .filter(|it| it.waits() && !it.is_ordered);
-            let Some(&Waiting { request: held, .. }) = unordered.min_by_key(|it| it.since) else {
+            let Some(&oldest) = self.queue.next_unordered() else {
                 return;
             };
+            let held = self.take_batch().unwrap_or(oldest);
             self.propose(sequence, held.get().as_ref());
         }
+    }
+
+    /// Takes the oldest requests while they fit one slot. `None` if the oldest one goes alone.
+    #[inline(never)]
+    fn take_batch(&mut self) -> Option<Held<B>> {
+        if self.batching != Batching::Propose {
+            return None;
+        }
+        let (mut bytes, mut count, mut len) = ([0; B], 0, 0);
+        let mut out = Writer::new(&mut bytes);
+        while let Some(&held) = self.queue.next_unordered()
+            && let Some(request) = held.get()
+            && request.write(&mut out).is_some()
+        {
+            self.queue.mark_ordered(&request);
+            (count, len) = (count + 1, out.written().len());
+        }
+        let batch = Request::batch(count, bytes.get(..len)?);
+        (count > 1).then(|| Held::new(Some(&batch)))
     }
 
     pub(super) fn propose(&mut self, sequence: Sequence, request: Option<&Request<'_>>) {
@@ -176,9 +138,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     pub(super) fn mark_ordered(&mut self, request: &Request<'_>) {
         self.note(request);
-        if let Some(client) = self.clients.get_mut(usize::from(request.client)) {
-            client.is_ordered |= client.request.number() == request.number;
-        }
+        request
+            .requests()
+            .for_each(|it| self.queue.mark_ordered(&it));
     }
 
     pub(super) fn on_prepare(&mut self, sequence: Sequence, digest: &Digest, vote: &Vote) {

@@ -9,7 +9,7 @@ use crate::members::{Set, Table};
 use crate::wire::kind;
 use crate::{Keys, Party, Replicated, Sequence, Service, Status};
 
-/// What can be owed beside slots, new views, evidence and requests.
+/// What can be owed beside slots, fetches, new views, evidence and requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Tell {
     Question,
@@ -17,24 +17,22 @@ pub(super) enum Tell {
     ViewChange,
     Checkpoint,
     Stable,
-    Fetch,
 }
 
 impl Tell {
-    const ALL: [Tell; 6] = [
+    const ALL: [Tell; 5] = [
         Tell::Question,
         Tell::Status,
         Tell::ViewChange,
         Tell::Checkpoint,
         Tell::Stable,
-        Tell::Fetch,
     ];
 }
 
 /// To whom something is owed. The flags let an idle replica answer with a few comparisons.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Owed<const F: usize> {
-    tell: [Set; 6],
+    tell: [Set; 5],
     /// For each member of the basis: to whom its view change is owed.
     new_view: Table<Set, F>,
     pub(super) evidence: [Set; F],
@@ -47,7 +45,7 @@ pub(super) struct Owed<const F: usize> {
 
 impl<const F: usize> Owed<F> {
     pub(super) const NOTHING: Self = Owed {
-        tell: [Set::EMPTY; 6],
+        tell: [Set::EMPTY; 5],
         new_view: Table::new(Set::EMPTY),
         evidence: [Set::EMPTY; F],
         has_news: false,
@@ -75,6 +73,7 @@ impl<const F: usize> Owed<F> {
 #[derive(Clone, Copy)]
 enum Next {
     Tell(Tell),
+    Fetch(u64),
     NewView(u8),
     Evidence(usize),
     Slot(Sequence, Say),
@@ -151,12 +150,15 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     #[inline(never)]
     fn take_news(&mut self) -> Option<(u8, Next)> {
-        let owed = &mut self.owed;
-        for (tell, to) in Tell::ALL.into_iter().zip(&mut owed.tell) {
+        for (tell, to) in Tell::ALL.into_iter().zip(&mut self.owed.tell) {
             if let Some(to) = to.pop() {
                 return Some((to, Next::Tell(tell)));
             }
         }
+        if let Some((to, offset)) = self.next_fetch() {
+            return Some((to, Next::Fetch(offset)));
+        }
+        let owed = &mut self.owed;
         for member in self.basis.iter() {
             let mut rest = owed.new_view.get(member).copied().unwrap_or_default();
             if let Some(to) = rest.pop() {
@@ -192,10 +194,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if !self.owed.has_requests {
             return None;
         }
-        let mut clients = self.clients.iter_mut().enumerate();
-        let next = clients.find_map(|(index, it)| Some((it.owed.pop()?, Next::Request(index))));
+        let next = self.queue.next_forward();
         self.owed.has_requests = next.is_some();
-        next
+        next.map(|(to, client)| (to, Next::Request(client)))
     }
 
     /// `None` if the message has become pointless.
@@ -203,12 +204,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         match next {
             Next::Slot(sequence, say) => self.write_slot(sequence, say, out),
             Next::Tell(tell) => self.write_news(tell, out),
+            Next::Fetch(offset) => out.fetch(self.target()?.sequence, offset),
             Next::NewView(member) => {
                 self.durable_change(member)?
                     .write(kind::NEW_VIEW, self.view, member, out)
             }
             Next::Evidence(index) => out.evidence(self.evidence.get(index)?.as_ref()?),
-            Next::Request(index) => out.request(&self.clients.get(index)?.request.get()?),
+            Next::Request(index) => out.request(&self.queue.request(index)?),
         }
     }
 
@@ -229,10 +231,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 out.checkpoint(checkpoint, signature)
             }
             Tell::Stable => {
-                let stable = self.stable.later()?;
+                let stable = self.stable.later().filter(|_| !self.lacks_state())?;
                 out.stable(&stable.checkpoint, stable.certificate.quorum())
             }
-            Tell::Fetch => out.fetch(self.target()?.sequence, self.transfer.offset),
         }
     }
 

@@ -69,6 +69,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// Takes the next record, the oldest first. [`finish`](Recovery::finish) reports what was wrong with it.
+    ///
+    /// Records have no checksum. The caller must add one, and must not start from a damaged record.
     pub fn read(&mut self, record: &[u8]) {
         if self.error.is_none() {
             self.error = self.read_record(&mut Reader(record)).err();
@@ -90,18 +92,46 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         now: Instant,
         state: &Replicated<S, C, B>,
     ) -> Result<Replica<K, F, W, C, B>, RestoreError> {
-        let replica = &mut self.replica;
         self.error.map_or(Ok(()), Err)?;
-        if replica
-            .stable()
-            .is_some_and(|it| it != state.checkpoint(it.sequence, &replica.keys))
-        {
+        if !self.is_stable_state(state) {
             return Err(RestoreError::Snapshot);
         }
-        replica.begin(now);
-        replica.take_sessions(state);
-        replica.resume();
+        self.replica.resume(now, state);
         Ok(self.replica)
+    }
+
+    /// As [`finish`](Recovery::finish), but a missing or damaged snapshot is fetched from the other
+    /// members. Pass the default state if the snapshot cannot be loaded.
+    ///
+    /// If `state` is not that of the stable checkpoint, it is reset to the default. The replica
+    /// keeps all its promises, and executes nothing while [`Replica::lag`] names a checkpoint.
+    ///
+    /// # Errors
+    ///
+    /// See [`RestoreError`]. [`RestoreError::Snapshot`] only in a group of one.
+    pub fn finish_or_fetch<S: Service>(
+        mut self,
+        now: Instant,
+        state: &mut Replicated<S, C, B>,
+    ) -> Result<Replica<K, F, W, C, B>, RestoreError> {
+        self.error.map_or(Ok(()), Err)?;
+        let is_damaged = !self.is_stable_state(state);
+        if is_damaged {
+            if self.replica.peers.is_empty() {
+                return Err(RestoreError::Snapshot);
+            }
+            *state = Replicated::default();
+        }
+        self.replica.resume(now, state);
+        if is_damaged {
+            self.replica.fetch_stable();
+        }
+        Ok(self.replica)
+    }
+
+    fn is_stable_state<S: Service>(&self, state: &Replicated<S, C, B>) -> bool {
+        let is_state = |it: Checkpoint| it == state.checkpoint(it.sequence, &self.replica.keys);
+        self.replica.stable().is_none_or(is_state)
     }
 
     fn read_record(&mut self, from: &mut Reader<'_>) -> Result<(), RestoreError> {
@@ -218,8 +248,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Some(())
     }
 
-    /// Makes again what was not stored: digests, the own signatures, and the clocks of requests.
-    fn resume(&mut self) {
+    /// Makes again what was not stored: digests, the own signatures, and the queue.
+    fn resume<S: Service>(&mut self, now: Instant, state: &Replicated<S, C, B>) {
+        self.begin(now);
+        self.take_sessions(state);
         (self.executed, self.decided) = (self.low(), self.low());
         for sequence in self.window() {
             let Some(&Slot {

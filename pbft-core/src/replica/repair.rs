@@ -1,7 +1,7 @@
 //! Makes up for lost frames: members tell each other what they have, and send what the other lacks, `[Castro02]`.
 //!
 //! No message is kept for this; each is made from the state again. A member asks all others while it has unfinished work, and
-//! otherwise those that were not level with it. So an idle group falls silent.
+//! otherwise those that were not level with it. So an idle group falls silent, also if one member has left the view alone.
 
 use super::Replica;
 use super::poll::Tell;
@@ -9,12 +9,23 @@ use super::slot::{Say, Stance};
 use crate::members::Set;
 use crate::{Digest, Keys, Request, Sequence, Status};
 
+/// Whether two members have nothing to tell each other. One of them may wait for a later view.
+fn is_level(one: &Status, other: &Status) -> bool {
+    let later = if one.view > other.view { one } else { other };
+    let views_agree = match one.view == other.view {
+        true => one.is_established == other.is_established,
+        false => !later.is_established,
+    };
+    let summary = |it: &Status| (it.stable, it.decided, it.liars);
+    views_agree && summary(one) == summary(other)
+}
+
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
     pub(super) fn arm_tick(&mut self) {
         if self.tick.is_none() {
-            self.tick = Some(self.now.saturating_add(self.config.retransmit_interval));
+            self.tick = Some(self.now().saturating_add(self.config.retransmit_interval));
         }
     }
 
@@ -44,15 +55,16 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         asked.extend(core::mem::take(&mut self.deferred));
         self.mark_question(asked);
         self.tend_transfer();
-        // A request that only some members know goes to all. Then the primary orders it, or all suspect the primary together.
-        for client in &mut self.clients {
-            if client.waits()
-                && self.now.saturating_since(client.since) >= self.config.retransmit_interval
-            {
-                client.owed = peers;
-                self.owed.has_requests = true;
-            }
+        let primary = Set::one(self.primary());
+        self.queue.tick(primary.without(Set::one(self.config.me)));
+        // Without progress all requests go to all members, so that they suspect the primary together.
+        if self
+            .timer
+            .has_run(self.config.retransmit_interval, self.now())
+        {
+            self.queue.forward_all(peers);
         }
+        self.owed.has_requests = true;
         self.tick = None;
         if !asked.is_empty() {
             self.arm_tick();
@@ -64,10 +76,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             slot.stance == Stance::Voted
                 && !(slot.is_decided && slot.prepared_view() == Some(self.view))
         };
-        !self.is_established
+        // Fewer than f + 1 members cannot make the others follow.
+        let is_changing =
+            !self.is_established && self.reached(self.view) >= self.config.group.liars_max();
+        is_changing
             || self.ballot.is_own
             || self.proven.is_some()
-            || self.clients.iter().any(|client| client.waits())
+            || !self.queue.is_empty()
             || self.slots.iter().any(is_unfinished)
     }
 
@@ -77,7 +92,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             is_established: self.is_established,
             stable: self.low(),
             decided: self.decided,
-            liars: self.liars().0,
+            liars: self.liars().0 | (u16::from(self.is_suspecting()) * Status::SUSPECTING),
             ..Status::default()
         };
         for (place, slot) in self.slots.iter().enumerate() {
@@ -94,10 +109,19 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     pub(super) fn on_status(&mut self, from: u8, status: &Status) {
         self.on_view_seen(from, status.view);
         let to = Set::one(from);
-        let summary = |it: &Status| (it.view, it.is_established, it.stable, it.decided, it.liars);
+        self.timer.expired_peers = self.timer.expired_peers.without(to);
+        if status.is_suspecting() && status.view == self.view {
+            self.timer.expired_peers.insert(from);
+        }
+        self.maybe_leave();
         self.level = self.level.without(to);
-        if summary(status) == summary(&self.status()) {
+        if is_level(status, &self.status()) {
             self.level.insert(from);
+        }
+        if status.decided >= self.decided {
+            self.stop_waiting_for(to);
+        } else if status.stable + (W as u64 / 2) < self.low() && self.is_primary() {
+            self.pause.wait_for(from, self.now());
         }
         if status.is_question {
             self.owed.mark(Tell::Status, to);
@@ -112,11 +136,22 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let lacks_new_view = (status.view, status.is_established) < (self.view, true);
         if lacks_new_view && self.is_primary() {
             self.mark_new_view(to);
-        } else if lacks_new_view && !self.is_established && from == self.primary() {
+        } else if status.view == self.view
+            && lacks_new_view
+            && !self.is_established
+            && from == self.primary()
+        {
             self.mark_change();
         }
         if status.view == self.view {
             self.mark_votes(status, to);
+        }
+    }
+
+    /// The primary proposes again if it has paused for no other members than these.
+    pub(super) fn stop_waiting_for(&mut self, members: Set) {
+        if self.pause.release(members, &self.config, self.now()) {
+            self.maybe_propose();
         }
     }
 

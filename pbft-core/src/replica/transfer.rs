@@ -1,13 +1,18 @@
 //! State transfer: a member that has missed slots fetches the snapshot of a proven checkpoint.
 //!
-//! It asks one member at a time, part by part. The certificate gives the length and the digest, so a liar can waste one transfer but
-//! cannot plant a state. If a source is silent or sends wrong bytes, the next member is asked.
+//! It asks one member at a time, for several parts at once. The certificate gives the length and
+//! the digest, so a Byzantine source can waste one attempt but cannot plant a state. The next
+//! member is asked if a source is silent for a view timeout, sends wrong bytes, or takes too long.
+//! The first source has one view timeout for the whole snapshot, and each source that is too slow
+//! doubles the time of the next. So f slow sources cost at most 2^(f + 1) times the longer of the
+//! view timeout and an honest transfer.
 //!
-//! Members keep only their stable snapshot. A transfer begins anew when its source moves on, so it has to be shorter than the time
-//! between two checkpoints. A group that needs the late member for its quorum waits for it.
+//! Members keep only their stable snapshot, and a transfer restarts when its source moves on. The
+//! primary of a busy group therefore [pauses](super::pause) for it.
 
 use super::checkpoint::Proven;
 use super::poll::Tell;
+use super::timer::doubled;
 use super::{Admit, Errand, Replica, RestoreError};
 use crate::members::Set;
 use crate::proof::Certificate;
@@ -15,13 +20,26 @@ use crate::service::{BLOCK_BYTES, chain};
 use crate::wire::PART_BYTES;
 use crate::{Checkpoint, Digest, Instant, Keys, Party, Quorum, Replicated, Sequence, Service};
 
+/// The most parts that are asked for at once.
+const PARTS_IN_FLIGHT_MAX: u8 = 16;
+
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Transfer {
     source: u8,
-    /// When the source was chosen, or last sent a part.
-    since: Instant,
+    /// When the source was chosen.
+    pub(super) since: Instant,
+    /// How many sources were too slow.
+    slow_sources: u8,
+    /// How many retransmit intervals have ended since the latest part.
+    silent_ticks: u32,
+    /// How many parts from `offset` on may be asked for, and how many are. The limit grows with
+    /// each part that is stored, and returns to one when a part is missed.
+    in_flight_max: u8,
+    in_flight: u8,
+    /// The length of the latest part. The next ones are expected to be as long.
+    part_len: u16,
     /// How many bytes have come, and their digest.
-    pub(super) offset: u64,
+    offset: u64,
     digest: Digest,
     /// The driver is storing a part or saving the state. The proven checkpoint stays as it is meanwhile.
     pub(super) is_writing: bool,
@@ -31,6 +49,11 @@ impl Transfer {
     pub(super) const NONE: Self = Transfer {
         source: 0,
         since: Instant::ZERO,
+        slow_sources: 0,
+        silent_ticks: 0,
+        in_flight_max: 0,
+        in_flight: 0,
+        part_len: 0,
         offset: 0,
         digest: Digest::NULL,
         is_writing: false,
@@ -48,8 +71,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 .is_some_and(|it| self.transfer.offset < it.size)
         {
             self.advance(now);
-            (self.transfer.is_writing, self.transfer.since) = (false, self.now);
-            self.mark_fetch();
+            self.transfer.is_writing = false;
+            self.transfer.in_flight_max = PARTS_IN_FLIGHT_MAX.min(self.transfer.in_flight_max + 1);
+            self.owed.has_news = true;
         }
     }
 
@@ -69,9 +93,18 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
         self.advance(now);
         self.take_sessions(state);
+        self.restart_timer();
         self.become_stable();
         self.mark_question(self.peers);
         Ok(())
+    }
+
+    /// The checkpoint that this member has to fetch before it can execute again; `None` if it has
+    /// no such need. A member that lags far gives no votes, so the group tolerates one fault less.
+    pub fn lag(&self) -> Option<Checkpoint> {
+        // A certificate for the next checkpoint often comes just before the member gets there.
+        let is_fetching = self.transfer.in_flight_max > 0;
+        self.target().filter(|_| is_fetching)
     }
 
     /// How many bytes to read for [`Errand::Serve`], if a frame may have `frame_len` bytes.
@@ -98,9 +131,20 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     pub(super) fn take_sessions<S: Service>(&mut self, state: &Replicated<S, C, B>) {
-        for (number, client) in (0..=u16::MAX).zip(&mut self.clients) {
-            client.done = state.latest(number).map_or(0, |(done, _)| done);
-        }
+        self.queue
+            .restore(|client| state.latest(client).map_or(0, |(done, _)| done));
+    }
+
+    /// Whether the snapshot of the stable checkpoint was damaged, and is not yet replaced.
+    pub(super) fn lacks_state(&self) -> bool {
+        self.executed < self.low()
+    }
+
+    /// Gives up the own snapshot, and fetches it from the others.
+    pub(super) fn fetch_stable(&mut self) {
+        (self.executed, self.proven) = (0, Some(self.stable));
+        self.next_source();
+        self.mark_fetch();
     }
 
     /// The checkpoint that has to be fetched.
@@ -116,7 +160,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             self.ballot.is_own(checkpoint)
                 || (from == self.transfer.source && target != *checkpoint)
         });
-        Admit::only_if(checkpoint.sequence > self.low() && !is_settled && is_wanted)
+        let oldest = self.low() + u64::from(!self.lacks_state());
+        Admit::only_if(checkpoint.sequence >= oldest && !is_settled && is_wanted)
     }
 
     #[cold]
@@ -129,14 +174,14 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if !had_target {
             self.transfer = Transfer {
                 source: from,
-                since: self.now,
+                since: self.now(),
                 ..Transfer::NONE
             };
         } else if self.transfer.offset > 0 {
             self.next_source();
         }
         // This member may yet reach the next checkpoint by itself, so it fetches that one only after a tick.
-        if checkpoint.sequence > self.next_checkpoint() {
+        if had_target || checkpoint.sequence > self.next_checkpoint() {
             self.mark_fetch();
         }
     }
@@ -147,7 +192,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         sequence: Sequence,
         offset: u64,
     ) -> Option<Errand<'a>> {
-        let checkpoint = self.stable()?;
+        let checkpoint = self.stable().filter(|_| !self.lacks_state())?;
         if checkpoint.sequence != sequence {
             self.owed.mark(Tell::Stable, Set::one(from));
             return None;
@@ -167,19 +212,26 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         bytes: &[u8],
     ) -> bool {
         let (transfer, len) = (&self.transfer, bytes.len() as u64);
-        let is_next = from == transfer.source && offset == transfer.offset && len > 0;
-        let has_room = !transfer.is_writing && self.storage.is_head_durable();
+        let is_ahead = from == transfer.source && offset >= transfer.offset && len > 0;
         let fits = |target: Checkpoint| {
             let left = target.size.saturating_sub(offset);
             let is_whole = len == left || (len < left && bytes.len().is_multiple_of(BLOCK_BYTES));
             target.sequence == sequence && is_whole
         };
-        is_next && has_room && self.target().is_some_and(fits)
+        is_ahead && self.target().is_some_and(fits)
     }
 
     #[cold]
-    pub(super) fn on_part<'a>(&mut self, bytes: &'a [u8]) -> Option<Errand<'a>> {
-        let (checkpoint, offset) = (self.target()?, self.transfer.offset);
+    pub(super) fn on_part<'a>(&mut self, offset: u64, bytes: &'a [u8]) -> Option<Errand<'a>> {
+        let checkpoint = self.target()?;
+        let has_room = !self.transfer.is_writing && self.storage.is_head_durable();
+        if offset != self.transfer.offset || !has_room {
+            // An earlier part is lost or the disk is busy. This part is asked for again.
+            if self.transfer.in_flight_max > 1 {
+                self.mark_fetch();
+            }
+            return None;
+        }
         let end = offset.saturating_add(bytes.len() as u64);
         let digest = chain(self.transfer.digest, bytes, &self.keys);
         if end == checkpoint.size && digest != checkpoint.digest {
@@ -191,6 +243,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             offset: end,
             digest,
             is_writing: true,
+            silent_ticks: 0,
+            in_flight: self.transfer.in_flight.saturating_sub(1),
+            part_len: u16::try_from(bytes.len()).unwrap_or(u16::MAX),
             ..self.transfer
         };
         Some(Errand::Store {
@@ -200,15 +255,38 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         })
     }
 
-    /// Asks again, and another member if the source has been silent for a view timeout.
+    /// Asks again if no part has come, and asks another member if the source is silent or slow.
     pub(super) fn tend_transfer(&mut self) {
         if self.target().is_none() || self.transfer.is_writing {
             return;
         }
-        if self.now.saturating_since(self.transfer.since) >= self.config.view_timeout {
+        let (now, config, transfer) = (self.now(), &self.config, &mut self.transfer);
+        let silence = config
+            .retransmit_interval
+            .saturating_mul(u64::from(transfer.silent_ticks));
+        transfer.silent_ticks = transfer.silent_ticks.saturating_add(1);
+        let allowed = doubled(config.view_timeout, transfer.slow_sources);
+        let is_slow = now.saturating_since(transfer.since) >= allowed;
+        if is_slow || silence >= config.view_timeout {
+            let is_sending = is_slow && transfer.offset > 0;
+            transfer.slow_sources = transfer.slow_sources.saturating_add(u8::from(is_sending));
             self.next_source();
         }
-        self.mark_fetch();
+        if self.transfer.offset == 0 || self.transfer.silent_ticks > 1 {
+            self.mark_fetch();
+        }
+    }
+
+    /// The source, and the offset of the next part to ask it for.
+    pub(super) fn next_fetch(&mut self) -> Option<(u8, u64)> {
+        let (size, transfer) = (self.target()?.size, &mut self.transfer);
+        let ahead = u64::from(transfer.in_flight) * u64::from(transfer.part_len);
+        let offset = transfer.offset.saturating_add(ahead);
+        if transfer.is_writing || transfer.in_flight >= transfer.in_flight_max || offset >= size {
+            return None;
+        }
+        transfer.in_flight += 1;
+        Some((transfer.source, offset))
     }
 
     fn next_source(&mut self) {
@@ -216,12 +294,15 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let source = later.pop().or(self.peers.iter().next()).unwrap_or(0);
         self.transfer = Transfer {
             source,
-            since: self.now,
+            since: self.now(),
+            slow_sources: self.transfer.slow_sources,
             ..Transfer::NONE
         };
     }
 
+    /// Forgets what was asked for, and asks for the next part alone.
     fn mark_fetch(&mut self) {
-        self.owed.mark(Tell::Fetch, Set::one(self.transfer.source));
+        (self.transfer.in_flight, self.transfer.in_flight_max) = (0, 1);
+        self.owed.has_news = true;
     }
 }

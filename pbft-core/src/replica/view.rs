@@ -70,13 +70,23 @@ impl<const W: usize> Change<W> {
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
-    /// Leaves the view, as a timeout does. The primary changes when f + 1 members have left.
+    /// Leaves the view at once. The primary changes when f + 1 members have left. During a view
+    /// change it does nothing, so a member that is cut off gets at most one view ahead.
     ///
-    /// A primary can delay each request by a little less than the view timeout. An application that expects more of it calls this on
-    /// all members, `[Clement09]`. A member that leaves alone goes on executing, but votes again only in a later view.
+    /// A primary can delay each request by a little less than the view timeout. An application that
+    /// expects more of it calls this on all members, `[Clement09]`. A member that leaves alone goes
+    /// on executing, but votes again only in a later view.
     pub fn suspect(&mut self, now: Instant) {
-        self.advance(now);
-        self.become_changing(self.view + 1);
+        if self.is_established {
+            self.advance(now);
+            self.become_changing(self.view + 1);
+        }
+    }
+
+    /// Whether its view timer has expired, and it waits for f others to suspect the primary too.
+    /// If this lasts, the member is cut off or lags, or too many others are down.
+    pub fn is_suspecting(&self) -> bool {
+        self.timer.is_expired()
     }
 
     /// Whether it is the primary of a view that it has yet to establish.
@@ -84,19 +94,33 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         !self.is_established && self.primary() == self.config.me
     }
 
-    /// When the view is given up.
-    pub(super) fn view_deadline(&self) -> Option<Instant> {
-        let since = match self.is_established {
-            true => self
-                .clients
-                .iter()
-                .filter(|it| it.waits())
-                .map(|it| it.since)
-                .min(),
-            false => self.changing_since,
-        };
-        let since = since.filter(|_| self.view < VIEW_MAX)?;
-        Some(since.saturating_add(self.patience))
+    /// Gives the primary of an established view a full timeout, if any request waits.
+    pub(super) fn restart_timer(&mut self) {
+        if self.timer.is_expired() {
+            self.mark_moved();
+        }
+        self.timer.stop();
+        if self.is_established && !self.queue.is_empty() {
+            self.timer.start(self.now());
+        }
+        self.maybe_start_clock();
+    }
+
+    pub(super) fn on_timer_expired(&mut self) {
+        self.timer.expire();
+        self.mark_question(self.peers);
+        self.mark_moved();
+        self.maybe_leave();
+    }
+
+    /// Leaves the view if this member and f others want to.
+    pub(super) fn maybe_leave(&mut self) {
+        let expired = self.timer.expired_peers;
+        let others = self.peers.without(expired);
+        let left = self.views.count(others, |known| *known > self.view);
+        if self.timer.is_expired() && expired.len() + left >= self.config.group.liars_max() {
+            self.become_changing(self.view + 1);
+        }
     }
 
     /// The latest view in which a member of the new view has prepared a slot.
@@ -129,14 +153,14 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// How many others have entered this view or a later one.
-    fn reached(&self, view: View) -> usize {
+    pub(super) fn reached(&self, view: View) -> usize {
         self.views.count(self.peers, |known| *known >= view)
     }
 
     /// The clock of a view change starts only when a quorum is there, so a member that is alone does not run away.
     fn maybe_start_clock(&mut self) {
         if !self.is_established && self.reached(self.view) + 1 >= self.config.group.quorum() {
-            self.changing_since.get_or_insert(self.now);
+            self.timer.start(self.now());
         }
     }
 
@@ -151,16 +175,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .find(is_honest)
             .unwrap_or(view);
         (self.view, self.is_established) = (view, false);
-        (self.basis, self.changing_since) = (Set::EMPTY, None);
-        self.patience = self
-            .patience
-            .saturating_mul(2)
-            .min(self.config.view_timeout_max);
+        self.basis = Set::EMPTY;
+        self.timer.back_off(&self.config);
         for slot in &mut self.slots {
             slot.clear_votes();
             (slot.stance, slot.owed) = (Stance::Open, Default::default());
         }
-        self.clients.iter_mut().for_each(|it| it.is_ordered = false);
+        self.queue.clear_ordered();
         self.owed.clear_view();
         self.storage.mark_all();
         self.mark_question(self.peers);
@@ -271,8 +292,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     fn become_established(&mut self) {
-        (self.is_established, self.changing_since) = (true, None);
-        self.clients.iter_mut().for_each(|it| it.since = self.now);
+        self.is_established = true;
+        self.restart_timer();
         self.owed.clear_view();
         self.storage.mark_all();
         self.mark_deferred();

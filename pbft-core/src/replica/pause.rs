@@ -1,0 +1,66 @@
+//! Backpressure for members that lag: the primary pauses its proposals while they catch up.
+//!
+//! Members keep one snapshot and one window of slots. So a member catches up only if the group
+//! passes no checkpoint during its state transfer, and a busy group has to wait for that.
+//!
+//! Bounds: a pause lasts at most half the configured view timeout, so that no backup suspects the
+//! primary for it. The next one begins only after nine times as long. A Byzantine member that
+//! pretends to lag therefore costs at most a tenth of the time.
+
+use crate::members::Set;
+use crate::{Config, Duration, Instant};
+
+/// The time between two pauses, as a multiple of the first one.
+const REST_FACTOR: u64 = 9;
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) struct Pause {
+    /// The members that have to catch up. Empty between pauses.
+    awaited: Set,
+    /// When this pause began, or when the next one may begin.
+    start: Instant,
+}
+
+const fn length_max(config: &Config) -> Duration {
+    Duration::from_micros(config.view_timeout.as_micros() / 2)
+}
+
+impl Pause {
+    pub(super) const NONE: Self = Pause {
+        awaited: Set::EMPTY,
+        start: Instant::ZERO,
+    };
+
+    /// When the pause ends at the latest; `None` if there is none.
+    pub(super) fn deadline(&self, config: &Config) -> Option<Instant> {
+        (!self.awaited.is_empty()).then(|| self.start.saturating_add(length_max(config)))
+    }
+
+    /// Waits for this member too, unless the last pause was too recent.
+    pub(super) fn wait_for(&mut self, member: u8, now: Instant) {
+        if self.awaited.is_empty() {
+            if now < self.start {
+                return;
+            }
+            self.start = now;
+        }
+        self.awaited.insert(member);
+    }
+
+    /// Stops waiting for these members, and says whether that has ended a pause.
+    pub(super) fn release(&mut self, members: Set, config: &Config, now: Instant) -> bool {
+        let was_paused = !self.awaited.is_empty();
+        self.awaited = self.awaited.without(members);
+        let has_ended = was_paused && self.awaited.is_empty();
+        if has_ended {
+            let length = now.saturating_since(self.start).min(length_max(config));
+            self.start = now.saturating_add(length.saturating_mul(REST_FACTOR));
+        }
+        has_ended
+    }
+
+    /// The clock went back by this much.
+    pub(super) const fn move_back(&mut self, by: Duration) {
+        self.start = self.start.saturating_sub(by);
+    }
+}

@@ -1,0 +1,173 @@
+//! The requests that wait to be executed, in order of arrival, `[Castro02]`.
+//!
+//! Each client has one entry. A view change keeps the order, and a request that replaces an earlier
+//! one of its client goes to the back. The primary proposes from the front.
+//!
+//! # Deviations
+//!
+//! The paper restarts the view timer only when the head of the queue is executed. But requests
+//! reach each member in a different order, so an honest primary may serve all other clients before
+//! the head of a backup's queue. Here each client may overtake the head once, and that counts as
+//! progress too. A primary that keeps serving one client and starves another is still replaced.
+
+use crate::Request;
+use crate::members::Set;
+use crate::request::Held;
+
+/// What a replica knows of one client.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+struct Entry<const B: usize> {
+    /// The latest number that was executed.
+    done: u64,
+    /// The latest request. It waits if its number is above `done`.
+    request: Held<B>,
+    /// The count of arrivals when the request came, and when the client was last served.
+    arrived: u32,
+    served: u32,
+    /// How many retransmit intervals have ended since the request came.
+    ticks: u8,
+    /// Whether it has a slot in this view.
+    is_ordered: bool,
+    /// Members that it is to be forwarded to.
+    forward_to: Set,
+}
+
+impl<const B: usize> Entry<B> {
+    const NONE: Self = Entry {
+        done: 0,
+        request: Held::NULL,
+        arrived: 0,
+        served: 0,
+        ticks: 0,
+        is_ordered: false,
+        forward_to: Set::EMPTY,
+    };
+
+    const fn waits(&self) -> bool {
+        self.request.number() > self.done
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(super) struct Queue<const C: usize, const B: usize> {
+    entries: [Entry<B>; C],
+    /// Counts the requests that have come. It wraps, so only differences are compared.
+    arrivals: u32,
+}
+
+impl<const C: usize, const B: usize> Queue<C, B> {
+    pub(super) const EMPTY: Self = Queue {
+        entries: [Entry::NONE; C],
+        arrivals: 0,
+    };
+
+    fn entry(&self, request: &Request<'_>) -> Option<&Entry<B>> {
+        self.entries.get(usize::from(request.client))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        !self.entries.iter().any(Entry::waits)
+    }
+
+    pub(super) fn is_done(&self, request: &Request<'_>) -> bool {
+        self.entry(request)
+            .is_some_and(|it| request.number <= it.done)
+    }
+
+    pub(super) fn is_new(&self, request: &Request<'_>) -> bool {
+        self.entry(request)
+            .is_some_and(|it| request.number > it.done.max(it.request.number()))
+    }
+
+    /// Whether this very request is held, so that its signature has been checked.
+    pub(super) fn holds(&self, request: &Request<'_>) -> bool {
+        self.entry(request)
+            .is_some_and(|it| it.request.get().as_ref() == Some(request))
+    }
+
+    pub(super) fn request(&self, client: usize) -> Option<Request<'_>> {
+        self.entries.get(client)?.request.get()
+    }
+
+    /// Puts a request at the back if it is new, and says whether it was.
+    pub(super) fn push(&mut self, request: &Request<'_>) -> bool {
+        let is_new = self.is_new(request);
+        if is_new && let Some(entry) = self.entries.get_mut(usize::from(request.client)) {
+            *entry = Entry {
+                done: entry.done,
+                served: entry.served,
+                request: Held::new(Some(request)),
+                arrived: self.arrivals,
+                ..Entry::NONE
+            };
+            self.arrivals = self.arrivals.wrapping_add(1);
+        }
+        is_new
+    }
+
+    /// The oldest request that has no slot in this view.
+    pub(super) fn next_unordered(&self) -> Option<&Held<B>> {
+        let unordered = self
+            .entries
+            .iter()
+            .filter(|it| it.waits() && !it.is_ordered);
+        let oldest = unordered.max_by_key(|it| self.arrivals.wrapping_sub(it.arrived))?;
+        Some(&oldest.request)
+    }
+
+    pub(super) fn mark_ordered(&mut self, request: &Request<'_>) {
+        if let Some(entry) = self.entries.get_mut(usize::from(request.client)) {
+            entry.is_ordered |= entry.request.number() == request.number;
+        }
+    }
+
+    pub(super) fn clear_ordered(&mut self) {
+        self.entries.iter_mut().for_each(|it| it.is_ordered = false);
+    }
+
+    /// Notes that a request is executed, and says whether that is progress: it is the head of the
+    /// queue, or the first request of its client to overtake the head.
+    pub(super) fn complete(&mut self, request: &Request<'_>) -> bool {
+        let arrivals = self.arrivals;
+        let age = |count: u32| arrivals.wrapping_sub(count);
+        let waiting = self.entries.iter().filter(|it| it.waits());
+        let head = waiting.map(|it| age(it.arrived)).max().unwrap_or(0);
+        let entry = self.entries.get_mut(usize::from(request.client));
+        let Some(entry) = entry.filter(|it| request.number > it.done) else {
+            return false;
+        };
+        let is_head = entry.waits() && age(entry.arrived) == head;
+        let is_first = age(entry.served) >= head;
+        (entry.done, entry.served) = (request.number, arrivals);
+        is_first || (is_head && !entry.waits())
+    }
+
+    /// Takes the latest executed number of each client from a snapshot.
+    pub(super) fn restore(&mut self, done: impl Fn(u16) -> u64) {
+        for (client, entry) in (0..=u16::MAX).zip(&mut self.entries) {
+            entry.done = done(client);
+        }
+    }
+
+    /// A retransmit interval has ended. Requests go to the primary at doubling intervals, so that a
+    /// long queue that moves causes little traffic.
+    pub(super) fn tick(&mut self, primary: Set) {
+        for entry in self.entries.iter_mut().filter(|it| it.waits()) {
+            entry.ticks = entry.ticks.wrapping_add(1);
+            if entry.ticks > 1 && entry.ticks.is_power_of_two() {
+                entry.forward_to.extend(primary);
+            }
+        }
+    }
+
+    pub(super) fn forward_all(&mut self, peers: Set) {
+        let waiting = self.entries.iter_mut().filter(|it| it.waits());
+        waiting.for_each(|it| it.forward_to = peers);
+    }
+
+    /// A member, and the client whose request is to be forwarded to it.
+    pub(super) fn next_forward(&mut self) -> Option<(u8, usize)> {
+        let mut entries = self.entries.iter_mut().enumerate();
+        entries.find_map(|(client, it)| Some((it.forward_to.pop()?, client)))
+    }
+}

@@ -1,0 +1,97 @@
+//! The view timer: when a member suspects the primary, and when it leaves the view.
+//!
+//! The timer runs while requests wait, and restarts on [progress](super::queue). In a view change
+//! it runs from the moment that a quorum has entered the view. The timeout doubles with each view
+//! change.
+//!
+//! # Deviations
+//!
+//! In the paper a member leaves as soon as its timer expires, and cannot come back. Here it first
+//! says so in its status and goes on voting. It leaves when f others suspect the primary or have
+//! left, which is just when a view change can begin. So a member that is cut off or lags keeps its
+//! vote. Safety does not depend on when a member leaves. Liveness holds because a request that at
+//! most f honest members have executed expires the timers of f + 1 others.
+//!
+//! The timeout halves with each slow step of progress. Otherwise a primary could inherit a long
+//! timeout and delay every request by almost that much, as in the attack of the Prime paper.
+
+use crate::members::Set;
+use crate::{Config, Duration, Instant};
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+enum Phase {
+    Stopped,
+    Running,
+    Expired,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(super) struct ViewTimer {
+    phase: Phase,
+    /// When it was last started.
+    since: Instant,
+    /// How often the configured timeout is doubled.
+    doublings: u8,
+    /// Members whose latest status says that their timer has expired in this view.
+    pub(super) expired_peers: Set,
+}
+
+/// A duration that is doubled a number of times.
+pub(super) fn doubled(duration: Duration, times: u8) -> Duration {
+    (0..times).fold(duration, |it, _| it.saturating_add(it))
+}
+
+impl ViewTimer {
+    pub(super) const NEW: Self = ViewTimer {
+        phase: Phase::Stopped,
+        since: Instant::ZERO,
+        doublings: 0,
+        expired_peers: Set::EMPTY,
+    };
+
+    fn timeout(&self, config: &Config) -> Duration {
+        doubled(config.view_timeout, self.doublings).min(config.view_timeout_max)
+    }
+
+    pub(super) fn deadline(&self, config: &Config) -> Option<Instant> {
+        (self.phase == Phase::Running).then(|| self.since.saturating_add(self.timeout(config)))
+    }
+
+    pub(super) fn is_expired(&self) -> bool {
+        self.phase == Phase::Expired
+    }
+
+    /// Whether it has run for this long without a restart.
+    pub(super) fn has_run(&self, duration: Duration, now: Instant) -> bool {
+        self.phase != Phase::Stopped && now.saturating_since(self.since) >= duration
+    }
+
+    /// Starts it unless it runs or has expired.
+    pub(super) fn start(&mut self, now: Instant) {
+        if self.phase == Phase::Stopped {
+            (self.phase, self.since) = (Phase::Running, now);
+        }
+    }
+
+    pub(super) const fn stop(&mut self) {
+        self.phase = Phase::Stopped;
+    }
+
+    pub(super) const fn expire(&mut self) {
+        self.phase = Phase::Expired;
+    }
+
+    /// Stops it for a new view, with twice the timeout.
+    pub(super) fn back_off(&mut self, config: &Config) {
+        self.doublings += u8::from(self.timeout(config) < config.view_timeout_max);
+        (self.phase, self.expired_peers) = (Phase::Stopped, Set::EMPTY);
+    }
+
+    /// After progress: returns to the configured timeout if that was enough, and otherwise halves.
+    pub(super) fn decay(&mut self, config: &Config, now: Instant) {
+        self.doublings = match self.has_run(config.view_timeout, now) {
+            true => self.doublings.saturating_sub(1),
+            false => 0,
+        };
+    }
+}
