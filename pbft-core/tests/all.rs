@@ -2,6 +2,7 @@
 
 mod batches;
 mod golden;
+mod hazards;
 mod judge;
 mod laws;
 mod liar;
@@ -9,11 +10,13 @@ mod load;
 mod medium;
 mod member;
 mod net;
+mod overload;
 mod rules;
 mod search;
 #[cfg(feature = "serde")]
 mod serde_checks;
 mod stage;
+mod stored;
 mod stories;
 mod storm;
 mod timers;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use harness::pbft_keys::{CHECKS_NOTHING, WEAK_HASH, digest};
 use pbft_core::{Digest, Frame, Message, Sequence, Service, View};
-use proof_kit::{Court, Event, Fault, Group, Judge, Law, Print, Random, law, own_law};
+use proof_kit::{Court, Event, Fault, Group, Hazard, Judge, Law, Print, Random, law, own_law};
 
 use crate::liar::LYING_CLIENT;
-use crate::member::{Executed, Fact, HONEST_CLIENTS, Member, TOO_MANY, Wish, command};
+use crate::member::{Executed, Fact, HONEST_CLIENTS, Member, Role, TOO_MANY, Wish, command};
 use crate::{Log, W};
 
 /// The honest members that have said something of a slot in a view.
@@ -16,6 +16,9 @@ type Voters = BTreeMap<(Sequence, View, Digest), BTreeSet<usize>>;
 #[derive(Clone, Default)]
 pub(crate) struct Laws {
     liars: BTreeSet<usize>,
+    /// A member that has lost votes with its disk, or has a duplicate. Its votes count as those of
+    /// a Byzantine member. It must still execute the agreed order.
+    forgetful: Option<usize>,
     prepares: Voters,
     commits: Voters,
     /// For each slot its requests, and the service and the sessions after it.
@@ -24,6 +27,7 @@ pub(crate) struct Laws {
     requested: [u64; HONEST_CLIENTS],
     /// Requests that each client has made after the storm.
     requested_in_calm: [u64; HONEST_CLIENTS],
+    answered: [u64; HONEST_CLIENTS],
     executed: BTreeMap<usize, Sequence>,
 }
 
@@ -36,6 +40,10 @@ fn of_slot(
 }
 
 impl Laws {
+    fn is_faulty(&self, me: usize) -> bool {
+        self.liars.contains(&me) || self.forgetful == Some(me)
+    }
+
     fn on_sent(&mut self, me: usize, message: &Message<'_>, quorum: usize, court: &mut Court) {
         let (is_commit, view, sequence, digest) = match *message {
             Message::PrePrepare {
@@ -85,8 +93,10 @@ impl Laws {
         let is_split = of_slot(&self.prepares, sequence).any(|it| it.0 == view && it.1 != digest);
         court.meet("honest members told different things", u64::from(is_split));
         // The liars can add their commits at any time, so they count as given.
-        let is_committed =
-            |it: &(View, Digest, &BTreeSet<usize>)| it.2.len() + self.liars.len() >= quorum;
+        let faulty = self.liars.len() + usize::from(self.forgetful.is_some());
+        let is_committed = |it: &(View, Digest, &BTreeSet<usize>)| {
+            it.2.iter().filter(|me| !self.is_faulty(**me)).count() + faulty >= quorum
+        };
         for (view, digest, _) in of_slot(&self.commits, sequence).filter(is_committed) {
             let holds = of_slot(&self.prepares, sequence).all(|it| it.0 <= view || it.1 == digest)
                 && of_slot(&self.commits, sequence).all(|it| it.0 < view || it.1 == digest);
@@ -153,7 +163,7 @@ impl Laws {
             }
             Fact::Accuses(liar) => {
                 court.meet("liars exposed", 1);
-                let lies = self.liars.contains(&usize::from(*liar));
+                let lies = self.is_faulty(usize::from(*liar));
                 court.must("fair-evidence", lies, || format!("{me} accuses {liar}"));
             }
             Fact::Promised(is_stored) => court.must("stored-first", *is_stored, || {
@@ -165,6 +175,7 @@ impl Laws {
             }
             Fact::Answered(client, number, result) => {
                 court.meet("requests answered", 1);
+                self.answered[usize::from(*client)] += 1;
                 let holds = self
                     .results
                     .get(&(*client, *number))
@@ -240,9 +251,14 @@ impl Judge<Member> for Laws {
     }
 
     fn look(&mut self, group: &Group<'_, Member>, event: &Event<'_, Member>, court: &mut Court) {
+        if let Some((Hazard::WipedDisk | Hazard::RolledBackDisk | Hazard::DuplicateId, me)) =
+            group.struck()
+        {
+            self.forgetful = Some(me);
+        }
         match *event {
             Event::Told(me, fact) => self.on_fact(group, me, fact, court),
-            Event::Sent(me, _, frame) if !self.liars.contains(&me) => {
+            Event::Sent(me, _, frame) if !self.is_faulty(me) => {
                 let quorum = group.plan.config.group.quorum();
                 self.on_sent(me, Frame::decode(frame).unwrap().message(), quorum, court);
             }
@@ -252,18 +268,27 @@ impl Judge<Member> for Laws {
 
     fn wish(&self, group: &Group<'_, Member>, chance: &mut Random) -> Option<(usize, Wish)> {
         let members = group.plan.order.len();
-        if !group.is_calm() && group.plan.character.is_multiple_of(3) && chance.chance(100) {
+        let is_overload = matches!(group.struck(), Some((Hazard::Overload, _)));
+        if !group.is_calm()
+            && !is_overload
+            && group.plan.character.is_multiple_of(3)
+            && chance.chance(100)
+        {
             return Some((chance.index(members), Wish::Suspect));
         }
         let client = chance.index(HONEST_CLIENTS);
         (self.requested_in_calm[client] < 2).then_some((members + client, Wish::Request))
     }
 
+    fn answered(&self, _: &Group<'_, Member>) -> Vec<u64> {
+        self.answered.to_vec()
+    }
+
     /// Each client has the results of two more requests, and all honest members have the same state.
     fn is_well(&self, group: &Group<'_, Member>) -> bool {
         let members = group.plan.order.len();
         let is_answered = |client: usize| {
-            let is_idle = |it: &Member| matches!(&it.role, crate::member::Role::Client(it, _) if it.poll_timeout().is_none());
+            let is_idle = |it: &Member| matches!(&it.role, Role::Client(it, _) if it.poll_timeout().is_none());
             self.requested_in_calm[client] >= 2
                 && group.member(members + client).is_some_and(is_idle)
         };
@@ -277,7 +302,12 @@ impl Judge<Member> for Laws {
         };
         (0..HONEST_CLIENTS).all(is_answered)
             && (0..members)
-                .filter(|me| !self.liars.contains(me))
+                .filter(|me| !self.liars.contains(me) && !group.is_faulty(*me))
+                .filter(|me| {
+                    !group
+                        .member(*me)
+                        .is_some_and(|it| matches!(it.role, Role::Refused))
+                })
                 .all(is_level)
     }
 

@@ -1,10 +1,18 @@
 //! A disk with no more than `raft_driver::Disk` promises: a journal, and room for two snapshots.
 
+use std::cell::Cell;
+
 use proof_kit::{Out, read, write};
 use raft_driver::{Disk, EntryId, Part, Snapshot, State, Stored};
 
 /// The files of the kit: the journal, then the two snapshots.
 pub(crate) const JOURNAL: u8 = 0;
+
+thread_local! {
+    /// Whether a damaged record of the journal is noticed, as `raft_driver::Disk` requires.
+    /// Snapshots never have a checksum here.
+    pub(crate) static HAS_CHECKSUMS: Cell<bool> = const { Cell::new(true) };
+}
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Medium {
@@ -26,9 +34,13 @@ pub(crate) struct Medium {
 impl Medium {
     /// What has survived on a disk of the kit.
     pub(crate) fn of(disk: &proof_kit::Disk) -> Medium {
-        let journal: Vec<(Option<u64>, Vec<u8>)> =
-            disk.records(JOURNAL).map(|it| read(it).unwrap()).collect();
+        let journal: Option<Vec<(Option<u64>, Vec<u8>)>> =
+            disk.records(JOURNAL).map(read).collect();
+        let has_failed =
+            journal.is_none() || (HAS_CHECKSUMS.get() && disk.damaged(JOURNAL).is_some());
+        let journal = journal.unwrap_or_default();
         Medium {
+            has_failed,
             is_slow: true,
             named: journal.first().and_then(|(named, _)| *named).unwrap_or(0),
             journal,
@@ -94,7 +106,7 @@ impl<S: State> Disk<S> for Medium {
 
     fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> Result<(), ()> {
         self.journal.iter().for_each(|(_, record)| each(record));
-        Ok(())
+        (!self.has_failed).then_some(()).ok_or(())
     }
 
     fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, ()> {

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use harness::pbft_keys::{self, Toy};
 use pbft_core::*;
-use pbft_driver::Output;
-use proof_kit::{Disk, Input, Out, Print, Process, Random, Seat};
+use pbft_driver::{Failure, Output};
+use proof_kit::{Disk, Hazard, Input, Out, Print, Process, Random, Response, Seat};
 use serde::{Deserialize, Serialize};
 
 use crate::liar::Liar;
-use crate::medium::{Journal, Medium};
+use crate::medium::{HAS_CHECKSUMS, JOURNAL, Journal, Medium};
 use crate::search::Script;
 use crate::{Client, Log, Node, Replica, ms};
 
@@ -83,6 +83,8 @@ pub(crate) enum Role {
     Honest(Box<Node>),
     Liar(Box<Liar>),
     Scripted,
+    /// The node has refused to start from its journal.
+    Refused,
     /// With the number of its latest request.
     Client(Box<Client>, u64),
 }
@@ -172,7 +174,8 @@ impl Member {
                     out.tell(Fact::Answered(me, *number, result.to_vec()))
                 }
                 Ok(Some(Outcome::Superseded)) => out.tell(Fact::Answered(me, *number, Vec::new())),
-                _ => {}
+                // A refused frame is forged or foreign, and has changed nothing.
+                Ok(None) | Err(_) => {}
             },
             _ => client.handle_timeout(now),
         }
@@ -221,6 +224,49 @@ impl Process for Member {
         (plan.order.len() + HONEST_CLIENTS, plan)
     }
 
+    /// A member with a faulty disk or a duplicate takes the place of one Byzantine member.
+    fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, Plan) {
+        loop {
+            let (count, mut plan) = Self::plan(chance);
+            match (hazard, plan.config.group.liars_max()) {
+                (Hazard::ForeignCluster | Hazard::ClockJump, _) => {}
+                (Hazard::Overload, _) => plan.liars = 0,
+                (_, 0) => continue,
+                (_, faulty_max) => plan.liars = faulty_max - 1,
+            }
+            return (count, plan);
+        }
+    }
+
+    fn is_exposed(plan: &Plan, hazard: Hazard, node: usize) -> bool {
+        match node < plan.order.len() {
+            true => !plan.order[..plan.liars].contains(&(node as u8)),
+            false => matches!(hazard, Hazard::ForeignCluster | Hazard::ClockJump),
+        }
+    }
+
+    fn foreign_plan(plan: &Plan) -> Plan {
+        let mut other = plan.clone();
+        other.config.group = Group::new(8, plan.config.group.members()).unwrap();
+        other
+    }
+
+    fn response(hazard: Hazard) -> Option<Response> {
+        Some(match hazard {
+            Hazard::DamagedRecord if HAS_CHECKSUMS.get() => Response::Stops,
+            Hazard::DamagedRecord => Response::CallersDuty(
+                "Checksum each journal record, and do not start from a damaged one; \
+                 `pbft-driver` with `Files` or `Flash` does.",
+            ),
+            _ => Response::Survives,
+        })
+    }
+
+    /// Without checksums a refusal is luck, and the member merely counts as down.
+    fn has_halted(&self) -> bool {
+        matches!(self.role, Role::Refused) && HAS_CHECKSUMS.get()
+    }
+
     fn start(seat: Seat<'_, Plan>) -> Self {
         let (mut plan, me) = (seat.plan.clone(), seat.me as u8);
         plan.liars += usize::from(seat.fault == TOO_MANY);
@@ -231,15 +277,29 @@ impl Process for Member {
             let (me, number) = (me as u16, seat.disk.last(0).unwrap_or(0));
             let mut client = Client::new(config.group, me, Toy::client(me), ms(300));
             // A client that comes back repeats its last request; with 0 there is none.
-            _ = client.request(seat.now, number, &command(me, number));
+            if number > 0 {
+                client
+                    .request(seat.now, number, &command(me, number))
+                    .unwrap();
+            }
             Role::Client(Box::new(client), number)
         } else if !lies {
             let mut medium = Medium::of(seat.disk);
             medium.records_max = plan.records_max;
             let seed = if plan.script.is_some() { 0 } else { seat.seed };
-            let mut node = start(config, keys, medium, seed, seat.now);
-            node.set_batching(Plan::batching(plan.character));
-            Role::Honest(Box::new(node))
+            let buffer = vec![0; Node::BUFFER_BYTES];
+            match Node::start(config, keys, medium, buffer, seed, seat.now) {
+                Ok(mut node) => {
+                    node.set_batching(Plan::batching(plan.character));
+                    Role::Honest(Box::new(node))
+                }
+                Err(Failure::Disk(()) | Failure::Restore(_))
+                    if seat.disk.damaged(JOURNAL).is_some() =>
+                {
+                    Role::Refused
+                }
+                Err(failure) => panic!("{failure}"),
+            }
         } else if plan.script.is_some() {
             Role::Scripted
         } else {
@@ -310,7 +370,7 @@ impl Process for Member {
                 lies.iter()
                     .for_each(|(to, frame)| out.send(usize::from(*to), frame));
             }
-            Role::Scripted | Role::Client(..) => {}
+            Role::Scripted | Role::Refused | Role::Client(..) => {}
         }
         true
     }
@@ -322,7 +382,7 @@ impl Process for Member {
             Role::Honest(node) => node.poll_timeout(),
             Role::Liar(liar) => liar.poll_timeout(),
             Role::Client(client, _) => client.poll_timeout(),
-            Role::Scripted => None,
+            Role::Scripted | Role::Refused => None,
         }
     }
 
@@ -360,7 +420,8 @@ impl Process for Member {
 
     fn testify(&self, disk: &Disk, sent: &[(usize, Vec<u8>)], facts: &mut Vec<Fact>) {
         let mut journal = None;
-        for (_, frame) in sent.iter().filter(|_| self.node().is_some()) {
+        let is_readable = self.node().is_some() && disk.damaged(JOURNAL).is_none();
+        for (_, frame) in sent.iter().filter(|_| is_readable) {
             let (view, needs) = match *Frame::decode(frame).unwrap().message() {
                 Message::PrePrepare { view, sequence, .. }
                 | Message::Prepare { view, sequence, .. } => (view, Some((sequence, false))),

@@ -13,7 +13,8 @@ use crate::{at, ms};
 
 pub(crate) const CLIENTS: usize = 128;
 
-type Node<const B: usize> = pbft_driver::Node<Blob, Medium, Toy, Vec<u8>, 1, 8, CLIENTS, B>;
+pub(crate) type Node<const B: usize> =
+    pbft_driver::Node<Blob, Medium, Toy, Vec<u8>, 1, 8, CLIENTS, B>;
 
 /// The delay of a frame at some time, or `None` if it is lost.
 type Link = Box<dyn FnMut(Instant, &Frame<'_>) -> Option<Duration>>;
@@ -76,7 +77,7 @@ pub(crate) struct Net<const B: usize = 16> {
 }
 
 /// A node with 128 long commands is too large to be built on the stack of a test.
-fn start<const B: usize>(me: u8, medium: Medium, now: Instant) -> Box<Node<B>> {
+pub(crate) fn start<const B: usize>(me: u8, medium: Medium, now: Instant) -> Box<Node<B>> {
     let (config, buffer) = (Config::new(group(), me), vec![0; Node::<B>::BUFFER_BYTES]);
     let (keys, seed) = (Toy::member(me), now.as_micros());
     let build = move || Box::new(Node::start(config, keys, medium, buffer, seed, now).unwrap());
