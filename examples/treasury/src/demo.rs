@@ -4,11 +4,14 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::UdpSocket;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver};
 use std::{env, thread, time};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use pbft_core::{Client, Duration, Outcome};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use crate::keys::{Keyring, place};
 use crate::ledger::{FORTUNE, Ledger, PAYEES, REFUSED, RELEASED, order};
@@ -43,7 +46,31 @@ struct Clerk {
     roster: Roster,
 }
 
+/// Turns a signal into an error, so that the members are stopped and their files are removed.
+struct Interruption(Arc<AtomicBool>);
+
+impl Interruption {
+    fn watch() -> Result<Interruption> {
+        let flag = Arc::default();
+        for signal in [SIGINT, SIGTERM, SIGHUP] {
+            signal_hook::flag::register(signal, Arc::clone(&flag))?;
+        }
+        Ok(Interruption(flag))
+    }
+
+    fn check(&self) -> Result<()> {
+        ensure!(!self.0.load(Ordering::Relaxed), "interrupted");
+        Ok(())
+    }
+}
+
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
+    let interruption = Interruption::watch()?;
+    // Ctrl-C also ends the members, which is then no error of its own.
+    run(arguments, &interruption).or_else(|error| interruption.check().and(Err(error)))
+}
+
+fn run(arguments: &Arguments, interruption: &Interruption) -> Result<()> {
     let Arguments {
         liar,
         lie,
@@ -77,7 +104,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let mut expected = Ledger::default();
     for number in 1..=payments {
         let (payee, amount) = (number as usize % 3, 10 + number * 70 % 290);
-        let is_released = clerk.pay(number, &order(payee as u8, amount), &mut members)?;
+        let is_released = clerk.pay(
+            number,
+            &order(payee as u8, amount),
+            &mut members,
+            interruption,
+        )?;
         ensure!(
             is_released == (amount <= expected.vault()),
             "the clerk has believed a lie about payment {number}"
@@ -101,7 +133,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             say!("      member {victim} is killed, and comes back with what its disk holds");
         }
     }
-    compare(&mut members, usize::from(liar), &expected)
+    compare(&mut members, usize::from(liar), &expected, interruption)
 }
 
 fn introduce(members: &mut [Member], roster: &Roster) -> Result<()> {
@@ -120,9 +152,15 @@ fn introduce(members: &mut [Member], roster: &Roster) -> Result<()> {
 }
 
 /// Waits until each honest member has executed all orders, and prints what it has.
-fn compare(members: &mut [Member], liar: usize, expected: &Ledger) -> Result<()> {
+fn compare(
+    members: &mut [Member],
+    liar: usize,
+    expected: &Ledger,
+    interruption: &Interruption,
+) -> Result<()> {
     let honest = || (0..usize::from(MEMBERS)).filter(|me| *me != liar);
     while honest().any(|me| members[me].report.ledger.orders < expected.orders) {
+        interruption.check()?;
         thread::sleep(time::Duration::from_millis(10));
         members.iter_mut().try_for_each(Member::listen)?;
     }
@@ -156,11 +194,18 @@ fn compare(members: &mut [Member], liar: usize, expected: &Ledger) -> Result<()>
 
 impl Clerk {
     /// Whether two members say that the money is released.
-    fn pay(&mut self, number: u32, command: &[u8], members: &mut [Member]) -> Result<bool> {
+    fn pay(
+        &mut self,
+        number: u32,
+        command: &[u8],
+        members: &mut [Member],
+        interruption: &Interruption,
+    ) -> Result<bool> {
         self.client
             .request(self.clock.now(), number.into(), command)?;
         let mut frame = [0; FRAME_BYTES];
         loop {
+            interruption.check()?;
             members.iter_mut().try_for_each(Member::listen)?;
             self.client.handle_timeout(self.clock.now());
             while let Some((to, frame)) = self.client.poll_transmit(&mut frame) {

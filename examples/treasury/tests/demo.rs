@@ -4,7 +4,8 @@
 mod keys;
 mod stored;
 
-use std::process::{Command, Output};
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Output, Stdio};
 
 const MEMBERS: u8 = 4;
 /// The members and the clerk.
@@ -54,6 +55,37 @@ fn a_primary_that_lies_is_replaced_and_all_honest_ledgers_are_the_same() {
 fn a_backup_that_lies_changes_no_ledger() {
     for (liar, lie) in [("1", "two-faced"), ("3", "thief")] {
         rows(liar, lie);
+    }
+}
+
+#[test]
+fn an_interrupted_demo_removes_the_secrets_of_its_members() {
+    for signal in ["-INT", "-TERM", "-HUP"] {
+        let directory = tempfile::tempdir().unwrap();
+        let files = || directory.path().read_dir().unwrap().count();
+        let mut demo = Command::new(env!("CARGO_BIN_EXE_treasury"))
+            .args(["demo", "--payments", "10000"])
+            .env("TMPDIR", directory.path())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        // The first line comes when all members have started.
+        let mut lines = BufReader::new(demo.stdout.take().unwrap()).lines();
+        lines.next().unwrap().unwrap();
+        assert_eq!(files(), 1);
+        let kill = format!("kill {signal} {}", demo.id());
+        assert!(
+            Command::new("sh")
+                .args(["-c", &kill])
+                .status()
+                .unwrap()
+                .success()
+        );
+        lines.for_each(drop);
+        let output = demo.wait_with_output().unwrap();
+        assert_eq!((output.status.code(), files()), (Some(1), 0), "{signal}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("interrupted"));
     }
 }
 
