@@ -120,6 +120,16 @@ fn forced(decision: Decision) -> Cluster {
 }
 
 #[test]
+fn participant_that_was_forced_to_abort_repeated_its_yes() {
+    let mut cluster = Cluster::new(PRESUMED_ABORT);
+    cluster.begin(&[1, 2]);
+    cluster.settle(|it| it.0 == 1);
+    manager(&mut cluster).force(PAYMENT, Abort).unwrap();
+    cluster.wait(400, |_| false);
+    assert_eq!(cluster.outcomes()[1], Some(Abort));
+}
+
+#[test]
 fn forced_outcome_that_was_right_is_closed() {
     let mut cluster = forced(Commit);
     cluster.wait(1, |_| false);

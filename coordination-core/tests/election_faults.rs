@@ -35,6 +35,17 @@ fn step(rings: &mut [Ring], wire: &mut Vec<(Member, RingMessage)>, now: u64, dis
 }
 
 #[test]
+fn a_ring_whose_members_left_themselves_out_dropped_every_bid() {
+    let (mut rings, mut wire) = ([0, 1, 2].map(|me| ring(me, 3)), Vec::new());
+    for (me, ring) in rings.iter_mut().enumerate() {
+        ring.set_members(MemberSet::first(3) - MemberSet::single(member(me)));
+    }
+    (0..500).for_each(|now| step(&mut rings, &mut wire, now, MemberSet::first(3)));
+    let leader = rings[0].leader().unwrap();
+    assert!(rings.iter().all(|ring| ring.leader() == Some(leader)));
+}
+
+#[test]
 fn the_announcement_of_a_removed_leader_leaves_the_ring() {
     let (mut rings, mut wire) = ([0, 1, 2, 3].map(|me| ring(me, 4)), Vec::new());
     let mut now = 0;

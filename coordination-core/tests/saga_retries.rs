@@ -58,6 +58,16 @@ fn a_barrier_runs_each_task_until_it_has_an_outcome_and_then_repeats_that() {
 }
 
 #[test]
+fn a_barrier_skipped_the_compensation_of_a_step_with_an_unknown_outcome() {
+    use choreography::Task::{Act, Compensate};
+    let mut barrier = Barrier::default();
+    barrier.handle_outcome(Act, Outcome::Unknown);
+    assert_eq!(barrier.admit(Compensate), Admission::Run);
+    barrier.handle_outcome(Compensate, Outcome::Done);
+    assert_eq!(barrier.admit(Act), Admission::Reply(Outcome::NoEffect));
+}
+
+#[test]
 fn a_stored_step_beyond_the_last_is_not_given_out() {
     for stored in [State::Acting(3), State::Compensating(3), State::Stuck(3)] {
         let mut saga = Saga::restore(3, stored);

@@ -154,7 +154,7 @@ impl Ring {
         let message = self.unsent.take()?;
         let (RingMessage::Candidate(token) | RingMessage::Elected(token)) = message;
         let owner = Leader::of(token).member;
-        let (mut next, mut can_return) = (None, false);
+        let (mut next, mut can_return) = (None, owner == self.me);
         for member in self.members {
             can_return |= member == owner;
             if next.is_none_or(|next| next <= self.me && member > self.me) {

@@ -19,6 +19,7 @@ const TICK: Duration = Duration::from_micros(Latest::FAR.as_micros() / 2);
 ///
 /// A reading that is more than ten seconds ahead ends no lease and stops no lease from ending. A
 /// smaller error cannot be told from time that has passed; the fence protects the resource then.
+/// While there are claims, stamp at least every five seconds, whatever `poll_timeout` says.
 ///
 /// ```
 /// use coordination_core::lock::{Mode, Owner, Stamper, Table};

@@ -6,8 +6,9 @@ use super::choreography::Task;
 /// What a service remembers of one step of one saga.
 ///
 /// Requests are repeated and reordered. A step that timed out may arrive after its compensation,
-/// and would then leave an effect that nothing undoes. A barrier runs the step at most once, and
-/// runs the compensation only if the step has run. A compensation that comes first is answered with
+/// and would then leave an effect that nothing undoes. A barrier runs the step until it has an
+/// outcome, and runs the compensation only if the step may have had an effect.
+/// A compensation that comes first is answered with
 /// [`Outcome::Done`], and the step is refused from then on.
 ///
 /// Store the barrier **in the same transaction** as the effect of the task, and reply only after
@@ -44,6 +45,9 @@ pub enum Barrier {
     Done,
     /// The step was refused or compensated. It has no effect and never runs again.
     Closed,
+    /// An attempt ended with [`Outcome::Unknown`], so its effect may be there. The step may run
+    /// again, and its compensation runs.
+    Uncertain,
 }
 
 /// What a service does with a task.
@@ -63,7 +67,8 @@ impl Barrier {
     /// Decides whether a task runs. The task of an orchestrated saga converts with `into`.
     pub const fn admit(&mut self, task: Task) -> Admission {
         match (task, *self) {
-            (Task::Act, Self::Open) | (Task::Compensate, Self::Done) => Admission::Run,
+            (Task::Act, Self::Open | Self::Uncertain)
+            | (Task::Compensate, Self::Done | Self::Uncertain) => Admission::Run,
             (Task::Act, Self::Done) => Admission::Reply(Outcome::Done),
             (Task::Act, Self::Closed) => Admission::Reply(Outcome::NoEffect),
             (Task::Compensate, Self::Open | Self::Closed) => {
@@ -77,8 +82,10 @@ impl Barrier {
     /// [`Outcome::Unknown`] the task may run again.
     pub const fn handle_outcome(&mut self, task: Task, outcome: Outcome) {
         match (task, outcome, *self) {
-            (Task::Act, Outcome::Done, Self::Open) => *self = Self::Done,
-            (Task::Act, Outcome::NoEffect, Self::Open) | (Task::Compensate, Outcome::Done, _) => {
+            (Task::Act, Outcome::Done, Self::Open | Self::Uncertain) => *self = Self::Done,
+            (Task::Act, Outcome::Unknown, Self::Open) => *self = Self::Uncertain,
+            (Task::Act, Outcome::NoEffect, Self::Open | Self::Uncertain)
+            | (Task::Compensate, Outcome::Done, _) => {
                 *self = Self::Closed;
             }
             _ => {}

@@ -190,7 +190,9 @@ impl Station {
     ///
     /// # Errors
     ///
-    /// [`TooLate`] if its step is done. Ask a later service.
+    /// [`TooLate`] if its step is done; ask a later service.
+    /// That is final only once [`state`](Self::state) is `Some`:
+    /// after a crash before then, the step may still be compensated.
     pub const fn cancel(&mut self) -> Result<(), TooLate> {
         match self.state {
             State::Idle => self.become_next(State::Undone),
@@ -222,7 +224,7 @@ impl Station {
         }
     }
 
-    /// What has to be stored before anything else happens.
+    /// What has to be stored before anything else happens. Write states in the order given.
     #[must_use]
     pub fn poll_persist(&self) -> Option<State> {
         (!self.is_stored).then_some(self.state)

@@ -185,7 +185,8 @@ impl Orchestrator {
     ///
     /// # Errors
     ///
-    /// [`TooLate`] if all steps are done.
+    /// [`TooLate`] if all steps are done. That is final only once [`state`](Self::state) is `Some`:
+    /// after a crash before then, the step may still be compensated.
     pub fn cancel(&mut self) -> Result<(), TooLate> {
         match self.saga.state {
             State::Acting(step) => self.enter(State::Compensating(step), 1),

@@ -65,7 +65,9 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// A retired participant that returns is never told a presumed outcome. It learns the real one
     /// from a peer or stays in doubt. The set is configuration: store it before this call, and set
     /// it again at each start before any message is handled. Remove a participant from it only when
-    /// that participant is in doubt of nothing.
+    /// that participant is in doubt of nothing. Under presumed commit it must also have restarted with
+    /// a stored watermark that covers every transaction forgotten meanwhile, or late work could
+    /// commit alone.
     pub const fn set_retired(&mut self, participants: MemberSet) {
         self.retired = participants;
     }

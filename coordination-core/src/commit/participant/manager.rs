@@ -42,8 +42,9 @@ struct Heuristic {
 /// does not depend on that, but work with an old number is refused. Work may arrive out of order
 /// until a later transaction has left the table or was refused, or the participant restarts.
 ///
-/// To replace a [`Participant`], recover each of its promises as an entry whose watermark is the
-/// greatest number that any coordinator has used.
+/// To replace a [`Participant`], first store an entry without a change whose watermark is the
+/// greatest number that any coordinator has used, also if there are no promises. Then recover that
+/// entry, and each promise as an entry with the same watermark.
 ///
 /// ```
 /// use coordination_core::commit::*;
@@ -244,6 +245,13 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         }
         loop {
             let next = self.participant.poll_transmit()?;
+            // The work is undone. Without this vote the coordinator aborts too. A "no" would let a
+            // coordinator of release a278bbd8 forget the transaction, and then presume a commit.
+            if next.message == Message::Voted(Vote::Yes)
+                && self.forced(next.transaction) == Some(Decision::Abort)
+            {
+                continue;
+            }
             if can_leave(&next) {
                 return Some(next);
             }
