@@ -220,7 +220,8 @@ impl<S: Storage> AtomicSteadyClock<S> {
     }
 
     /// As [`SteadyClock::observe`]. If too many threads are in the middle of a call, the reading is
-    /// lost and the time is an earlier one, which can only cause refusals.
+    /// lost and the time is zero: a bucket may refuse, no deadline is over, and a breaker that
+    /// opens then admits a probe at once.
     pub fn observe(&self, reading: Instant) -> Instant {
         Instant::from_micros(self.try_observe(reading).unwrap_or(0))
     }

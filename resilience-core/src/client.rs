@@ -177,9 +177,10 @@ pub struct Attempt {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum NoAnswer {
-    /// Its deadline has come, or would come before the next attempt.
+    /// Its deadline has come, or would come before the next attempt, or it was polled so late that
+    /// it lost its slot.
     Late,
-    /// Too many calls are under way, and this one did not begin, or was polled so late that it lost its slot.
+    /// Too many calls are under way, and this one did not begin.
     Full(Full),
     /// The service does not work, and nobody calls for a while.
     Open(Open),
@@ -368,7 +369,7 @@ impl<const CALLS: usize> Client<CALLS> {
         let (breaker, permit) = self.admit(now, now.steady)?;
         let (wait, ahead) = match call.stage {
             Stage::Queued => (Wait::Queued, 0),
-            // Calls that were dropped in the queue leave it when they lose their slots.
+            // Calls dropped without `cancel` count as queued until fewer than that hold a slot.
             Stage::Waiting | Stage::Trying(..) | Stage::Over(_) => {
                 let others = self.bulkhead.calls(now.steady).saturating_sub(1);
                 self.queued = self.queued.min(others);
@@ -451,7 +452,8 @@ impl<const CALLS: usize> Client<CALLS> {
         if !matches!(stage, Stage::Over(_)) {
             match self.lease(now, call.ends, call.until) {
                 Ok(place) => call.place = place,
-                Err(why) => stage = Stage::Over(why),
+                // `Full` would say that the call did not begin.
+                Err(_) => stage = Stage::Over(NoAnswer::Late),
             }
         }
         self.queued += usize::from(matches!(stage, Stage::Queued));

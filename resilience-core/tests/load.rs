@@ -134,7 +134,7 @@ fn dropped_call_without_a_deadline_loses_its_slot() {
     let _second = client.call(at(11_004), Deadline::NEVER).unwrap();
     // If it was only late, it does not get past the limit.
     let end = client.poll_attempt(at(11_004), &mut first);
-    assert!(matches!(end, Err(NoAnswer::Full(_))), "{end:?}");
+    assert!(matches!(end, Err(NoAnswer::Late)), "{end:?}");
 }
 
 #[test]
