@@ -129,15 +129,15 @@ impl Config {
 /// primary never waits to fill a batch: batches form when requests wait for a free slot.
 ///
 /// Members of release a278bbd8 cannot read batches. In a running group, upgrade all members, then
-/// set `Accept` on all, and then `Propose`. To go back, set `Accept` on all, wait until all have
-/// passed two more checkpoints, and then set `Off`. A wrong order cannot break agreement, but a
+/// set `Accept` on all, and then `Propose`. To go back, set `Accept` on all and then
+/// `Off`, and wait until every member is two checkpoints beyond the highest stable one. A wrong order cannot break agreement, but a
 /// member does not vote for the proposals that it refuses.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum Batching {
-    /// The member refuses a proposal of a batch with [`Capacity`](crate::Refusal::Capacity).
+    /// The member refuses a proposal of a new batch with [`Capacity`](crate::Refusal::Capacity).
     #[default]
     Off,
     /// It votes for batches, and proposes single requests.

@@ -153,3 +153,21 @@ fn a_member_with_batching_off_gives_no_vote_for_a_batch_and_follows_the_decision
     stage.wait(200, ALL);
     assert_eq!(stage.counts(), [2; 3]);
 }
+
+#[test]
+fn a_prepared_batch_stopped_a_group_that_had_turned_batching_off() {
+    let mut stage = stage(None, Batching::Propose);
+    for client in 0..2 {
+        stage.ask(request(client, 1, "a"), &[1]);
+    }
+    stage.suspect(&[0, 1, 2, 3]);
+    stage.run(&|_, _, it| !matches!(it, Message::Commit { .. }));
+    assert_eq!(stage.counts(), [0; 4]);
+    for me in 0..4 {
+        stage.restart(me);
+        stage.nodes[usize::from(me)].set_batching(Batching::Off);
+    }
+    stage.suspect(&[0, 1, 2, 3]);
+    stage.run(ALL);
+    assert_eq!(stage.counts(), [2; 4]);
+}

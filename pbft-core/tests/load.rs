@@ -102,3 +102,32 @@ fn a_request_that_only_a_backup_has_is_forwarded_while_the_queue_moves() {
     let per_answer = net.frames / net.answers().iter().sum::<u64>();
     assert!(per_answer < 70, "{per_answer} frames for each answer");
 }
+
+#[test]
+fn a_client_that_replaced_its_request_lost_its_place_at_the_primary() {
+    let mut stage = Stage::new(None);
+    // Client 0 fills the window, so that the other requests wait.
+    for number in 1..=8 {
+        stage.ask(request(0, number, "a"), &[0]);
+    }
+    let requests = [(2, 1), (1, 1), (2, 2)].map(|(client, it)| request(client, it, "a"));
+    requests.iter().for_each(|it| stage.ask(*it, &[0]));
+    stage.wait(500, ALL);
+    let place = |request| {
+        let digest = harness::pbft_keys::digest(Some(request));
+        stage.executed[0]
+            .iter()
+            .position(|it| it.1 == digest)
+            .unwrap()
+    };
+    assert!(place(requests[2]) < place(requests[1]));
+}
+
+#[test]
+fn a_member_alone_in_its_own_view_forwarded_no_request() {
+    let mut stage = Stage::new(None);
+    stage.pull(1, 1);
+    stage.ask(request(0, 1, "a"), &[1]);
+    stage.wait(500, ALL);
+    assert_eq!(stage.counts()[0], 1);
+}

@@ -107,6 +107,22 @@ fn a_source_that_trickles_is_left_after_a_view_timeout() {
 }
 
 #[test]
+fn under_load_only_a_source_that_trickles_kept_its_turn() {
+    let mut net = with_late_member(100_000);
+    net.link = Box::new(|_, frame| match (frame.sender(), frame.message()) {
+        (Party::Member(1), Message::Stable(checkpoint, _)) => {
+            (checkpoint.sequence <= 12).then_some(Duration::ZERO)
+        }
+        (Party::Member(1), Message::Part { .. }) => Some(ms(90)),
+        _ => Some(ms(1)),
+    });
+    net.want(u64::MAX);
+    net.restart(3);
+    let has_caught_up = |net: &Net| matches!(net.events[3].last(), Some(Event::CaughtUp(_)));
+    assert!(net.run_until(6_000, has_caught_up), "{:?}", net.executed());
+}
+
+#[test]
 fn a_transfer_that_is_slow_from_every_source_ends() {
     let mut net = with_late_member(100_000);
     net.link = Box::new(|_, _| Some(ms(45)));
@@ -172,9 +188,10 @@ fn a_member_with_a_damaged_snapshot_keeps_its_journal_and_fetches_the_state() {
         );
         stage.drive(3, Some(&frame(1, 3, Message::Status(Status::default()))));
         stage.wait(200, &|_, _, it| !matches!(it, Message::Fetch { .. }));
-        let is_offer =
-            |it: &Frame<'_>| matches!(it.message(), Message::Part { .. } | Message::Stable(..));
-        assert_eq!((stage.count(is_offer), stage.replica(3).executed()), (0, 0));
+        let is_part = |it: &Frame<'_>| matches!(it.message(), Message::Part { .. });
+        assert_eq!((stage.count(is_part), stage.replica(3).executed()), (0, 0));
+        // It may hold the only certificate, so it passes that on.
+        assert!(stage.count(|it| matches!(it.message(), Message::Stable(..))) > 0);
         let second = frame(0, 3, pre_prepare(0, 3, request(1, 1, "b")));
         let mut probe = stage.clone();
         probe.drive(3, Some(&second));

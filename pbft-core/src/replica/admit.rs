@@ -115,6 +115,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             Message::Request(request) if request.is_batch() => false,
             Message::PrePrepare {
                 request: Some(request),
+                // A batch that was prepared may be decided, so no member may refuse it.
+                prepared: None,
                 ..
             } if request.is_batch() && self.batching == Batching::Off => false,
             message => message.request().is_none_or(Self::has_room_for),

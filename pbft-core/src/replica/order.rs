@@ -25,8 +25,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// Queues a request, or those of a batch, if they are new.
     pub(super) fn note(&mut self, request: &Request<'_>) {
+        let is_primary = self.primary() == self.config.me;
         for request in request.requests() {
-            if self.queue.push(&request) && self.is_established {
+            if self.queue.push(&request, is_primary) && self.is_established {
                 self.timer.start(self.now());
             }
         }

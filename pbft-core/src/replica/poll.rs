@@ -231,7 +231,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 out.checkpoint(checkpoint, signature)
             }
             Tell::Stable => {
-                let stable = self.stable.later().filter(|_| !self.lacks_state())?;
+                let stable = self.stable.later()?;
                 out.stable(&stable.checkpoint, stable.certificate.quorum())
             }
         }

@@ -1,7 +1,8 @@
 //! The requests that wait to be executed, in order of arrival, `[Castro02]`.
 //!
 //! Each client has one entry. A view change keeps the order, and a request that replaces an earlier
-//! one of its client goes to the back. The primary proposes from the front.
+//! one of its client goes to the back, except at the primary, where a client could otherwise avoid
+//! its turn until the backups suspect the primary. The primary proposes from the front.
 //!
 //! # Deviations
 //!
@@ -89,15 +90,20 @@ impl<const C: usize, const B: usize> Queue<C, B> {
         self.entries.get(client)?.request.get()
     }
 
-    /// Puts a request at the back if it is new, and says whether it was.
-    pub(super) fn push(&mut self, request: &Request<'_>) -> bool {
+    /// Queues a request if it is new, and says whether it was.
+    pub(super) fn push(&mut self, request: &Request<'_>, is_primary: bool) -> bool {
         let is_new = self.is_new(request);
         if is_new && let Some(entry) = self.entries.get_mut(usize::from(request.client)) {
+            let keeps_place = is_primary && entry.waits() && !entry.is_ordered;
             *entry = Entry {
                 done: entry.done,
                 served: entry.served,
                 request: Held::new(Some(request)),
-                arrived: self.arrivals,
+                arrived: if keeps_place {
+                    entry.arrived
+                } else {
+                    self.arrivals
+                },
                 ..Entry::NONE
             };
             self.arrivals = self.arrivals.wrapping_add(1);

@@ -55,7 +55,11 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         asked.extend(core::mem::take(&mut self.deferred));
         self.mark_question(asked);
         self.tend_transfer();
-        let primary = Set::one(self.primary());
+        // A member that has left its view alone does not know the group's primary.
+        let primary = match self.is_established {
+            true => Set::one(self.primary()),
+            false => peers,
+        };
         self.queue.tick(primary.without(Set::one(self.config.me)));
         // Without progress all requests go to all members, so that they suspect the primary together.
         if self

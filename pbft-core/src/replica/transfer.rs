@@ -178,7 +178,13 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 ..Transfer::NONE
             };
         } else if self.transfer.offset > 0 {
-            self.next_source();
+            // The source keeps its turn and its time. Otherwise only a slow one would have long turns.
+            self.transfer = Transfer {
+                source: self.transfer.source,
+                since: self.transfer.since,
+                slow_sources: self.transfer.slow_sources,
+                ..Transfer::NONE
+            };
         }
         // This member may yet reach the next checkpoint by itself, so it fetches that one only after a tick.
         if had_target || checkpoint.sequence > self.next_checkpoint() {
