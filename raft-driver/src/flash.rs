@@ -69,15 +69,23 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
         if self.record.as_mut().len() <= BYTES {
             return Err(Error::BufferTooShort(BYTES + 1));
         }
-        let stored = &mut self.stored;
+        let (stored, mut unfit_bytes) = (&mut self.stored, None);
         let journal = Journal::open(flash, self.record.as_mut(), |item| {
             match item.split_at_checked(SNAPSHOT.len()) {
-                Some((SNAPSHOT, bytes)) => *stored = Vec::from_slice(bytes).unwrap_or_default(),
+                Some((SNAPSHOT, bytes)) => {
+                    unfit_bytes = Some(bytes.len()).filter(|len| *len > BYTES);
+                    *stored = Vec::from_slice(bytes).unwrap_or_default();
+                }
                 Some((_, bytes)) => each(bytes),
                 None => {}
             }
         });
-        self.medium = Medium::Open(journal?);
+        let journal = journal?;
+        // The next full record would replace a snapshot that could not be loaded with an empty one.
+        if let Some(bytes) = unfit_bytes {
+            return Err(Error::BufferTooShort(bytes));
+        }
+        self.medium = Medium::Open(journal);
         Ok(())
     }
 

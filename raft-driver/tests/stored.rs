@@ -182,6 +182,16 @@ pub(crate) fn stored_cluster() -> Cluster<OnFlash> {
     Cluster::start(&MEMBERS, Origin::Before, |id| flash(&stored_chip(id)))
 }
 
+#[test]
+fn a_stored_snapshot_that_did_not_fit_was_opened_as_an_empty_one() {
+    let mut small = Flash::<_, _, 4>::new(stored_chip(1), [0; PAGE_BYTES]);
+    let opened = Disk::<List>::open(&mut small, &mut |_| {});
+    assert!(
+        format!("{opened:?}").contains("BufferTooShort"),
+        "{opened:?}"
+    );
+}
+
 fn reads_everything_and_keeps_writing<D: Disk<List>>(disk: impl Fn(u64) -> D) {
     let mut cluster = Cluster::start(&MEMBERS, Origin::Before, &disk);
     let known = fs::read_to_string(fixtures().join("known.txt")).unwrap();
