@@ -309,3 +309,13 @@ fn a_ticket_of_an_earlier_start_frees_nothing() {
             .is_some()
     );
 }
+
+#[test]
+fn a_refused_request_says_what_to_change() {
+    assert!(RequestError::TooLong.to_string().contains("B bytes"));
+    assert!(
+        RequestError::OldNumber
+            .to_string()
+            .contains("larger number")
+    );
+}

@@ -164,3 +164,13 @@ fn a_client_repeats_its_request_after_a_clock_reading_far_ahead() {
         );
     }
 }
+
+#[test]
+fn an_idle_group_repeats_a_lost_view_change_before_it_times_out() {
+    let mut stage = Stage::new(None);
+    stage.suspect(&[0, 1, 2, 3]);
+    stage.wait(500, &|_, _, it| matches!(it, Message::Status(_)));
+    stage.wait(100, ALL);
+    assert!((0..4).all(|me| stage.replica(me).is_established()));
+    assert_eq!(stage.views(), [1; 4]);
+}

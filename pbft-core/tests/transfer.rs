@@ -283,3 +283,20 @@ fn a_certificate_for_another_state_is_a_divergence_without_any_vote() {
     stage.lie(Message::Stable(other, Quorum::new(&signed).unwrap()), &[3]);
     assert_eq!(stage.replica(3).diverged(), Some(own));
 }
+
+#[test]
+fn the_first_source_is_the_member_that_has_offered_its_snapshot() {
+    let mut net = with_late_member(2_000);
+    (net.is_down[0], net.is_down[1]) = (true, true);
+    net.restart(3);
+    assert!(net.run_until(50, |net| net.executed()[3] == 12));
+}
+
+#[test]
+fn an_idle_group_repeats_lost_checkpoint_votes() {
+    let mut stage = Stage::new(None);
+    (0..2).for_each(|client| stage.ask(request(client, 1, "a"), &[0]));
+    stage.wait(500, &|_, _, it| !matches!(it, Message::Checkpoint(..)));
+    stage.wait(100, ALL);
+    assert!((0..4).all(|me| stage.replica(me).stable().is_some()));
+}
