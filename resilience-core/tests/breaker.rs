@@ -279,3 +279,17 @@ fn it_opens_when_the_equations_say() {
     let (found, mean) = (f64::from(calls) / 1_000.0, calls_until_open(5, 10, 0.2));
     assert!((found / mean - 1.0).abs() < 0.1, "{found} {mean}");
 }
+
+#[cfg(feature = "atomic")]
+#[test]
+fn shared_breaker_opens_and_closes_like_the_plain_one() {
+    let breaker = <resilience_core::atomic::AtomicBreaker>::new();
+    for _ in 0..3 {
+        let permit = breaker.admit(at(0), &RULES).expect("it is closed");
+        breaker.handle_failure(at(0), permit, &RULES);
+    }
+    assert!(breaker.is_open(at(1_000), &RULES));
+    let probe = breaker.admit(at(1_004), &RULES).expect("it is time");
+    breaker.handle_success(at(1_005), probe, &RULES);
+    assert!(!breaker.is_open(at(1_005), &RULES));
+}

@@ -127,3 +127,19 @@ pub(super) fn carry<const N: usize>(members: &mut [Swim<u8, N, u32>], now: Insta
         }
     }
 }
+
+/// Indirect probes choose their helpers in the same way.
+#[test]
+fn announcements_are_spread_evenly_over_the_members() {
+    let mut world = group::<8>(9, 0, 1);
+    settle(&mut world, 20);
+    let swim = &mut world.nodes[8].as_mut().unwrap().swim;
+    let mut told = [0; 8];
+    for _ in 0..800 {
+        swim.publish([]);
+        while let Some((to, _)) = swim.poll_transmit(&mut [0; 99]) {
+            told[usize::from(to)] += 1;
+        }
+    }
+    assert!(told.iter().all(|it| (240..360).contains(it)), "{told:?}");
+}
