@@ -222,3 +222,9 @@ proptest! {
         prop_assert!(times[count] > at(window));
     }
 }
+
+#[test]
+fn time_beyond_571_years_does_not_wrap_around() {
+    let late = Instant::from_micros(1 << 54);
+    assert_eq!(Bucket::new().take(late, 1, &RATE), Err(Refused::Never));
+}
