@@ -199,3 +199,20 @@ fn entries_keep_their_stored_form() {
     assert_eq!(postcard::to_stdvec(&entries).unwrap(), fixture);
     assert_eq!(postcard::from_bytes(fixture), Ok(entries));
 }
+
+#[test]
+fn errors_say_what_to_do() {
+    let watermark = Transaction(41);
+    let errors: [(&dyn std::error::Error, &str); 7] = [
+        (&BeginError::Full, "try again later"),
+        (&JoinError::Full, "refuse the work"),
+        (&VoteError::Unknown, "undo"),
+        (&AdmitError::Late { watermark }, "use a number above 41"),
+        (&ForgetError::Undecided, "abort it or wait"),
+        (&HeuristicError::Full, "forget a mismatch first"),
+        (&Contradiction, "has forgotten what it stored"),
+    ];
+    for (error, advice) in errors {
+        assert!(error.to_string().contains(advice), "{error}");
+    }
+}

@@ -79,7 +79,7 @@ impl<const COORDINATORS: usize> Peer<COORDINATORS> {
             let is_joined = self
                 .node
                 .join(now, transaction, parties, deadline(now, work));
-            let is_slow = work.is_slow && work.participants.iter().last() == Some(member(me));
+            let is_slow = work.is_slow && work.participants.iter().next_back() == Some(member(me));
             if is_joined && is_slow {
                 let done = now.saturating_add(TIMEOUT.saturating_mul(3));
                 self.working.insert(transaction, done);

@@ -11,6 +11,9 @@ use proof_kit::random::Stream;
 use crate::commit_node::{TIMEOUT, member};
 use crate::commit_random::{Cases, Verdict, check, must, soak_seeds};
 
+/// When, at which member, and the sender and its message; without those the member starts.
+type Arrival = (Instant, usize, Option<(usize, Message)>);
+
 /// A message takes up to `slowness` times what the assumptions allow.
 fn run(seed: u64, slowness: u64, cases: &mut Cases) -> Verdict {
     let mut random = Random::new(seed, Stream::Faults);
@@ -23,7 +26,7 @@ fn run(seed: u64, slowness: u64, cases: &mut Cases) -> Verdict {
         now.saturating_add(Duration::from_micros(random.pick(&[0, any, bound])))
     };
     let mut is_unanimous = true;
-    let mut wire: Vec<(Instant, usize, Option<(usize, Message)>)> = Vec::with_capacity(32);
+    let mut wire: Vec<Arrival> = Vec::with_capacity(32);
     let mut sites: Vec<Option<Site>> = Vec::with_capacity(count);
     for me in 0..count {
         let vote = if random.chance(30) {
