@@ -129,6 +129,10 @@ impl fmt::Display for Verdict {
         write!(f, "{}: {}", self.hazard.name(), self.summary())?;
         match &self.violation {
             Some((seed, breach)) => write!(f, " (seed {seed} violates {})", breach.law),
+            None if self.struck == 0 && self.hazard == Hazard::Overload => {
+                f.write_str(" (not checked: `Judge::answered` lists no clients)")
+            }
+            None if self.struck == 0 => f.write_str(" (not checked: it had nothing to strike)"),
             None => write!(f, " (struck {} runs, {} halted)", self.struck, self.halted),
         }
     }

@@ -150,6 +150,8 @@ pub trait Judge<P: Process>: Clone + Default {
     }
 
     /// The liveness condition, which must eventually hold after the faults have stopped.
+    /// [`wish`](Judge::wish) is still called then: return `None` there once [`Group::is_calm`], or
+    /// define liveness as an answer since then.
     #[doc(alias("liveness", "eventually"))]
     fn is_well(&self, group: &Group<'_, P>) -> bool {
         let _ = group;

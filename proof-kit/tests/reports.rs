@@ -137,6 +137,53 @@ fn a_stuck_cluster_without_timers_ran_for_ever() {
     assert_eq!(history.breach.map(|breach| breach.law), Some("ends"));
 }
 
+/// It broadcasts at each start.
+#[derive(Clone)]
+struct Chatty {
+    has_greeted: bool,
+}
+
+impl Process for Chatty {
+    type Plan = ();
+    type Wish = ();
+    type Fact = ();
+
+    fn plan(_: &mut Random) -> (usize, ()) {
+        (5, ())
+    }
+    fn start(_: Seat<'_, ()>) -> Self {
+        Chatty { has_greeted: false }
+    }
+    fn handle(&mut self, _: Instant, _: Input<'_, ()>, out: &mut Out<()>) {
+        if !std::mem::replace(&mut self.has_greeted, true) {
+            (0..50).for_each(|to| out.say(to % 5, &()));
+        }
+    }
+    fn poll_timeout(&self) -> Option<Instant> {
+        None
+    }
+    fn print(&self, _: &mut Print<'_>) {}
+    fn words(_: &[u8]) -> String {
+        "Hello".into()
+    }
+}
+
+#[derive(Clone, Default)]
+struct Content;
+
+impl Judge<Chatty> for Content {
+    fn laws() -> Vec<Law> {
+        Vec::new()
+    }
+    fn look(&mut self, _: &Group<'_, Chatty>, _: &Event<'_, Chatty>, _: &mut Court) {}
+    fn print(&self, _: &mut Print<'_>) {}
+}
+
+#[test]
+fn packets_and_immediate_restarts_multiplied_each_other() {
+    restarts::check::<Chatty, Content>(&Seeds::first(12)).unwrap();
+}
+
 /// The figure is that of commit a278bbd8.
 #[test]
 fn seeds_keep_their_histories() {

@@ -34,6 +34,11 @@ impl<W: Clone> Story<W> {
                 break;
             }
         }
+        let is_later = reel.world.is_calm && reel.world.court.breach.is_none();
+        if is_later && breach.is_some() {
+            let words = "the run continues without faults, and then:";
+            reel.step(0, Cause::World(words.into()), true);
+        }
         let mut diagram = reel.diagram;
         let lanes = diagram.keep(reel.matters, &reel.lost);
         diagram.explain_all();

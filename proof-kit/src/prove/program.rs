@@ -20,7 +20,7 @@ struct Command {
     check: Option<Check>,
 }
 
-/// [`Word`] is exhaustive, so the other subcommands stand beside it.
+// `Word` is exhaustive, so the other subcommands stand beside it.
 #[derive(Subcommand)]
 enum Check {
     #[command(flatten)]
@@ -76,6 +76,9 @@ pub fn prove<P: Process, J: Judge<P>>(small: Vec<SmallWorld<P>>) -> ExitCode {
         ],
     };
     panics::record_locations();
+    if cfg!(debug_assertions) && checks.len() > 2 {
+        eprintln!("All checks take minutes in a debug build. Use --release, or see --help.");
+    }
     for check in checks {
         let result = panics::catch(|| check.run::<P, J>(&small));
         match result.unwrap_or_else(|panic| Err(format!("FAILED: {panic}"))) {
@@ -108,8 +111,9 @@ fn hazards<P: Process, J: Judge<P>>(only: Option<Hazard>, seeds: &Seeds) -> Resu
     for &hazard in Hazard::ALL {
         if only.map_or(P::response(hazard).is_some(), |only| only == hazard) {
             let verdict = hazard::check_one::<P, J>(hazard, seeds);
-            report += &format!("{}\n", verdict.map_err(|error| report.clone() + &error)?);
-            checked += 1;
+            let verdict = verdict.map_err(|error| report.clone() + &error)?;
+            report += &format!("{verdict}\n");
+            checked += usize::from(verdict.struck > 0);
         }
     }
     let all = Hazard::ALL.len();

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::SmallWorld;
+use crate::decision::Decision;
 use crate::hazard::Hazard;
 use crate::law::{Breach, Judge};
 use crate::panics;
@@ -13,6 +14,12 @@ use crate::story::{self, Story};
 
 /// A trace and its cluster.
 type Told<P> = (Story<<P as Process>::Wish>, (usize, <P as Process>::Plan));
+
+/// Ends a trace that does not lead to its violation again.
+const NOT_REPLAYED: &str = "\
+# A replay of this trace does not show the violation; run the seed again to see it.
+# Does `wish` return requests after `calm`, which keep `is_well` false? Is the run deterministic?
+";
 
 /// Skipped lines that `replay` quotes.
 const QUOTED_MAX: usize = 3;
@@ -52,7 +59,10 @@ pub(crate) fn failure<P: Process, J: Judge<P>>(
 ) -> String {
     let whole = whole::<P, J>(schedule, seed, Options::default());
     let group = whole.group::<P>();
-    let story = whole.shrink::<P, J>(&group).unwrap_or(whole);
+    let (story, note) = match whole.shrink::<P, J>(&group) {
+        Ok(story) => (story, ""),
+        Err(_) => (until_calm(whole), NOT_REPLAYED),
+    };
     // The shrunk trace may violate the invariant with other numbers.
     let replayed = story.play::<P, J>(group).ok().flatten();
     let breach = replayed.filter(|it| it.law == breach.law).unwrap_or(breach);
@@ -61,7 +71,16 @@ pub(crate) fn failure<P: Process, J: Judge<P>>(
         Schedule::Restarts => " with restarts".into(),
         Schedule::Hazard(hazard) => format!(" with {}", hazard.name()),
     };
-    format!("FAILED seed {seed}{under}: {breach}\n\n{story}")
+    format!("FAILED seed {seed}{under}: {breach}\n\n{story}{note}")
+}
+
+/// The trace without what happened after the faults had stopped.
+fn until_calm<W>(mut story: Story<W>) -> Story<W> {
+    let mut lines = story.lines.iter();
+    if let Some(calm) = lines.position(|(_, line)| matches!(line, Decision::Calm)) {
+        story.lines.truncate(calm + 1);
+    }
+    story
 }
 
 fn whole<P: Process, J: Judge<P>>(
