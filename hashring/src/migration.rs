@@ -363,9 +363,11 @@ where
     /// Takes a reading of the clock.
     fn advance(&mut self, now: Duration) {
         let reading = Instant::ZERO.saturating_add(now.into());
-        if let Reading::Corrected { .. } = self.clock.observe(reading) {
-            let by = self.now.saturating_sub(now);
-            let move_back = |time: &mut Duration| *time = time.saturating_sub(by);
+        if let Reading::Corrected { by } = self.clock.observe(reading) {
+            // In microseconds, because core's subtraction of durations links a path to a panic.
+            let move_back = |time: &mut Duration| {
+                *time = clocks::Duration::from(*time).saturating_sub(by).into();
+            };
             move_back(&mut self.now);
             move_back(&mut self.paid);
             for piece in self.pieces.iter_mut().flatten() {
