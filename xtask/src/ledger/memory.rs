@@ -141,7 +141,13 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
         .collect();
     for arguments in [&[][..], &bare] {
         let (success, output) = build(context, sysroot, &mirror, arguments)?;
-        ensure!(success, "a piece does not build, or can panic:\n{output}");
+        let has_failed = |index: &u32| output.contains(&format!("(bin \"piece-{index}\") due to"));
+        let failed = (2..).zip(pieces()).filter(|(index, _)| has_failed(index));
+        let failed: Vec<_> = failed.map(|(_, piece)| piece.state).collect();
+        ensure!(
+            success,
+            "{output}\nThese do not build, or can panic: {failed:?}"
+        );
     }
 
     for target in TARGETS {
@@ -282,7 +288,7 @@ fn build(
     arguments: &[String],
 ) -> Result<(bool, String)> {
     let mut cargo = mirror.cargo(context, sysroot, &["build", "--release", "-p", "pieces"]);
-    cargo.args(arguments);
+    cargo.arg("--keep-going").args(arguments);
     cargo.args(TARGETS.iter().flat_map(|target| ["--target", target]));
     // Frames are written beside the code only by a compiler that is told to do unstable things.
     let mut flags = "'-Zemit-stack-sizes', '-Clink-arg=--emit-relocs'".to_owned();
