@@ -93,7 +93,8 @@ impl Latest {
     #[cold]
     #[inline(never)]
     fn observe_earlier(&mut self, now: Instant) -> Reading {
-        let by = self.now.saturating_since(now);
+        // `now` is the earlier one, so this cannot wrap. Saturating would take more flash.
+        let by = Duration::from_micros(self.now.as_micros().wrapping_sub(now.as_micros()));
         if by <= Self::FAR {
             self.behind = Instant::MAX;
         } else if now <= self.behind {

@@ -65,6 +65,7 @@ impl Leader {
 }
 
 /// What a member bids that has heard of this: more than everybody has bidden, as far as it knows. `None` if there is nothing more.
+#[cfg_attr(target_pointer_width = "32", inline(never))]
 fn bid(latest: Option<Token>, me: Member) -> Option<Token> {
     let epoch = latest.map_or(0, |token| token.value() >> 1 >> MEMBER_BITS);
     let me = u64::try_from(me.index()).unwrap_or(0);

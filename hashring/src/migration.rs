@@ -364,16 +364,12 @@ where
     fn advance(&mut self, now: Duration) {
         let reading = Instant::ZERO.saturating_add(now.into());
         if let Reading::Corrected { by } = self.clock.observe(reading) {
-            // In microseconds, because core's subtraction of durations links a path to a panic.
-            let move_back = |time: &mut Duration| {
-                *time = clocks::Duration::from(*time).saturating_sub(by).into();
-            };
-            move_back(&mut self.now);
-            move_back(&mut self.paid);
+            move_back(&mut self.now, by);
+            move_back(&mut self.paid, by);
             for piece in self.pieces.iter_mut().flatten() {
-                move_back(&mut piece.begun);
+                move_back(&mut piece.begun, by);
                 if let State::Failed { retry_at } = &mut piece.state {
-                    move_back(retry_at);
+                    move_back(retry_at, by);
                 }
             }
         }
@@ -405,6 +401,12 @@ fn cut<I: Copy>(moving: Move<I>, positions_max: NonZeroU32) -> (Move<I>, Option<
         ..moving
     };
     (with(piece), left.map(with))
+}
+
+/// Subtracts in microseconds, because core's subtraction of durations links a path to a panic.
+#[cfg_attr(target_pointer_width = "32", inline(never))]
+fn move_back(time: &mut Duration, by: clocks::Duration) {
+    *time = clocks::Duration::from(*time).saturating_sub(by).into();
 }
 
 /// How long it takes to copy `size` at `rate`, rounded up to microseconds.

@@ -73,9 +73,11 @@ impl Awake {
         if self.latest.observe(now) != Reading::Current {
             return before;
         }
-        self.now = before.saturating_add(now.saturating_since(read));
+        // A current reading is not before the latest one, so this cannot wrap.
+        let step = Duration::from_micros(now.as_micros().wrapping_sub(read.as_micros()));
+        self.now = before.saturating_add(step);
         let due = if due == Instant::MAX { HORIZON } else { due }.max(before);
-        if self.now.saturating_since(due) > self.tolerance {
+        if self.now > due.saturating_add(self.tolerance) {
             self.now = if before < self.rested { due } else { before };
             let soon = self.tolerance.saturating_add(Duration::from_micros(1));
             self.rested = before.saturating_add(soon);
@@ -103,10 +105,11 @@ impl Awake {
         if at.as_micros() == u64::MAX {
             return at;
         }
-        let ahead = self
-            .latest
-            .now()
-            .saturating_add(at.saturating_since(self.now));
-        ahead.saturating_sub(self.now.saturating_since(at))
+        let (at, now, read) = (at.as_micros(), self.now.as_micros(), self.latest.now());
+        if at >= now {
+            read.saturating_add(Duration::from_micros(at - now))
+        } else {
+            read.saturating_sub(Duration::from_micros(now - at))
+        }
     }
 }

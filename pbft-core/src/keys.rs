@@ -111,6 +111,7 @@ pub enum Statement {
 impl Statement {
     /// The bytes that are signed. They name the protocol, the group and the kind of the statement.
     #[must_use]
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub fn to_bytes(&self, group: Group) -> [u8; 63] {
         let (kind, first, second, digest) = match self {
             Self::Request(digest) => (1, 0, 0, digest),

@@ -282,10 +282,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         place.filter(|_| sequence.wrapping_sub(self.low() + 1) < W as u64)
     }
 
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn slot(&self, sequence: Sequence) -> Option<&Slot<F, B>> {
         self.slots.get(self.place(sequence)?)
     }
 
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn slot_mut(&mut self, sequence: Sequence) -> Option<&mut Slot<F, B>> {
         let place = self.place(sequence)?;
         self.slots.get_mut(place)

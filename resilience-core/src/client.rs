@@ -222,7 +222,13 @@ impl<const CALLS: usize> Client<CALLS> {
             rules.breaker.probe_time = rules.attempt_time;
         }
         Self {
-            rules,
+            // Field by field, because a copy of the whole links `memcpy` on 32-bit targets.
+            rules: Rules {
+                attempt_time: rules.attempt_time,
+                rate: rules.rate,
+                breaker: rules.breaker,
+                retry: rules.retry,
+            },
             clock: SteadyClock::new(),
             latency: Latency::UNKNOWN,
             queued: 0,
@@ -327,7 +333,7 @@ impl<const CALLS: usize> Client<CALLS> {
     #[must_use]
     pub fn is_open(&self, now: Instant) -> bool {
         let now = Now::observe(&mut self.clock.clone(), now);
-        self.breaker.is_open(now.steady, &self.rules.breaker)
+        self.admit(&now, now.steady).is_err()
     }
 
     fn begin(

@@ -119,7 +119,7 @@ impl Retries {
     /// [`Spent`]; nothing changed.
     #[inline]
     pub fn spend(&mut self, rules: &Rules) -> Result<(), Spent> {
-        let [price, saved] = [rules.calls_per_retry, rules.saved_max].map(u32::from);
+        let (price, saved) = (u32::from(rules.calls_per_retry), u32::from(rules.saved_max));
         let debt = self.debt.saturating_add(price);
         if price > 0 && debt > price * saved {
             return Err(Spent);

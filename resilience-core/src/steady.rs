@@ -60,8 +60,10 @@ impl SteadyClock {
 
     /// Takes a reading of the clock, and returns the steady time.
     pub fn observe(&mut self, reading: Instant) -> Instant {
-        let step = reading.saturating_since(self.latest.now());
+        let before = self.latest.now().as_micros();
         if self.latest.observe(reading) == Reading::Current {
+            // A current reading is not before the latest one, so this cannot wrap.
+            let step = Duration::from_micros(reading.as_micros().wrapping_sub(before));
             self.now = self.now.saturating_add(step.min(STEP_MAX));
         }
         self.now

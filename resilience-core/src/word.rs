@@ -33,6 +33,7 @@ pub(crate) const fn begin(tick: u64) -> Instant {
 }
 
 /// `first`, doubled so many times, but not beyond `max`.
+#[cfg_attr(target_pointer_width = "32", inline(never))]
 pub(crate) fn doubled(first: Duration, times: u8, max: Duration) -> Duration {
     // A shift by a number that is not known takes a small processor more room.
     let mut time = first;

@@ -14,7 +14,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     Multi<V, P, A, N, W>
 {
     /// Takes note of a reading. Every call that can set a timer or a lease does so.
-    #[inline]
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(super) fn read_clock(&mut self, now: Instant) {
         match self.clock.observe(now) {
             Reading::Current => {}

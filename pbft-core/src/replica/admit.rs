@@ -196,6 +196,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// The slot, if the view is the current one and the number lies between the watermarks.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn open_slot(&self, view: View, sequence: Sequence) -> Result<&Slot<F, B>, Admit> {
         if view < self.view || sequence <= self.low() {
             return Err(Admit::Drop);

@@ -23,6 +23,7 @@ fn is_level(one: &Status, other: &Status) -> bool {
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn arm_tick(&mut self) {
         if self.tick.is_none() {
             self.tick = Some(self.now().saturating_add(self.config.retransmit_interval));

@@ -148,6 +148,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// The checkpoint that has to be fetched.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn target(&self) -> Option<Checkpoint> {
         let checkpoint = self.proven.as_ref()?.checkpoint;
         (!self.ballot.is_own(&checkpoint)).then_some(checkpoint)

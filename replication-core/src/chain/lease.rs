@@ -71,6 +71,7 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
     }
 
     /// Whether the step from `before` to `now` is so long that the reading may be wrong.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn is_jump(&self, before: Instant, now: Instant) -> bool {
         now.saturating_since(before) > self.lease.saturating_add(Latest::FAR)
     }

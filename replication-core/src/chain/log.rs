@@ -28,6 +28,7 @@ impl<C, const WINDOW: usize> Log<C, WINDOW> {
         }
     }
 
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn last(&self) -> u64 {
         self.base.saturating_add(self.commands.len() as u64)
     }
@@ -56,6 +57,7 @@ impl<C, const WINDOW: usize> Log<C, WINDOW> {
     }
 
     /// Drops the commands behind `index`, but none that is committed.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn truncate(&mut self, index: u64) {
         self.commands
             .truncate(self.count_to(index.max(self.committed)));
@@ -80,6 +82,7 @@ impl<C, const WINDOW: usize> Log<C, WINDOW> {
         }
     }
 
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn count_to(&self, index: u64) -> usize {
         usize::try_from(index.saturating_sub(self.base)).unwrap_or(usize::MAX)
     }

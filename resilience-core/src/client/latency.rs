@@ -53,10 +53,12 @@ const fn sixteenth(time: Duration) -> Duration {
     Duration::from_micros(time.as_micros() / 16)
 }
 
+#[cfg_attr(target_pointer_width = "32", inline(never))]
 const fn faded(time: Duration) -> Duration {
     time.saturating_sub(sixteenth(time))
 }
 
+#[cfg_attr(target_pointer_width = "32", inline(never))]
 const fn doubled(time: Duration) -> Duration {
     time.saturating_add(time)
 }

@@ -22,15 +22,21 @@ impl Now {
         Self { steady, reading }
     }
 
-    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn to_steady(&self, at: Instant) -> Instant {
-        self.steady
-            .saturating_add(at.saturating_since(self.reading))
+        self.convert(at, true)
     }
 
-    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn to_reading(&self, at: Instant) -> Instant {
-        self.reading
-            .saturating_add(at.saturating_since(self.steady))
+        self.convert(at, false)
+    }
+
+    /// One function serves both directions, which saves flash.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
+    fn convert(&self, at: Instant, is_reading: bool) -> Instant {
+        let (from, to) = match is_reading {
+            true => (&self.reading, &self.steady),
+            false => (&self.steady, &self.reading),
+        };
+        to.saturating_add(at.saturating_since(*from))
     }
 }

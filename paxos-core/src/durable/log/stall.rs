@@ -11,11 +11,24 @@ use crate::multi::Role;
 /// The shortest persist timeout, in rounds. A round is meant to have room for a write.
 const ROUNDS_MIN: u16 = 4;
 
+/// How many rounds cover `timeout`, from 1 to `u16::MAX`. This is long division, because the
+/// compiler's 64-bit division takes about a kilobyte of flash on 32-bit targets.
+fn rounds_in(timeout: Duration, round: Duration) -> u16 {
+    let round = round.as_micros().max(1);
+    let (mut rest, mut whole) = (timeout.as_micros().saturating_sub(1), 0_u16);
+    for bit in (0..u16::BITS).rev() {
+        if rest >> bit >= round {
+            rest -= round << bit;
+            whole |= 1 << bit;
+        }
+    }
+    whole.saturating_add(1)
+}
+
 impl<V: Clone + Eq, const W: usize> Log<V, W> {
     /// Sets the persist timeout, given the length of the shortest round.
     pub(crate) fn set_timeout(&mut self, timeout: Duration, round: Duration) {
-        let rounds = timeout.as_micros().div_ceil(round.as_micros().max(1));
-        let rounds = u16::try_from(rounds).unwrap_or(u16::MAX);
+        let rounds = rounds_in(timeout, round);
         self.waited_max = rounds.clamp(ROUNDS_MIN, u16::MAX - 1);
     }
 
@@ -45,5 +58,24 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     #[inline]
     pub(crate) const fn is_stalled(&self) -> bool {
         self.waited > self.waited_max
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_division_agrees_with_the_built_in_one() {
+        let edges = [1, 3, 1_000, 65_535, 196_605, 10_000_000, 1 << 48, u64::MAX];
+        let values = edges.map(|edge| [edge - 1, edge, edge.saturating_add(1)]);
+        for &timeout in values.as_flattened() {
+            for &round in values.as_flattened() {
+                let expected = timeout.div_ceil(round.max(1)).clamp(1, u16::MAX.into());
+                let rounds =
+                    rounds_in(Duration::from_micros(timeout), Duration::from_micros(round));
+                assert_eq!(u64::from(rounds), expected, "{timeout} / {round}");
+            }
+        }
     }
 }

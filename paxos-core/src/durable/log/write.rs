@@ -142,6 +142,7 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
     }
 
     /// No promise and no vote, with everything before `first` decided.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn starting_at(first: Slot) -> Self {
         let mut log = Log::blank(0);
         log.install(first);
