@@ -116,7 +116,7 @@ fn under_load_only_a_source_that_trickles_kept_its_turn() {
         (Party::Member(1), Message::Part { .. }) => Some(ms(90)),
         _ => Some(ms(1)),
     });
-    net.want(u64::MAX);
+    net.want(1 << 40);
     net.restart(3);
     let has_caught_up = |net: &Net| matches!(net.events[3].last(), Some(Event::CaughtUp(_)));
     assert!(net.run_until(6_000, has_caught_up), "{:?}", net.executed());
