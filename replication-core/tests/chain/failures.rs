@@ -477,6 +477,7 @@ fn short_step_back_and_forth_ended_a_promise() {
         work(&mut nodes[0], millis);
         assert_eq!(applied(&mut nodes[0]), "", "{millis}");
     }
-    work(&mut nodes[0], 20_900);
+    work(&mut nodes[0], 20_400);
+    work(&mut nodes[0], 20_800);
     assert_eq!(applied(&mut nodes[0]), "a");
 }
