@@ -255,7 +255,15 @@ fn public(line: &str) -> String {
         Some((head, _)) if is_derived => head,
         _ => line,
     };
-    renamed(line, &PRIVATE_PATHS)
+    // No program can tell how many fields a tuple struct has if all of them are private.
+    match line.rsplit_once('(') {
+        Some((head, fields))
+            if line.starts_with("pub struct ") && fields.replace("_, ", "") == "_)" =>
+        {
+            renamed(&format!("{head}(_)"), &PRIVATE_PATHS)
+        }
+        _ => renamed(line, &PRIVATE_PATHS),
+    }
 }
 
 /// Promised lines that are there no more. A function that became `const` can do all that it did.
@@ -272,6 +280,14 @@ fn missing(promised: &BTreeSet<String>, offered: &BTreeSet<String>) -> Vec<Strin
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_further_private_field_counted_as_a_break_of_a_tuple_struct() {
+        assert_eq!(public("pub struct a::B(_, _)"), "pub struct a::B(_)");
+        for line in ["pub struct a::B(pub u8, _)", "pub struct a::B(_, pub u8)"] {
+            assert_eq!(public(line), line);
+        }
+    }
 
     #[test]
     fn item_is_of_the_module_that_has_it() {
