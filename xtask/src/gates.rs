@@ -12,6 +12,7 @@ use crate::course;
 use crate::fuzz;
 use crate::ledger;
 use crate::lints;
+use crate::mishaps;
 use crate::museum;
 use crate::outside;
 use crate::playground;
@@ -67,6 +68,11 @@ pub(crate) const GATES: &[Gate] = &[
         word: "storm",
         what: "all answers of kv servers fit together while two things at a time go wrong",
         run: storm,
+    },
+    Gate {
+        word: "mishaps",
+        what: "servers lose no write after operators' mishaps: a part of docs/mishaps.md, chosen by the commit",
+        run: mishaps::gate,
     },
     Gate {
         word: "clients",

@@ -16,6 +16,7 @@ mod lanes;
 mod ledger;
 mod lints;
 mod live;
+mod mishaps;
 mod museum;
 mod mutants;
 mod mutate;
@@ -56,6 +57,11 @@ const COMMANDS: &[Command] = &[
         word: "ledger",
         what: "what the core crates cost on a microcontroller, compared with docs/ledger.md: [--write]",
         run: ledger::main,
+    },
+    Command {
+        word: "mishaps",
+        what: "operators' mishaps on real processes, compared with docs/mishaps.md: [all | ROW | COLUMN]... [--write]",
+        run: mishaps::main,
     },
     Command {
         word: "museum",

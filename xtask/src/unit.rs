@@ -37,12 +37,18 @@ fn without_parts(context: &Context) -> Result<()> {
 }
 
 /// A program of the workspace, built as `cargo test` builds it.
+pub(crate) fn program(context: &Context, name: &str) -> Result<PathBuf> {
+    build_programs(context, &[name])?;
+    Ok(context.target.join("debug").join(name))
+}
+
+/// Builds programs of the workspace as `cargo test` builds them.
 ///
 /// Another choice of features would rebuild nearly everything. Cargo counts the features of
 /// dev-dependencies only if it builds a test or an example, so a small example is built as well.
-pub(crate) fn program(context: &Context, name: &str) -> Result<PathBuf> {
-    context.run(&mut context.cargo(&["build", "--bin", name, "--example", SMALL_EXAMPLE]))?;
-    Ok(context.target.join("debug").join(name))
+pub(crate) fn build_programs(context: &Context, names: &[&str]) -> Result<()> {
+    let mut cargo = context.cargo(&["build", "--example", SMALL_EXAMPLE]);
+    context.run(cargo.args(names.iter().flat_map(|name| ["--bin", name])))
 }
 
 #[cfg(test)]

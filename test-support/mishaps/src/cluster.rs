@@ -1,0 +1,282 @@
+//! A cluster of real processes, and the record of the writes that it has acknowledged.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::ExitStatus;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+
+use crate::cell::{Cell, Poll};
+use crate::columns::{Bootstrap, Contents, Program, Write};
+use crate::files;
+use crate::node::{Contact, Entry, Node};
+use crate::shim::{self, Shim};
+
+/// The name of the cluster under test, and of the other one in the rows that have two.
+pub(crate) const PRODUCTION: &str = "production";
+pub(crate) const STAGING: &str = "staging";
+
+/// The padding of an ordinary write, and of one that is to fill a log or a disk.
+const PADDING: usize = 300;
+const BALLAST_PADDING: usize = 60_000;
+
+#[derive(Clone, Default)]
+pub(crate) struct History {
+    /// Writes are numbered from 1. One that was not acknowledged may or may not take effect.
+    pub(crate) last: u32,
+    pub(crate) acknowledged: BTreeSet<u32>,
+}
+
+pub(crate) struct Cluster<'a> {
+    pub(crate) cell: &'a Cell,
+    pub(crate) nodes: Vec<Node>,
+    pub(crate) program: Box<dyn Program>,
+    name: &'static str,
+    history: Mutex<History>,
+}
+
+impl<'a> Cluster<'a> {
+    /// The usual cluster under test: running, with data on every node.
+    pub(crate) fn start(cell: &'a Cell) -> Result<Self> {
+        Self::plan(cell, PRODUCTION)?.bootstrap()
+    }
+
+    /// Chooses addresses and directories for initial members that all have the same list.
+    pub(crate) fn plan(cell: &'a Cell, name: &'static str) -> Result<Self> {
+        let ids = 1..=cell.column.nodes as u64;
+        let contacts: Vec<Contact> = ids.map(Contact::new).collect::<Result<_>>()?;
+        let node = |contact: &Contact| {
+            let directory = cell.scratch.join(format!("{name}-{}", contact.id));
+            Node::new(*contact, Entry::Listed(contacts.clone()), &directory)
+        };
+        Ok(Self {
+            cell,
+            nodes: contacts.iter().map(node).collect(),
+            program: (cell.column.open)(cell.program.clone())?,
+            name,
+            history: Mutex::default(),
+        })
+    }
+
+    /// Changes the plan, so that the first node bootstraps alone and the others join it.
+    pub(crate) fn grown_from_one(mut self) -> Self {
+        let first = self.nodes[0].contact;
+        for node in &mut self.nodes {
+            node.entry = Entry::Joins(first);
+        }
+        self.nodes[0].entry = Entry::Alone;
+        self
+    }
+
+    /// Changes the plan, so that every node runs with the preloaded library.
+    pub(crate) fn with_shims(mut self) -> Result<Self> {
+        let library = shim::build(&self.cell.scratch)?;
+        for node in &mut self.nodes {
+            let control = node.directory.with_extension("control");
+            node.shim = Some(Shim::new(library.clone(), control)?);
+        }
+        Ok(self)
+    }
+
+    /// Starts the nodes, and writes data that all of them then hold.
+    pub(crate) fn bootstrap(self) -> Result<Self> {
+        let is_listed = matches!(self.nodes[0].entry, Entry::Listed(_));
+        let is_together = is_listed && self.cell.column.bootstrap != Bootstrap::Alone;
+        for (index, node) in self.nodes.iter().enumerate() {
+            self.admit(node)?;
+            if !is_together {
+                self.await_members(node, index + 1)?;
+                self.write(node)?;
+            }
+        }
+        self.write_many(self.last_node(), 20)?;
+        self.verify_whole().context("before the mishap")?;
+        Ok(self)
+    }
+
+    pub(crate) fn last_node(&self) -> &Node {
+        &self.nodes[self.nodes.len() - 1]
+    }
+
+    pub(crate) fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A node that is no member, with addresses and logs of its own.
+    pub(crate) fn second_process(&self, id: u64, directory: &Path) -> Result<Node> {
+        let entry = Entry::Joins(self.nodes[0].contact);
+        let mut node = Node::new(Contact::new(id)?, entry, &self.cell.scratch.join("second"));
+        node.directory = directory.to_owned();
+        Ok(node)
+    }
+
+    /// Prepares an empty directory, and says whether that worked. If not, the node's exit status
+    /// and log are those of the command that failed.
+    pub(crate) fn prepare(&self, node: &Node) -> Result<bool> {
+        let Some(mut command) = self.program.prepare(node) else {
+            return Ok(true);
+        };
+        node.spawn(&mut command)?;
+        Ok(self.await_exit(node)?.success())
+    }
+
+    /// Starts a new member. The cluster may refuse it for a while, as during an election.
+    fn admit(&self, node: &Node) -> Result<()> {
+        self.cell.until("a new node is prepared", || {
+            files::wipe(&node.directory)?;
+            let prepared = self.prepare(node)?.then_some(());
+            Ok(prepared.with_context(|| node.log_tail()).into())
+        })?;
+        self.program.start(node)
+    }
+
+    pub(crate) fn await_exit(&self, node: &Node) -> Result<ExitStatus> {
+        self.cell.until(&format!("{} exits", node.name()), || {
+            Ok(node.exit_status().with_context(|| node.log_tail()).into())
+        })
+    }
+
+    pub(crate) fn shut_down(&self, node: &Node) -> Result<()> {
+        ensure_running(node)?;
+        self.program.shut_down(node)?;
+        self.await_exit(node).map(drop)
+    }
+
+    /// Replaces a node by one with an empty directory, as the messages about lost state say.
+    pub(crate) fn replace(&mut self, index: usize) -> Result<()> {
+        let member = &self.nodes[(index + 1) % self.nodes.len()];
+        self.nodes[index].kill();
+        let id = self.cell.until("the lost node is removed", || {
+            ensure_running(member)?;
+            Ok((self.program.release(member, self.nodes[index].contact.id)).into())
+        })?;
+        self.nodes[index].entry = Entry::Joins(member.contact);
+        self.nodes[index].contact.id = id;
+        self.admit(&self.nodes[index])
+    }
+
+    /// Tries one new write through a node, and returns its number if it was acknowledged.
+    pub(crate) fn try_write(&self, node: &Node) -> Result<u32> {
+        let number = {
+            let mut history = self.history();
+            history.last += 1;
+            history.last
+        };
+        self.send(node, number, PADDING)?;
+        self.history().acknowledged.insert(number);
+        Ok(number)
+    }
+
+    /// Overwrites the first key with a large value, so that the log grows and the state does not.
+    /// A program without large values gets an ordinary write.
+    pub(crate) fn try_ballast(&self, node: &Node) -> Result<()> {
+        self.send(node, 1, BALLAST_PADDING)
+    }
+
+    fn send(&self, node: &Node, number: u32, padding: usize) -> Result<()> {
+        let cluster = self.name;
+        self.program.write(
+            node,
+            Write {
+                cluster,
+                number,
+                padding,
+            },
+        )
+    }
+
+    /// Writes through a node until a write is acknowledged, and returns its number.
+    pub(crate) fn write(&self, node: &Node) -> Result<u32> {
+        let what = format!("a write through {} is acknowledged", node.name());
+        self.cell.until(&what, || {
+            ensure_running(node)?;
+            Ok(self.try_write(node).into())
+        })
+    }
+
+    pub(crate) fn write_many(&self, node: &Node, count: usize) -> Result<()> {
+        (0..count).try_for_each(|_| self.write(node).map(drop))
+    }
+
+    pub(crate) fn read(&self, node: &Node) -> Result<Contents> {
+        let last = self.history().last;
+        self.program.read(node, self.name, last)
+    }
+
+    pub(crate) fn members(&self, node: &Node) -> Result<Vec<String>> {
+        self.cell.until("a node lists the members", || {
+            ensure_running(node)?;
+            Ok(self.program.members(node).into())
+        })
+    }
+
+    fn await_members(&self, node: &Node, count: usize) -> Result<()> {
+        let what = format!("{} knows {count} members", node.name());
+        self.cell.until(&what, || {
+            ensure_running(node)?;
+            Ok(match self.program.members(node) {
+                Ok(members) if members.len() == count => Poll::Ready(()),
+                Ok(members) => Poll::Pending(anyhow!("{members:?}\n{}", node.log_tail())),
+                Err(error) => Poll::Pending(error),
+            })
+        })
+    }
+
+    /// Checks that each of these nodes takes a write, holds every acknowledged write, and holds
+    /// nothing foreign. No other writes may be in flight.
+    pub(crate) fn verify<'n>(&self, nodes: impl IntoIterator<Item = &'n Node>) -> Result<()> {
+        let nodes: Vec<&Node> = nodes.into_iter().collect();
+        let mut newest = 0;
+        for node in &nodes {
+            newest = self.write(node)?;
+        }
+        for node in nodes {
+            let what = format!("{} holds all acknowledged writes", node.name());
+            self.cell.until(&what, || self.compare(node, newest))?;
+        }
+        Ok(())
+    }
+
+    fn compare(&self, node: &Node, newest: u32) -> Result<Poll<()>> {
+        ensure_running(node)?;
+        let Contents { numbers, foreign } = match self.read(node) {
+            Ok(contents) => contents,
+            Err(error) => return Ok(Poll::Pending(error)),
+        };
+        let (name, acknowledged) = (node.name(), &self.history().acknowledged);
+        ensure!(foreign == 0, "{name} holds {foreign} foreign items");
+        let missing: Vec<_> = acknowledged.difference(&numbers).collect();
+        let Some(first) = missing.first() else {
+            return Ok(Poll::Ready(()));
+        };
+        let (count, all) = (missing.len(), acknowledged.len());
+        let lack =
+            anyhow!("{name} lacks {count} of {all} acknowledged writes, first number {first}");
+        match self.cell.column.is_ordered && numbers.contains(&newest) {
+            true => Err(lack),
+            false => Ok(Poll::Pending(lack)),
+        }
+    }
+
+    /// Checks that all nodes are full members again, and hold the right data.
+    pub(crate) fn verify_whole(&self) -> Result<()> {
+        for node in &self.nodes {
+            self.await_members(node, self.nodes.len())?;
+        }
+        self.verify(&self.nodes)
+    }
+
+    /// The same as [`Self::verify`] for all nodes but one.
+    pub(crate) fn verify_without(&self, index: usize) -> Result<()> {
+        let others = self.nodes.iter().enumerate().filter(|it| it.0 != index);
+        self.verify(others.map(|it| it.1))
+    }
+}
+
+pub(crate) fn ensure_running(node: &Node) -> Result<()> {
+    match node.exit_status() {
+        Some(status) => bail!("{} has ended ({status}):\n{}", node.name(), node.log_tail()),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,117 @@
+//! The columns of the table: what the harness has to know about each program.
+//!
+//! To add a server, implement [`Program`] in a new module and add a line to [`COLUMNS`]. A server
+//! that speaks RESP takes its `write` and `read` from [`redis`].
+
+mod kv;
+mod mesh;
+mod redis;
+mod service;
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::Result;
+use rustix::process::Signal;
+
+use crate::node::Node;
+
+/// How long one request may take before the harness tries another.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(crate) const COLUMNS: &[Column] = &[service::COLUMN, kv::RAFT, kv::PAXOS, mesh::COLUMN];
+
+pub(crate) struct Column {
+    /// Its name in the table and on the command line.
+    pub(crate) name: &'static str,
+    /// The file name of its program.
+    pub(crate) program: &'static str,
+    pub(crate) nodes: usize,
+    pub(crate) bootstrap: Bootstrap,
+    /// Whether a node that has a write also has all that were acknowledged before it.
+    pub(crate) is_ordered: bool,
+    /// Whether a node keeps snapshot files beside its journal.
+    pub(crate) has_snapshots: bool,
+    /// Makes the state that the harness keeps for one cluster, from the path of the program.
+    pub(crate) open: fn(PathBuf) -> Result<Box<dyn Program>>,
+}
+
+/// How a cluster of the program can begin.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Bootstrap {
+    /// With one node that the others join.
+    Alone,
+    /// With all initial members together.
+    Together,
+    Either,
+}
+
+/// The write with a number, in the cluster with a name.
+#[derive(Clone, Copy)]
+pub(crate) struct Write {
+    pub(crate) cluster: &'static str,
+    pub(crate) number: u32,
+    /// How many bytes a program that can should store with it.
+    pub(crate) padding: usize,
+}
+
+/// What a node holds.
+pub(crate) struct Contents {
+    /// The numbers of the cluster's own writes.
+    pub(crate) numbers: BTreeSet<u32>,
+    /// The number of items that no client of this cluster has written.
+    pub(crate) foreign: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Port {
+    /// A TCP port at which a server keeps the connections of idle clients.
+    Clients(SocketAddr),
+    /// Any other TCP port.
+    Tcp(SocketAddr),
+}
+
+impl Port {
+    pub(crate) fn address(self) -> SocketAddr {
+        match self {
+            Self::Clients(address) | Self::Tcp(address) => address,
+        }
+    }
+}
+
+/// Starts and asks the nodes of one cluster. A request that fails is tried again by the caller.
+pub(crate) trait Program: Sync {
+    /// The command that prepares an empty directory, if the program has one.
+    fn prepare(&self, _: &Node) -> Option<Command> {
+        None
+    }
+
+    /// Starts the node's process, with the same command line each time.
+    fn start(&self, node: &Node) -> Result<()>;
+
+    /// Asks the process for a clean shutdown.
+    fn shut_down(&self, node: &Node) -> Result<()> {
+        node.signal(Signal::TERM)
+    }
+
+    /// Succeeds only if the write was acknowledged.
+    fn write(&self, node: &Node, write: Write) -> Result<()>;
+
+    /// What the node itself holds of the writes up to `last`.
+    fn read(&self, node: &Node, cluster: &str, last: u32) -> Result<Contents>;
+
+    /// The full members that the node knows, each with its incarnation if the program tells that.
+    fn members(&self, node: &Node) -> Result<Vec<String>>;
+
+    /// Does at `member` what an operator has to do before the stopped node with the id `lost` can
+    /// join again with an empty directory. Returns the id with which it joins.
+    fn release(&self, _member: &Node, lost: u64) -> Result<u64> {
+        Ok(lost)
+    }
+
+    /// The ports of the node's process, beginning with the one for its peers.
+    fn ports(&self, node: &Node) -> Result<Vec<Port>>;
+}

@@ -1,0 +1,96 @@
+//! The columns of kv.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::Result;
+
+use super::{Bootstrap, Column, Contents, Port, Program, Write, redis};
+use crate::node::{Entry, Node};
+
+pub(super) const RAFT: Column = Column {
+    name: "kv-raft",
+    program: "kv",
+    nodes: 3,
+    bootstrap: Bootstrap::Alone,
+    is_ordered: true,
+    has_snapshots: true,
+    open: |path| Ok(Box::new(Kv(path, "--protocol=raft"))),
+};
+
+pub(super) const PAXOS: Column = Column {
+    name: "kv-paxos",
+    open: |path| Ok(Box::new(Kv(path, "--protocol=paxos"))),
+    ..RAFT
+};
+
+struct Kv(PathBuf, &'static str);
+
+impl Kv {
+    fn command(&self, subcommand: &str, node: &Node) -> Command {
+        let mut command = Command::new(&self.0);
+        command.args([subcommand, "--dir"]).arg(&node.directory);
+        command.arg(format!("--listen={}", node.contact.client));
+        command.arg(format!("--peer-listen={}", node.contact.peer));
+        command
+    }
+}
+
+impl Program for Kv {
+    fn prepare(&self, node: &Node) -> Option<Command> {
+        let first = match &node.entry {
+            Entry::Listed(members) => members[0],
+            Entry::Alone => node.contact,
+            Entry::Joins(member) => *member,
+        };
+        let (subcommand, flag) = match first.client == node.contact.client {
+            true => ("init", self.1.to_owned()),
+            false => ("join", format!("--member={}", first.client)),
+        };
+        let mut command = self.command(subcommand, node);
+        command.args([flag, format!("--id={}", node.contact.id)]);
+        Some(command)
+    }
+
+    fn start(&self, node: &Node) -> Result<()> {
+        let mut command = self.command("serve", node);
+        command.arg(format!("--metrics={}", node.contact.metrics));
+        node.spawn(command.args(["--window=4", "--exit-with-stdin"]))
+    }
+
+    /// Keys live for twelve hours, so a node that trusts a wall clock a day ahead loses them.
+    fn write(&self, node: &Node, write: Write) -> Result<()> {
+        redis::write(node.contact.client, write, &["EX", "43200"])
+    }
+
+    fn read(&self, node: &Node, cluster: &str, last: u32) -> Result<Contents> {
+        redis::read(node.contact.client, &["READONLY"], cluster, last)
+    }
+
+    fn members(&self, node: &Node) -> Result<Vec<String>> {
+        let status = redis::call(node.contact.client, &["RAFT.STATUS"])?;
+        let voter = |line: &str| {
+            let (id, rest) = line.split_once(" Voter incarnation ")?;
+            Some(format!("{id} {}", rest.split(' ').next()?))
+        };
+        Ok(status.lines().filter_map(voter).collect())
+    }
+
+    fn release(&self, member: &Node, lost: u64) -> Result<u64> {
+        let id = lost.to_string();
+        let is_lost = |it: &String| it.split(' ').next() == Some(&id);
+        if self.members(member)?.iter().any(is_lost) {
+            redis::call(member.contact.client, &["RAFT.NODE", "REMOVE", &id])?;
+        }
+        Ok(lost)
+    }
+
+    fn ports(&self, node: &Node) -> Result<Vec<Port>> {
+        let it = node.contact;
+        Ok(vec![
+            Port::Tcp(it.peer),
+            Port::Tcp(it.metrics),
+            Port::Clients(it.client),
+        ])
+    }
+}

@@ -1,0 +1,71 @@
+//! The column of mesh.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::Result;
+
+use super::{Bootstrap, Column, Contents, Port, Program, Write, redis};
+use crate::node::{Contact, Entry, Node};
+
+pub(super) const COLUMN: Column = Column {
+    name: "mesh",
+    program: "mesh",
+    nodes: 3,
+    bootstrap: Bootstrap::Alone,
+    is_ordered: false,
+    has_snapshots: false,
+    open: |path| Ok(Box::new(Mesh(path))),
+};
+
+struct Mesh(PathBuf);
+
+impl Program for Mesh {
+    fn start(&self, node: &Node) -> Result<()> {
+        let Contact {
+            id, client, peer, ..
+        } = node.contact;
+        let mut command = Command::new(&self.0);
+        command.args(["serve", "--exit-with-stdin", "--dir"]);
+        command.arg(&node.directory).arg(format!("--id={id}"));
+        command.args([
+            format!("--listen={client}"),
+            format!("--peer-listen={peer}"),
+        ]);
+        let contact = match &node.entry {
+            Entry::Listed(members) => members.first(),
+            Entry::Alone => None,
+            Entry::Joins(member) => Some(member),
+        };
+        node.spawn(command.args(contact.map(|it| format!("--join={}", it.peer))))
+    }
+
+    fn write(&self, node: &Node, write: Write) -> Result<()> {
+        redis::write(node.contact.client, write, &[])
+    }
+
+    /// Each of three nodes owns every key.
+    fn read(&self, node: &Node, cluster: &str, last: u32) -> Result<Contents> {
+        redis::read(node.contact.client, &[], cluster, last)
+    }
+
+    fn members(&self, node: &Node) -> Result<Vec<String>> {
+        let nodes = redis::call(node.contact.client, &["MESH.NODES"])?;
+        let members = nodes.lines().filter(|line| !line.contains("removed"));
+        let ids = members.filter_map(|line| line.split(' ').next());
+        Ok(ids.map(String::from).collect())
+    }
+
+    /// An id is never used again.
+    fn release(&self, member: &Node, lost: u64) -> Result<u64> {
+        redis::call(member.contact.client, &["MESH.REMOVE", &lost.to_string()])?;
+        Ok(lost + COLUMN.nodes as u64)
+    }
+
+    fn ports(&self, node: &Node) -> Result<Vec<Port>> {
+        Ok(vec![
+            Port::Tcp(node.contact.peer),
+            Port::Clients(node.contact.client),
+        ])
+    }
+}

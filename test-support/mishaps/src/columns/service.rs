@@ -1,0 +1,60 @@
+//! The column of `raft-driver`, through the service in `bin/service.rs`.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::Result;
+
+use super::{Bootstrap, Column, Contents, Port, Program, Write, redis};
+use crate::node::{Contact, Entry, Node};
+
+pub(super) const COLUMN: Column = Column {
+    name: "raft-driver",
+    program: "mishaps-service",
+    nodes: 3,
+    bootstrap: Bootstrap::Either,
+    is_ordered: true,
+    has_snapshots: true,
+    open: |path| Ok(Box::new(Service(path))),
+};
+
+struct Service(PathBuf);
+
+impl Program for Service {
+    fn start(&self, node: &Node) -> Result<()> {
+        let Contact {
+            id, client, peer, ..
+        } = node.contact;
+        let mut command = Command::new(&self.0);
+        command.arg("--dir").arg(&node.directory);
+        command.args([format!("--id={id}"), format!("--listen={client}")]);
+        let members = match &node.entry {
+            Entry::Listed(members) => members.clone(),
+            Entry::Alone => vec![node.contact],
+            Entry::Joins(member) => {
+                command.arg(format!("--join={peer}"));
+                vec![*member]
+            }
+        };
+        let flag = |it: &Contact| format!("--member={}={}", it.id, it.peer);
+        node.spawn(command.args(members.iter().map(flag)))
+    }
+
+    fn write(&self, node: &Node, write: Write) -> Result<()> {
+        redis::write(node.contact.client, write, &[])
+    }
+
+    fn read(&self, node: &Node, cluster: &str, last: u32) -> Result<Contents> {
+        redis::read(node.contact.client, &[], cluster, last)
+    }
+
+    fn members(&self, node: &Node) -> Result<Vec<String>> {
+        let voters = redis::call(node.contact.client, &["VOTERS"])?;
+        Ok(voters.lines().map(String::from).collect())
+    }
+
+    /// The port for clients belongs to the harness, not to the library.
+    fn ports(&self, node: &Node) -> Result<Vec<Port>> {
+        Ok(vec![Port::Tcp(node.contact.peer)])
+    }
+}

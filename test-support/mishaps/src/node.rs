@@ -1,0 +1,183 @@
+//! One node: its addresses, its data directory, its process and what that prints.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::process::{self, Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use anyhow::{Context as _, Result};
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::shim::Shim;
+
+/// The id and addresses of a node.
+#[derive(Clone, Copy)]
+pub(crate) struct Contact {
+    pub(crate) id: u64,
+    pub(crate) client: SocketAddr,
+    pub(crate) peer: SocketAddr,
+    pub(crate) metrics: SocketAddr,
+}
+
+impl Contact {
+    pub(crate) fn new(id: u64) -> Result<Self> {
+        Ok(Self {
+            id,
+            client: free_address()?,
+            peer: free_address()?,
+            metrics: free_address()?,
+        })
+    }
+}
+
+/// An address that no other node of this run has had.
+///
+/// Each run has its own loopback address, made from its process id. So no other test can take the
+/// port of a node that is down, and then get the messages that are meant for that node.
+fn free_address() -> Result<SocketAddr> {
+    static NEXT_PORT: AtomicU16 = AtomicU16::new(10_000);
+    let [_, a, b, c] = process::id().to_be_bytes();
+    let ports = (0..1000).map(|_| NEXT_PORT.fetch_add(1, Ordering::Relaxed));
+    // Only a listener on all addresses can be in the way. Look for it on a neighbouring address,
+    // because a child that another thread is just starting keeps the probe open for a moment.
+    let mut free =
+        ports.filter(|port| TcpListener::bind((Ipv4Addr::new(127, a | 0x80, b, c), *port)).is_ok());
+    let port = free.next().context("no free port on loopback")?;
+    Ok((Ipv4Addr::new(127, a | 0x40, b, c), port).into())
+}
+
+/// How the command line of a node says that it enters a cluster.
+#[derive(Clone)]
+pub(crate) enum Entry {
+    /// It is one of these initial members, which all have the same list.
+    Listed(Vec<Contact>),
+    /// It bootstraps a cluster alone.
+    Alone,
+    /// It joins through this member.
+    Joins(Contact),
+}
+
+pub(crate) struct Node {
+    pub(crate) contact: Contact,
+    pub(crate) entry: Entry,
+    pub(crate) directory: PathBuf,
+    pub(crate) shim: Option<Shim>,
+    /// Its logs are this path with the extensions `out` and `log`.
+    home: PathBuf,
+    process: Mutex<Option<Process>>,
+}
+
+struct Process {
+    child: Child,
+    /// The length of the log when the process started.
+    log_start: usize,
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // It may have exited already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+impl Node {
+    pub(crate) fn new(contact: Contact, entry: Entry, directory: &Path) -> Self {
+        Self {
+            contact,
+            entry,
+            directory: directory.to_owned(),
+            shim: None,
+            home: directory.to_owned(),
+            process: Mutex::default(),
+        }
+    }
+
+    /// Its name in reports and in the names of its logs.
+    pub(crate) fn name(&self) -> String {
+        let name = self.home.file_name().unwrap_or_default();
+        name.to_string_lossy().into_owned()
+    }
+
+    fn process(&self) -> MutexGuard<'_, Option<Process>> {
+        self.process.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Starts a process in place of the last one. Its input is a pipe that closes if the harness
+    /// dies, and the programs are told to exit then.
+    pub(crate) fn spawn(&self, command: &mut Command) -> Result<()> {
+        self.kill();
+        let path = self.home.with_extension("log");
+        let mut log = File::options().create(true).append(true).open(path)?;
+        writeln!(log, "$ {command:?}")?;
+        let log_start = usize::try_from(log.metadata()?.len())?;
+        if let Some(shim) = &self.shim {
+            shim.preload(command, &self.directory);
+        }
+        command.env_remove("RUST_LOG").env_remove("RUST_BACKTRACE");
+        command.stdout(File::create(self.home.with_extension("out"))?);
+        let child = command.stdin(Stdio::piped()).stderr(log).spawn();
+        let child = child.with_context(|| format!("cannot start {command:?}"))?;
+        *self.process() = Some(Process { child, log_start });
+        Ok(())
+    }
+
+    /// How the process has ended by itself or by a signal, if it has.
+    pub(crate) fn exit_status(&self) -> Option<ExitStatus> {
+        self.process().as_mut()?.child.try_wait().ok()?
+    }
+
+    /// The id of the process while it runs. It cannot be reused before `exit_status` reports an end.
+    pub(crate) fn pid(&self) -> Option<u32> {
+        let mut process = self.process();
+        let child = &mut process.as_mut()?.child;
+        child.try_wait().ok()?.is_none().then(|| child.id())
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
+        let mut process = self.process();
+        let child = &mut process.as_mut().context("no process was started")?.child;
+        if child.try_wait()?.is_none() {
+            kill_process(Pid::from_child(child), signal)?;
+        }
+        Ok(())
+    }
+
+    /// Whether SIGSTOP has reached every thread.
+    pub(crate) fn is_suspended(&self) -> Result<bool> {
+        let ended = || format!("{} has ended:\n{}", self.name(), self.log_tail());
+        let pid = self.pid().with_context(ended)?;
+        let mut threads = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
+        Ok(threads.all(|thread| {
+            let status = fs::read_to_string(thread.path().join("status"));
+            status.is_ok_and(|status| status.contains("State:\tT"))
+        }))
+    }
+
+    /// Sends SIGKILL, and waits until the process is gone.
+    pub(crate) fn kill(&self) {
+        *self.process() = None;
+    }
+
+    /// What the current process has written to standard error.
+    pub(crate) fn log(&self) -> String {
+        let start = self.process().as_ref().map_or(0, |it| it.log_start);
+        let log = fs::read(self.home.with_extension("log")).unwrap_or_default();
+        String::from_utf8_lossy(log.get(start..).unwrap_or_default()).into_owned()
+    }
+
+    /// The last lines of [`Self::log`].
+    pub(crate) fn log_tail(&self) -> String {
+        let log = self.log();
+        let lines: Vec<&str> = log.lines().filter(|line| !line.is_empty()).collect();
+        lines[lines.len().saturating_sub(5)..].join("\n")
+    }
+
+    pub(crate) fn shim(&self) -> Result<&Shim> {
+        let shim = self.shim.as_ref();
+        shim.context("this node runs without the preloaded library")
+    }
+}

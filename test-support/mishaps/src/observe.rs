@@ -1,0 +1,135 @@
+//! Watches the node that a mishap has hit, until it is clear what the node does.
+
+use std::process::ExitStatus;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+
+use crate::cause::Cause;
+use crate::cell::{Outcome, Poll};
+use crate::cluster::{Cluster, ensure_running};
+use crate::node::Node;
+
+/// How long a node that has logged an explanation gets to exit or to work, before it counts as
+/// waiting. Where the table does not say "waits", the harness goes on watching instead.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// Whether the node may carry on as a member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CarryOn {
+    Freely,
+    /// Only as a new incarnation, or after it has logged the cause.
+    IfNoticed,
+    Never,
+}
+
+pub(crate) struct Watch<'a> {
+    pub(crate) node: &'a Node,
+    /// A member that the mishap has not hit.
+    pub(crate) healthy: &'a Node,
+    /// The causes of which a message has to explain one.
+    pub(crate) causes: &'a [Cause],
+    pub(crate) carry_on: CarryOn,
+    /// The members before the mishap, to recognise a new incarnation.
+    pub(crate) members: &'a [String],
+}
+
+/// The writes by which a node proves that it exchanges data with its cluster in both directions.
+#[derive(Default)]
+struct Exchange {
+    sent: Option<u32>,
+    received: Option<u32>,
+}
+
+impl Watch<'_> {
+    /// Writes through the node from its first moment, as a client would. The cluster's history
+    /// records what the node acknowledges, so a later check finds it if that is lost.
+    pub(crate) fn outcome(&self, cluster: &Cluster<'_>) -> Result<Outcome> {
+        let (mut exchange, mut explained_at) = (Exchange::default(), None);
+        let what = format!("{} works, or explains {}", self.node.name(), self.wanted());
+        cluster.cell.until(&what, || {
+            ensure_running(self.healthy)?;
+            if let Some(status) = self.node.exit_status() {
+                cluster.cell.note(&self.judge_exit(status)?);
+                return Ok(Poll::Ready(Outcome::Stops));
+            }
+            let why = match self.carries_on(cluster, &mut exchange) {
+                Ok(outcome) => return Ok(Poll::Ready(outcome)),
+                Err(why) => why,
+            };
+            if let Some(line) = self.explanation(&self.node.log())
+                && explained_at.get_or_insert_with(Instant::now).elapsed() > GRACE
+                && cluster.cell.may_wait
+                && self.node.exit_status().is_none()
+            {
+                cluster.cell.note(line);
+                return Ok(Poll::Ready(Outcome::Waits));
+            }
+            let log = self.node.log_tail();
+            Ok(Poll::Pending(anyhow!("{why:#}; its log ends with:\n{log}")))
+        })
+    }
+
+    fn wanted(&self) -> String {
+        let names: Vec<_> = self.causes.iter().map(|cause| cause.name).collect();
+        names.join(" or ")
+    }
+
+    fn explanation<'l>(&self, log: &'l str) -> Option<&'l str> {
+        self.causes.iter().find_map(|cause| cause.explanation(log))
+    }
+
+    /// Returns the message of a node that has stopped properly.
+    fn judge_exit(&self, status: ExitStatus) -> Result<String> {
+        let (name, tail) = (self.node.name(), self.node.log_tail());
+        let is_error = status.code().is_some_and(|code| code != 0);
+        let has_panicked = self.node.log().contains("panicked at");
+        ensure!(
+            is_error && !has_panicked,
+            "{name} has ended without a proper error ({status}):\n{tail}"
+        );
+        match self.explanation(&tail) {
+            Some(line) => Ok(line.to_owned()),
+            None => bail!(
+                "{name} has stopped without naming both cause and cure of {}:\n{tail}",
+                self.wanted()
+            ),
+        }
+    }
+
+    fn carries_on(&self, cluster: &Cluster<'_>, exchange: &mut Exchange) -> Result<Outcome> {
+        let written = cluster.try_write(self.node);
+        let sent = match exchange.sent {
+            Some(number) => number,
+            None => *exchange.sent.insert(written?),
+        };
+        let received = match exchange.received {
+            Some(number) => number,
+            None => *exchange.received.insert(cluster.try_write(self.healthy)?),
+        };
+        let holds = |node, number| cluster.read(node).map(|it| it.numbers.contains(&number));
+        ensure!(
+            holds(self.healthy, sent)?,
+            "it acknowledges writes that the cluster does not get"
+        );
+        ensure!(
+            holds(self.node, received)?,
+            "it does not get the cluster's writes"
+        );
+        let members = cluster.program.members(self.node)?;
+        ensure!(
+            members.len() == cluster.nodes.len(),
+            "its members are {members:?}"
+        );
+        ensure!(self.carry_on != CarryOn::Never, "it works as a member");
+        if members.iter().any(|it| !self.members.contains(it)) {
+            return Ok(Outcome::Rejoins);
+        }
+        if self.carry_on == CarryOn::IfNoticed {
+            let log = self.node.log();
+            let mention = self.causes.iter().find_map(|cause| cause.mention(&log));
+            (cluster.cell).note(mention.context("it carries on and has noticed nothing")?);
+        }
+        Ok(Outcome::Works)
+    }
+}

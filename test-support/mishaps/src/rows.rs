@@ -1,0 +1,66 @@
+//! The rows of the table: the mishaps.
+
+mod damage;
+mod directories;
+mod machine;
+mod noise;
+mod relay;
+mod signals;
+mod strangers;
+
+use anyhow::Result;
+
+use crate::cell::{Cell, Outcome};
+use damage::{Harm, Part};
+
+pub(crate) struct Row {
+    /// Its name in the table and on the command line.
+    pub(crate) name: &'static str,
+    pub(crate) what: &'static str,
+    pub(crate) run: fn(&Cell) -> Result<Outcome>,
+}
+
+const fn row(name: &'static str, what: &'static str, run: fn(&Cell) -> Result<Outcome>) -> Row {
+    Row { name, what, run }
+}
+
+#[rustfmt::skip]
+pub(crate) const ROWS: &[Row] = &[
+    row("wiped-member", "a member's directory is wiped, and it restarts with the same command line",
+        directories::wiped_member),
+    row("wiped-first", "the same for the first node", directories::wiped_first),
+    row("wiped-founder", "a node that bootstrapped alone is wiped, and set up again as at first",
+        directories::wiped_founder),
+    row("older-copy", "a directory is replaced by a copy from before the node's last start",
+        directories::older_copy),
+    row("older-image", "a directory is replaced by an image that was taken while the node ran",
+        directories::older_image),
+    row("other-node", "a directory is replaced by another node's", directories::other_node),
+    row("other-cluster", "a directory is replaced by another cluster's", directories::other_cluster),
+    row("zeroed-middle", "a block is zeroed in the middle of each file",
+        |cell| damage::each_file(cell, Harm::ZeroedBlock, Part::Middle)),
+    row("zeroed-end", "a block is zeroed at the end of each file",
+        |cell| damage::each_file(cell, Harm::ZeroedBlock, Part::End)),
+    row("flipped-middle", "a bit is flipped in the middle of each file",
+        |cell| damage::each_file(cell, Harm::FlippedBit, Part::Middle)),
+    row("flipped-end", "a bit is flipped at the end of each file",
+        |cell| damage::each_file(cell, Harm::FlippedBit, Part::End)),
+    row("flipped-after-crash", "a bit is flipped in the last write before a crash",
+        damage::last_write),
+    row("newer-format", "each file is in a newer format", damage::newer_format),
+    row("disk-full", "the disk fills up", machine::disk_full),
+    row("disk-full-restart", "the node restarts while its disk is full", machine::disk_full_restart),
+    row("disk-hangs", "the first node's disk hangs, and recovers", machine::disk_hangs),
+    row("clock-jumps", "the wall clock of each node jumps a day ahead and back", machine::clock_jumps),
+    row("same-id", "a second process has a member's id and an empty directory", strangers::same_id),
+    row("same-id-copy", "a second process runs on a copy of a member's directory",
+        strangers::same_id_copy),
+    row("same-directory", "a second process uses a member's directory", strangers::same_directory),
+    row("foreign-peer", "nodes of another cluster have our address in their list",
+        strangers::foreign_peer),
+    row("http", "HTTP requests arrive at each port", noise::http),
+    row("noise", "random bytes arrive at each port", noise::random_bytes),
+    row("idle", "a thousand idle connections arrive at each port", noise::idle),
+    row("sigterm", "each node gets SIGTERM under load", signals::sigterm),
+    row("sigkill", "all nodes get SIGKILL at once under load", signals::sigkill),
+];

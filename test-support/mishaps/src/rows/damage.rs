@@ -1,0 +1,271 @@
+//! The rows in which single files are changed.
+
+use std::ops::Range;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+
+use super::directories::{image, recover};
+use crate::cause::Cause;
+use crate::cell::{Cell, Outcome};
+use crate::cluster::{Cluster, History};
+use crate::files::{BLOCK, Files};
+use crate::observe::{CarryOn, Watch};
+
+/// How the first line of a file of `node-io` begins. It ends with the version of the format.
+const HEADER: &str = "node-io ";
+const SNAPSHOT_HEADER: &str = "node-io snapshot";
+/// More than enough large writes for every program to take a snapshot.
+const BALLAST_WRITES_MAX: usize = 400;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Harm {
+    ZeroedBlock,
+    FlippedBit,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Part {
+    Middle,
+    End,
+}
+
+/// The ranges to harm, one at a time: in the file as a whole, and in its written part, because a
+/// journal segment is zeroed ahead of time. Harming any of them changes the file.
+fn targets(bytes: &[u8], harm: Harm, part: Part) -> Vec<Range<usize>> {
+    let last_written = bytes.iter().rposition(|byte| *byte != 0);
+    let written_from = |at| (at..bytes.len()).find(|at| bytes[*at] != 0);
+    let last = bytes.len().checked_sub(1);
+    let offsets = match part {
+        Part::Middle => [
+            last_written.and_then(|it| written_from(it / 2)),
+            last.map(|it| it / 2),
+        ],
+        Part::End => [last_written, last],
+    };
+    let range = |at: usize| match harm {
+        Harm::ZeroedBlock => at / BLOCK * BLOCK..bytes.len().min((at / BLOCK + 1) * BLOCK),
+        Harm::FlippedBit => at..at + 1,
+    };
+    let mut ranges: Vec<_> = offsets.into_iter().flatten().map(range).collect();
+    ranges.dedup();
+    ranges.retain(|it| harmed(bytes, harm, it.clone()) != bytes);
+    ranges
+}
+
+fn harmed(bytes: &[u8], harm: Harm, range: Range<usize>) -> Vec<u8> {
+    let mut bytes = bytes.to_vec();
+    match harm {
+        Harm::ZeroedBlock => bytes[range].fill(0),
+        Harm::FlippedBit => bytes[range.start] ^= 0x10,
+    }
+    bytes
+}
+
+/// A cluster that was shut down, so that every trial can begin from the same directories.
+///
+/// The second node lacks the latest writes, and the first stays down during a trial. So the last
+/// node, which gets the damage, is needed for those writes, and no peer can hide their loss.
+struct Stage<'a> {
+    cluster: Cluster<'a>,
+    directories: Vec<Files>,
+    history: History,
+    members: Vec<String>,
+}
+
+impl<'a> Stage<'a> {
+    fn new(cell: &'a Cell) -> Result<Self> {
+        let cluster = Cluster::start(cell)?;
+        let node = cluster.last_node();
+        if cell.column.has_snapshots {
+            await_snapshot(&cluster)?;
+        }
+        cluster.verify_whole()?;
+        let members = cluster.members(node)?;
+        cluster.shut_down(&cluster.nodes[1])?;
+        cluster.write_many(node, 30)?;
+        cluster.verify_without(1)?;
+        for node in cluster.nodes[2..].iter().rev().chain(&cluster.nodes[..1]) {
+            cluster.shut_down(node)?;
+        }
+        let directories = cluster.nodes.iter().map(|it| Files::read(&it.directory));
+        let directories = directories.collect::<Result<_>>()?;
+        let history = cluster.history().clone();
+        Ok(Self {
+            cluster,
+            directories,
+            history,
+            members,
+        })
+    }
+
+    fn files(&self) -> &Files {
+        &self.directories[self.directories.len() - 1]
+    }
+
+    /// Starts all nodes but the first, with other contents in one file of the last node.
+    fn trial(&self, name: &Path, bytes: &[u8], causes: &[Cause]) -> Result<Outcome> {
+        let (cluster, node) = (&self.cluster, self.cluster.last_node());
+        cluster.nodes.iter().for_each(|node| node.kill());
+        for (node, files) in cluster.nodes.iter().zip(&self.directories) {
+            files.write(&node.directory)?;
+        }
+        *cluster.history() = self.history.clone();
+        let path = node.directory.join(name);
+        ensure!(std::fs::read(&path)? != bytes, "the file would not change");
+        std::fs::write(&path, bytes)?;
+        for node in &cluster.nodes[1..] {
+            cluster.program.start(node)?;
+        }
+        let watch = Watch {
+            node,
+            healthy: &cluster.nodes[1],
+            causes,
+            carry_on: CarryOn::Freely,
+            members: &self.members,
+        };
+        let outcome = watch.outcome(cluster)?;
+        if outcome < Outcome::Waits {
+            cluster.verify_without(0)?;
+        } else {
+            let (log, name) = (node.log_tail(), name.to_string_lossy());
+            ensure!(
+                log.contains(&*name),
+                "the message does not name the file:\n{log}"
+            );
+            ensure!(
+                std::fs::read(&path)? == bytes,
+                "the node has changed the file that it refused"
+            );
+        }
+        Ok(outcome)
+    }
+}
+
+/// Writes until the last node has a snapshot file, so that one is among the damaged files.
+fn await_snapshot(cluster: &Cluster<'_>) -> Result<()> {
+    let (cell, node) = (cluster.cell, cluster.last_node());
+    // The files of released programs have no header by which to know a snapshot.
+    if !image(cell, node)?.has(HEADER) {
+        return Ok(());
+    }
+    let mut writes = 0;
+    cell.until_true("the node has a snapshot file", || {
+        for _ in 0..BALLAST_WRITES_MAX.saturating_sub(writes).min(20) {
+            writes += usize::from(cluster.try_ballast(node).is_ok());
+        }
+        Ok(image(cell, node)?.has(SNAPSHOT_HEADER))
+    })
+}
+
+pub(super) fn each_file(cell: &Cell, harm: Harm, part: Part) -> Result<Outcome> {
+    let mut stage = Stage::new(cell)?;
+    let mut worst = None;
+    for (name, bytes) in &stage.files().0 {
+        for range in targets(bytes, harm, part) {
+            let trial = format!("{harm:?} at {range:?} of {}", name.display());
+            let bytes = harmed(bytes, harm, range);
+            let outcome = stage.trial(name, &bytes, &[Cause::DAMAGE]);
+            let outcome = outcome.with_context(|| trial.clone())?;
+            cell.note(&format!("{trial}: {}", outcome.word()));
+            worst = worst.max(Some((outcome, name.clone(), bytes)));
+        }
+    }
+    let (outcome, name, bytes) = worst.context("no file could be damaged")?;
+    stage.trial(&name, &bytes, &[Cause::DAMAGE])?;
+    let (cluster, last) = (&mut stage.cluster, cell.column.nodes - 1);
+    cluster.program.start(&cluster.nodes[0])?;
+    if outcome >= Outcome::Waits {
+        cluster.verify_without(last)?;
+        cluster.replace(last).context("during the cure")?;
+    }
+    cluster.verify_whole().context("after the cure")?;
+    Ok(outcome)
+}
+
+/// A node cannot tell this from a torn write, so here its peers run and may repair it.
+pub(super) fn last_write(cell: &Cell) -> Result<Outcome> {
+    let cluster = Cluster::start(cell)?;
+    let node = cluster.last_node();
+    let members = cluster.members(node)?;
+    let before = image(cell, node)?;
+    cluster.verify([node])?;
+    node.kill();
+    let mut files = Files::read(&node.directory)?;
+    // The journal is the largest file that has changed.
+    let changed = files
+        .0
+        .iter_mut()
+        .filter(|it| before.0.get(it.0) != Some(it.1));
+    let (name, bytes) = changed
+        .max_by_key(|it| it.1.len())
+        .context("no file has changed")?;
+    let old = before.0.get(name).map_or(&[][..], Vec::as_slice);
+    let is_new = |at: &usize| bytes[*at] != 0 && old.get(*at) != Some(&bytes[*at]);
+    let at = (0..bytes.len())
+        .rfind(is_new)
+        .context("nothing was written")?;
+    cell.note(&format!("flipped at {at} of {}", name.display()));
+    *bytes = harmed(bytes, Harm::FlippedBit, at..at + 1);
+    files.write(&node.directory)?;
+    cluster.program.start(node)?;
+    let causes = [Cause::TORN_TAIL, Cause::LOST_STATE, Cause::DAMAGE];
+    recover(cluster, cell.column.nodes - 1, &causes, &members)
+}
+
+/// The file with the next version in its first line, if it has such a line.
+fn next_version(bytes: &[u8]) -> Option<Vec<u8>> {
+    let end = bytes.iter().position(|byte| *byte == b'\n')?;
+    let line = str::from_utf8(&bytes[..end]).ok()?;
+    let (kind, version) = line.strip_prefix(HEADER)?.rsplit_once(' ')?;
+    let line = format!("{HEADER}{kind} {}", version.parse::<u32>().ok()? + 1);
+    Some([line.as_bytes(), &bytes[end..]].concat())
+}
+
+/// The cure is the program that wrote the file, for which the unchanged file stands here.
+pub(super) fn newer_format(cell: &Cell) -> Result<Outcome> {
+    let stage = Stage::new(cell)?;
+    let (cluster, node) = (&stage.cluster, stage.cluster.last_node());
+    let mut last = None;
+    for (name, bytes) in &stage.files().0 {
+        if let Some(newer) = next_version(bytes) {
+            let outcome = stage.trial(name, &newer, &[Cause::NEWER_FORMAT]);
+            let outcome = outcome.with_context(|| format!("a newer {}", name.display()))?;
+            ensure!(
+                outcome == Outcome::Stops,
+                "a newer {} is not refused",
+                name.display()
+            );
+            last = Some((name, bytes));
+        }
+    }
+    let (name, bytes) = last.context("no file has a version in its first line")?;
+    std::fs::write(node.directory.join(name), bytes)?;
+    cluster.program.start(node)?;
+    cluster.program.start(&cluster.nodes[0])?;
+    cluster.verify_whole().context("after the cure")?;
+    Ok(Outcome::Stops)
+}
+
+#[test]
+fn a_file_that_is_zeroed_ahead_is_harmed_in_its_written_part() {
+    let mut segment = vec![0; 100 * BLOCK];
+    for block in 0..5 {
+        segment[block * BLOCK..][..10].fill(7);
+    }
+    let starts = |harm, part| -> Vec<usize> {
+        let ranges = targets(&segment, harm, part);
+        ranges.iter().map(|range| range.start).collect()
+    };
+    assert_eq!(starts(Harm::ZeroedBlock, Part::Middle), [2 * BLOCK]);
+    assert_eq!(starts(Harm::ZeroedBlock, Part::End), [4 * BLOCK]);
+    assert_eq!(
+        starts(Harm::FlippedBit, Part::Middle),
+        [2 * BLOCK + 4, 50 * BLOCK - 1]
+    );
+    assert_eq!(
+        starts(Harm::FlippedBit, Part::End),
+        [4 * BLOCK + 9, 100 * BLOCK - 1]
+    );
+    assert!(targets(&[], Harm::FlippedBit, Part::End).is_empty());
+}

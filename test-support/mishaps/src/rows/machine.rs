@@ -1,0 +1,112 @@
+//! The rows in which the disk or the clock of a node misbehaves.
+
+use anyhow::{Context as _, Result};
+
+use super::directories::image;
+use crate::cause::Cause;
+use crate::cell::{Cell, Outcome, Poll};
+use crate::cluster::{Cluster, PRODUCTION};
+use crate::observe::{CarryOn, Watch};
+use crate::shim::Field;
+
+const DAY_SECONDS: i64 = 24 * 60 * 60;
+
+fn start(cell: &Cell) -> Result<Cluster<'_>> {
+    Cluster::plan(cell, PRODUCTION)?.with_shims()?.bootstrap()
+}
+
+pub(super) fn disk_full(cell: &Cell) -> Result<Outcome> {
+    let cluster = start(cell)?;
+    let members = cluster.members(cluster.last_node())?;
+    fill(&cluster)?;
+    make_room(&cluster, &members)
+}
+
+pub(super) fn disk_full_restart(cell: &Cell) -> Result<Outcome> {
+    let cluster = start(cell)?;
+    let members = cluster.members(cluster.last_node())?;
+    fill(&cluster)?;
+    cluster.program.start(cluster.last_node())?;
+    make_room(&cluster, &members)
+}
+
+/// Leaves the last node no free block, and writes until it needs one.
+fn fill(cluster: &Cluster<'_>) -> Result<()> {
+    let (node, shim) = (cluster.last_node(), cluster.last_node().shim()?);
+    let used = image(cluster.cell, node)?.blocks();
+    shim.set(Field::CapacityBlocks, used.try_into()?)?;
+    cluster.cell.until_true("the disk refuses a write", || {
+        for _ in 0..20 {
+            if shim.value(Field::RefusedWrites)? > 0 {
+                return Ok(true);
+            }
+            // Either may fail now. The history has the second if it is acknowledged.
+            let _ = cluster.try_ballast(&cluster.nodes[0]);
+            let _ = cluster.try_write(node);
+        }
+        Ok(false)
+    })
+}
+
+fn make_room(cluster: &Cluster<'_>, members: &[String]) -> Result<Outcome> {
+    let node = cluster.last_node();
+    let watch = Watch {
+        node,
+        healthy: &cluster.nodes[0],
+        causes: &[Cause::DISK_FULL],
+        carry_on: CarryOn::Freely,
+        members,
+    };
+    let mut outcome = watch.outcome(cluster)?;
+    cluster.verify_without(cluster.nodes.len() - 1)?;
+    node.shim()?.set(Field::CapacityBlocks, 0)?;
+    if outcome < Outcome::Stops && cluster.verify([node]).is_err() {
+        // It had some room left at first, and has run out of it since.
+        outcome = outcome.max(watch.outcome(cluster)?);
+    }
+    if outcome == Outcome::Stops {
+        cluster.program.start(node)?;
+    }
+    cluster.verify_whole().context("after the cure")?;
+    Ok(outcome)
+}
+
+/// The first node is the leader, unless there has been an election.
+pub(super) fn disk_hangs(cell: &Cell) -> Result<Outcome> {
+    let cluster = start(cell)?;
+    let (node, shim) = (&cluster.nodes[0], cluster.nodes[0].shim()?);
+    shim.set(Field::IsHung, 1)?;
+    cell.until("the node waits for its disk", || {
+        let written = cluster.try_write(node);
+        Ok(match shim.value(Field::HungCalls)? {
+            0 => Poll::Pending(anyhow::anyhow!("the last write gave {written:?}")),
+            _ => Poll::Ready(()),
+        })
+    })?;
+    cluster.write_many(&cluster.nodes[1], 20)?;
+    cluster.verify_without(0).context("while the disk hangs")?;
+    shim.set(Field::IsHung, 0)?;
+    cluster.verify_whole()?;
+    Ok(Outcome::Works)
+}
+
+pub(super) fn clock_jumps(cell: &Cell) -> Result<Outcome> {
+    let cluster = start(cell)?;
+    for node in &cluster.nodes {
+        let shim = node.shim()?;
+        shim.set(Field::ClockOffsetSeconds, DAY_SECONDS)?;
+        cell.until_true(
+            "the node reads a clock through the preloaded library",
+            || {
+                cluster.write(node)?;
+                Ok(shim.value(Field::ShiftedClockCalls)? > 0)
+            },
+        )?;
+        cluster.verify_whole().context("while a clock is ahead")?;
+    }
+    for node in &cluster.nodes {
+        node.shim()?.set(Field::ClockOffsetSeconds, 0)?;
+        cluster.verify_whole().context("after a clock went back")?;
+    }
+    Ok(Outcome::Works)
+}
