@@ -40,7 +40,7 @@ const PRIVATE_PATHS: [(&str, &str); 5] = [
     ("raft::profile::Time", "raft::Time"),
 ];
 /// Libraries that were in no release yet, and so have no list.
-const UNRELEASED: [&str; 0] = [];
+const UNRELEASED: [&str; 1] = ["node-io"];
 const LISTS: &str = "xtask/promises";
 const USAGE: &str = "`cargo xtask promises` compares, `--write` adds what is new, before a release";
 

@@ -1,0 +1,243 @@
+//! The data directory: the few file operations that a node needs, and the real ones behind them.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, TryLockError};
+use std::io::{Error, ErrorKind, Read as _, Result, Seek as _, SeekFrom};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// One flat directory. Every method fails with what the operating system says.
+///
+/// A write is durable after [`sync`](Self::sync) of its file. A file that was created, renamed or
+/// removed is so after [`sync_names`](Self::sync_names).
+#[allow(clippy::missing_errors_doc, reason = "the trait states them once")]
+pub trait Directory {
+    /// The names of all files.
+    fn names(&mut self) -> Result<Vec<String>>;
+    /// The length of a file in bytes, if it exists.
+    fn len(&mut self, name: &str) -> Result<Option<u64>>;
+    /// Fills `into` from an offset.
+    fn read(&mut self, name: &str, offset: u64, into: &mut [u8]) -> Result<()>;
+    /// Writes at an offset. A write at offset zero creates the file, or empties it first.
+    fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> Result<()>;
+    /// Makes the contents of a file durable.
+    fn sync(&mut self, name: &str) -> Result<()>;
+    /// Renames a file atomically, replacing any file of the new name.
+    fn rename(&mut self, from: &str, to: &str) -> Result<()>;
+    /// Removes a file.
+    fn remove(&mut self, name: &str) -> Result<()>;
+    /// Makes the names of all files durable.
+    fn sync_names(&mut self) -> Result<()>;
+}
+
+/// A directory of the operating system, locked against other processes. Clones share the lock.
+///
+/// A sync is `fdatasync` on Linux, `F_FULLFSYNC` on macOS and `FlushFileBuffers` on Windows.
+/// Windows documents no way to sync a directory, so renames use `MOVEFILE_WRITE_THROUGH` there,
+/// and this crate gives every file its final name by a rename.
+#[derive(Debug)]
+pub struct Folder {
+    path: PathBuf,
+    /// The file that was written last, and those that are not synced yet.
+    files: BTreeMap<String, Open>,
+    lock: Arc<Lock>,
+}
+
+#[derive(Debug)]
+struct Open {
+    file: File,
+    is_synced: bool,
+}
+
+/// A locked file. Closing it would not be enough to unlock it: a child process that another thread
+/// is starting holds a copy of the descriptor until it runs its program.
+#[derive(Debug)]
+struct Lock(File);
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        // If this fails, the lock ends when the last copy is closed.
+        let _ = self.0.unlock();
+    }
+}
+
+impl Folder {
+    /// Locks a directory. It is created durably if it is missing, and so are its parents.
+    ///
+    /// # Errors
+    ///
+    /// What the system says; [`ErrorKind::ResourceBusy`] if another process has it.
+    pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
+        let path = path.into();
+        create(&path, sync_names)?;
+        let mut options = File::options();
+        let options = options.create(true).truncate(false).write(true);
+        let lock = options.open(path.join("lock"))?;
+        lock.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => {
+                let why = format!(
+                    "{} is in use by another process; stop that one, or give each node its own \
+                     directory",
+                    path.display()
+                );
+                Error::new(ErrorKind::ResourceBusy, why)
+            }
+            TryLockError::Error(error) => error,
+        })?;
+        Ok(Folder {
+            path,
+            files: BTreeMap::new(),
+            lock: Arc::new(Lock(lock)),
+        })
+    }
+
+    /// Where the directory is.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    fn file(&mut self, name: &str) -> Result<&mut Open> {
+        if !self.files.contains_key(name) {
+            // An open file would keep its space after a clone has removed it.
+            self.files.retain(|_, open| !open.is_synced);
+            let mut options = File::options();
+            let options = options.read(true).write(true).create(true).truncate(false);
+            let file = options.open(self.path.join(name))?;
+            let is_synced = false;
+            self.files.insert(name.to_owned(), Open { file, is_synced });
+        }
+        let open = self.files.get_mut(name);
+        open.ok_or_else(|| ErrorKind::NotFound.into())
+    }
+}
+
+impl Clone for Folder {
+    fn clone(&self) -> Self {
+        Folder {
+            path: self.path.clone(),
+            files: BTreeMap::new(),
+            lock: Arc::clone(&self.lock),
+        }
+    }
+}
+
+/// The name of a directory is stored in its parent, so the parent of each new one is synced.
+fn create(path: &Path, mut sync: impl FnMut(&Path) -> Result<()>) -> Result<()> {
+    let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
+    let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
+    fs::create_dir_all(path)?;
+    let mut parents = missing.into_iter().filter_map(Path::parent);
+    parents.try_for_each(&mut sync)
+}
+
+fn sync_names(path: &Path) -> Result<()> {
+    if cfg!(unix) {
+        let is_here = path.as_os_str().is_empty();
+        File::open(if is_here { Path::new(".") } else { path })?.sync_all()?;
+    }
+    Ok(())
+}
+
+#[cfg(unix)]
+fn write_at(file: &File, offset: u64, bytes: &[u8]) -> Result<()> {
+    std::os::unix::fs::FileExt::write_all_at(file, bytes, offset)
+}
+
+#[cfg(not(unix))]
+fn write_at(mut file: &File, offset: u64, bytes: &[u8]) -> Result<()> {
+    file.seek(SeekFrom::Start(offset))?;
+    std::io::Write::write_all(&mut file, bytes)
+}
+
+#[cfg(windows)]
+use atomicwrites::replace_atomic as rename;
+#[cfg(not(windows))]
+use fs::rename;
+
+impl Directory for Folder {
+    fn names(&mut self) -> Result<Vec<String>> {
+        let name =
+            |entry: Result<fs::DirEntry>| Ok(entry?.file_name().to_string_lossy().into_owned());
+        fs::read_dir(&self.path)?.map(name).collect()
+    }
+
+    fn len(&mut self, name: &str) -> Result<Option<u64>> {
+        match fs::metadata(self.path.join(name)) {
+            Ok(metadata) => Ok(Some(metadata.len())),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn read(&mut self, name: &str, offset: u64, into: &mut [u8]) -> Result<()> {
+        let mut file = File::open(self.path.join(name))?;
+        file.seek(SeekFrom::Start(offset))?;
+        file.read_exact(into)
+    }
+
+    fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> Result<()> {
+        if offset == 0 {
+            // A clone may have renamed or removed the file that is open under this name.
+            self.files.remove(name);
+        }
+        let open = self.file(name)?;
+        open.is_synced = false;
+        if offset == 0 {
+            open.file.set_len(0)?;
+        }
+        write_at(&open.file, offset, bytes)
+    }
+
+    fn sync(&mut self, name: &str) -> Result<()> {
+        let open = self.file(name)?;
+        open.file.sync_data()?;
+        open.is_synced = true;
+        Ok(())
+    }
+
+    fn rename(&mut self, from: &str, to: &str) -> Result<()> {
+        self.files.remove(from);
+        self.files.remove(to);
+        let (from, to) = (self.path.join(from), self.path.join(to));
+        rename(from.as_path(), to.as_path())
+    }
+
+    fn remove(&mut self, name: &str) -> Result<()> {
+        self.files.remove(name);
+        fs::remove_file(self.path.join(name))
+    }
+
+    fn sync_names(&mut self) -> Result<()> {
+        sync_names(&self.path)
+    }
+}
+
+#[cfg(feature = "defmt")]
+impl defmt::Format for Folder {
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Folder({=str})", &self.path.to_string_lossy());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_last_of_nested_new_directories_was_synced_in_its_parent() {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().join("cluster/n1");
+        let synced = || {
+            let mut synced = Vec::new();
+            let sync = |parent: &Path| {
+                assert!(path.exists(), "first created, then synced");
+                synced.push(parent.to_owned());
+                Ok(())
+            };
+            create(&path, sync).unwrap();
+            synced
+        };
+        assert_eq!(synced(), [&root.path().join("cluster"), root.path()]);
+        assert!(synced().is_empty());
+    }
+}

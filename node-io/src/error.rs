@@ -1,0 +1,135 @@
+//! Why storage cannot be used.
+
+use std::{error, fmt, io};
+
+/// A storage error. Its text names the file, the cause and the cure, but not the directory.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Error {
+    /// The operating system refused an operation.
+    Io {
+        /// The file.
+        file: String,
+        /// What the system says.
+        source: io::Error,
+    },
+    /// The disk or the quota is full. Nothing changed, and the call can be repeated.
+    Full {
+        /// The file that could not be written.
+        file: String,
+        /// What the system says.
+        source: io::Error,
+    },
+    /// Stored data is missing or has changed. The directory was left as it is.
+    Damaged {
+        /// The file.
+        file: String,
+        /// Where in the file, in bytes.
+        offset: u64,
+        /// What is wrong there.
+        cause: &'static str,
+    },
+    /// A later release wrote the file. The directory was left as it is.
+    NewerFormat {
+        /// The file.
+        file: String,
+        /// Its format version.
+        version: u32,
+    },
+    /// The directory belongs to another program, cluster or node.
+    Foreign {
+        /// Its owner, in words.
+        found: String,
+        /// The caller, in words.
+        wanted: String,
+    },
+    /// A write or a sync of the journal failed, so its contents are unknown. It takes no more
+    /// writes until it is opened again.
+    Failed(Option<io::Error>),
+    /// The caller broke a documented rule. Nothing changed.
+    Misuse(&'static str),
+}
+
+impl Error {
+    /// Names the file of an operation that changed nothing that counts.
+    pub fn io(file: &str) -> impl FnOnce(io::Error) -> Self {
+        use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+        move |source| {
+            let file = file.to_owned();
+            match source.kind() {
+                StorageFull | QuotaExceeded | FileTooLarge => Self::Full { file, source },
+                _ => Self::Io { file, source },
+            }
+        }
+    }
+
+    /// Reports damage, also in a file of the caller's own format.
+    pub fn damaged(file: &str, offset: u64, cause: &'static str) -> Self {
+        let file = file.to_owned();
+        Self::Damaged {
+            file,
+            offset,
+            cause,
+        }
+    }
+
+    /// Whether freeing disk space lets the call succeed.
+    pub fn is_full(&self) -> bool {
+        matches!(self, Self::Full { .. })
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Io { file, source } => write!(f, "cannot use {file}: {source}"),
+            Self::Full { file, source } => {
+                write!(f, "the disk is full, at {file}: {source}; free some space")
+            }
+            Self::Damaged {
+                file,
+                offset,
+                cause,
+            } => write!(
+                f,
+                "{file} is damaged at byte {offset}: {cause}; remove this node from its cluster \
+                 and let it join again with an empty directory, or restore the cluster from a backup"
+            ),
+            Self::NewerFormat { file, version } => write!(
+                f,
+                "{file} has format version {version}, which a newer release wrote; upgrade this \
+                 program"
+            ),
+            Self::Foreign { found, wanted } => write!(
+                f,
+                "the directory belongs to {found}, not to {wanted}; start the node with its own \
+                 directory"
+            ),
+            Self::Failed(source) => {
+                f.write_str("the journal could not be written")?;
+                if let Some(source) = source {
+                    write!(f, ": {source}")?;
+                }
+                f.write_str("; repair the disk or free some space, and restart the node")
+            }
+            Self::Misuse(rule) => f.write_str(rule),
+        }
+    }
+}
+
+// The text already has the system's words, and a report that walks the sources would repeat them.
+impl error::Error for Error {}
+
+impl From<Error> for io::Error {
+    fn from(error: Error) -> Self {
+        let kind = match &error {
+            Error::Io { source, .. } | Error::Full { source, .. } | Error::Failed(Some(source)) => {
+                source.kind()
+            }
+            Error::Damaged { .. } | Error::NewerFormat { .. } => io::ErrorKind::InvalidData,
+            Error::Foreign { .. } | Error::Misuse(_) => io::ErrorKind::InvalidInput,
+            Error::Failed(None) => io::ErrorKind::Other,
+        };
+        Self::new(kind, error)
+    }
+}

@@ -1,0 +1,157 @@
+//! The file `identity`, which says whose data a directory holds.
+
+use std::fmt;
+
+use quorum::NodeId;
+
+use crate::{Directory, Error, file};
+
+const FILE: &str = "identity";
+
+/// Tells one cluster from all others. Draw it at [random](crate::random) when the cluster is created.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct ClusterId(u64);
+
+impl ClusterId {
+    /// The id with this value.
+    pub const fn new(value: u64) -> Self {
+        Self(value)
+    }
+
+    /// Its value.
+    pub const fn value(self) -> u64 {
+        self.0
+    }
+}
+
+impl fmt::Display for ClusterId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
+/// Who a node is, on its disk and in every handshake.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Identity {
+    /// The kind of program, such as `kv`: 1 to 32 ASCII letters, digits and hyphens.
+    pub program: String,
+    /// `None` until the node has created or joined a cluster.
+    pub cluster: Option<ClusterId>,
+    /// The node's id in its cluster.
+    pub node: NodeId,
+    /// Drawn when the directory was created, so that it tells a wiped node from its predecessor.
+    pub incarnation: u64,
+}
+
+impl Identity {
+    /// The identity of a node with an empty directory: a random incarnation, and no cluster.
+    ///
+    /// # Errors
+    ///
+    /// As [`random`](crate::random).
+    pub fn new(program: &str, node: NodeId) -> Result<Self, Error> {
+        Ok(Self {
+            program: program.to_owned(),
+            cluster: None,
+            node,
+            incarnation: crate::random()?,
+        })
+    }
+
+    /// Returns the stored identity after [checking](Self::check) it against this one. Stores this
+    /// one if the directory has none.
+    ///
+    /// # Errors
+    ///
+    /// The directory belongs to another program, cluster or node, or the file cannot be used.
+    pub fn open(self, directory: &mut dyn Directory) -> Result<Self, Error> {
+        match Self::load(directory)? {
+            Some(stored) => stored.check(&self).map(|()| stored),
+            None => self.store(directory).map(|()| self),
+        }
+    }
+
+    /// Checks a stored identity against what the caller was told to be. The incarnation is not
+    /// compared, and the cluster only if both have one.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Foreign`], with both names.
+    pub fn check(&self, wanted: &Self) -> Result<(), Error> {
+        let clusters = self.cluster.zip(wanted.cluster);
+        let is_same_cluster = clusters.is_none_or(|(found, wanted)| found == wanted);
+        if self.program == wanted.program && self.node == wanted.node && is_same_cluster {
+            return Ok(());
+        }
+        Err(Error::Foreign {
+            found: self.to_string(),
+            wanted: wanted.to_string(),
+        })
+    }
+
+    /// The identity in a directory, if it has one.
+    ///
+    /// # Errors
+    ///
+    /// The file cannot be read, is damaged, or has a newer format.
+    pub fn load(directory: &mut dyn Directory) -> Result<Option<Self>, Error> {
+        let damaged = || Error::damaged(FILE, 0, "a line is missing or wrong");
+        let stored = file::load(directory, FILE)?;
+        let parsed = stored.map(|bytes| Self::parse(&bytes).ok_or_else(damaged));
+        parsed.transpose()
+    }
+
+    /// Stores it atomically and durably.
+    ///
+    /// # Errors
+    ///
+    /// The disk is full or failed, or the name of the program is not valid.
+    pub fn store(&self, directory: &mut dyn Directory) -> Result<(), Error> {
+        check_program(&self.program)?;
+        let cluster = self.cluster.map_or("none".to_owned(), |id| id.to_string());
+        let text = format!(
+            "program {}\ncluster {cluster}\nnode {}\nincarnation {:x}\n",
+            self.program,
+            self.node.value(),
+            self.incarnation
+        );
+        file::store(directory, FILE, text.as_bytes())
+    }
+
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        let mut lines = str::from_utf8(bytes).ok()?.lines();
+        let mut field = |name: &str| lines.next()?.strip_prefix(name)?.strip_prefix(' ');
+        let program = field("program")?.to_owned();
+        check_program(&program).ok()?;
+        let cluster = match field("cluster")? {
+            "none" => None,
+            digits => Some(ClusterId(u64::from_str_radix(digits, 16).ok()?)),
+        };
+        Some(Self {
+            program,
+            cluster,
+            node: NodeId::new(field("node")?.parse().ok()?),
+            incarnation: u64::from_str_radix(field("incarnation")?, 16).ok()?,
+        })
+    }
+}
+
+pub(crate) fn check_program(name: &str) -> Result<(), Error> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
+    match (1..=32).contains(&name.len()) && name.bytes().all(is_plain) {
+        true => Ok(()),
+        false => Err(Error::Misuse(
+            "the name of a program has 1 to 32 ASCII letters, digits and hyphens",
+        )),
+    }
+}
+
+impl fmt::Display for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} node {}", self.program, self.node.value())?;
+        match self.cluster {
+            Some(cluster) => write!(f, " of cluster {cluster}"),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,494 @@
+//! The write-ahead journal: batches of records in segment files, with one write and one sync each.
+//!
+//! Segments are zeroed ahead of time and recycled, so a sync changes no metadata, and a full disk
+//! shows before a batch is written. A batch begins on a block of its own, so a torn write cannot harm
+//! an acknowledged one. The price is that each batch takes at least [`BLOCK_BYTES`]: decide when to
+//! compact by [`Journal::bytes`], not by the size of the records.
+//!
+//! # What recovery promises
+//!
+//! [`Journal::open`] returns every acknowledged record, or fails with [`Error::Damaged`] and changes
+//! nothing. There is one exception. After a crash, damage to the very end of the journal looks like
+//! a write that the crash has torn, and a node cannot tell the two apart by itself. So recovery
+//! drops an unreadable end, logs that, and says so in [`Recovery`]. One bad block costs at most the
+//! last batch. Peers that have seen the batch can notice its loss. After [`Journal::close`], or the
+//! next start, the exception no longer covers that batch.
+//!
+//! ```
+//! use node_io::journal::{Batch, Options};
+//! use node_io::{Folder, Journal};
+//!
+//! let path = tempfile::tempdir()?;
+//! let (mut journal, _) = Journal::open(Folder::open(path.path())?, Options::new(), |_, _| {})?;
+//! let mut batch = Batch::new();
+//! batch.push(0, &[b"hello"]);
+//! let position = journal.append(&mut batch)?;
+//! assert_eq!(journal.read(position)?.records().next().unwrap().bytes, b"hello");
+//! journal.close()?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+mod batch;
+mod manifest;
+mod recovery;
+mod segments;
+
+use crate::{Directory, Error, Folder, file};
+pub use batch::{BATCH_BYTES_MAX, Batch, Record};
+use batch::{HEADER_BYTES, Header};
+use manifest::{DRAFT, FILE, Manifest};
+
+/// The unit in which disks are taken to write, tear and lose data.
+pub const BLOCK_BYTES: u64 = 4096;
+/// Segments grow with the journal from this size, so that a small journal starts quickly.
+const SEGMENT_BYTES_MIN: u64 = 64 << 10;
+
+/// How a journal uses the disk. Options may differ from one start to the next.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Options {
+    /// Segments grow to this size, or to that of a larger batch. The default is 8 MiB.
+    pub segment_bytes: u64,
+    /// Dropped segments of this size in all are kept for reuse. The default is 64 MiB.
+    pub spare_bytes: u64,
+    /// The size of the file that [`Journal::release_space`] removes. The default is 4 MiB.
+    pub reserve_bytes: u64,
+}
+
+impl Options {
+    /// The defaults.
+    pub const fn new() -> Self {
+        Self {
+            segment_bytes: 8 << 20,
+            spare_bytes: 64 << 20,
+            reserve_bytes: 4 << 20,
+        }
+    }
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+/// Where a batch is. Later batches have greater positions. Take them anew after each start.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct Position {
+    sequence: u64,
+    generation: u64,
+    offset: u64,
+}
+
+/// How the journal was found.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Recovery {
+    /// There was none.
+    Created,
+    /// It was closed, and is whole.
+    Closed,
+    /// It was not closed, and no torn batch is visible. If the disk has damaged the first block of
+    /// the last batch, that batch is gone.
+    Crashed,
+    /// It was not closed, and an incomplete last batch was dropped.
+    Torn,
+}
+
+/// A journal in a directory. Its files are `journal`, `segment-*` and `reserve`.
+///
+/// A clone can [read](Self::read) what was appended before or later. Only one of the clones may write.
+#[derive(Clone, Debug)]
+pub struct Journal<D = Folder> {
+    directory: D,
+    options: Options,
+    state: State,
+    manifest: Manifest,
+    /// The lengths of the segments, from the first on.
+    segments: Vec<u64>,
+    /// Where the next batch belongs, and the name of that segment.
+    end: Position,
+    name: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum State {
+    Closed,
+    /// It is being created, and has no manifest yet.
+    Draft,
+    Open,
+    Failed,
+}
+
+const START: Position = Position {
+    sequence: 0,
+    generation: 1,
+    offset: BLOCK_BYTES,
+};
+
+impl<D: Directory> Journal<D> {
+    /// Opens the journal in a directory, or creates an empty one, and gives each record to `each`.
+    ///
+    /// # Errors
+    ///
+    /// As [`recover`](Self::recover).
+    pub fn open(
+        directory: D,
+        options: Options,
+        each: impl FnMut(Position, Record<'_>),
+    ) -> Result<(Self, Recovery), Error> {
+        let mut journal = Self::new(directory, options);
+        if journal.exists()? || journal.has(FILE)? {
+            return journal.recover(each).map(|found| (journal, found));
+        }
+        journal.create(|_| Ok::<(), Error>(()))?;
+        Ok((journal, Recovery::Created))
+    }
+
+    /// A closed journal, for a caller that chooses between [`create`](Self::create) and
+    /// [`recover`](Self::recover) by itself.
+    pub const fn new(directory: D, options: Options) -> Self {
+        Self {
+            directory,
+            options,
+            state: State::Closed,
+            manifest: Manifest {
+                revision: 0,
+                salt: 0,
+                first: START,
+                last: (0, 0),
+                durable: 0,
+                is_closed: false,
+                stale_copy: 1,
+            },
+            segments: Vec::new(),
+            end: START,
+            name: String::new(),
+        }
+    }
+
+    /// The directory, for the node's other files.
+    pub const fn directory(&mut self) -> &mut D {
+        &mut self.directory
+    }
+
+    /// Whether a journal was created in the directory, even if it is damaged now.
+    ///
+    /// # Errors
+    ///
+    /// The directory cannot be read.
+    pub fn exists(&mut self) -> Result<bool, Error> {
+        let has_segments = !segments::generations(&mut self.directory)?.is_empty();
+        Ok((has_segments && !self.has(DRAFT)?) || file::is_kind(&mut self.directory, FILE, FILE)?)
+    }
+
+    /// Creates the journal with the batches that `fill` appends, and leaves it open.
+    ///
+    /// This is atomic, which makes it the way to migrate: after a power cut or an error, the journal
+    /// [exists](Self::exists) with all those batches or not at all. A file `journal` of another
+    /// format is replaced in the same step.
+    ///
+    /// # Errors
+    ///
+    /// A journal exists, the disk is full or failed, or `fill` failed.
+    pub fn create<E: From<Error>>(
+        &mut self,
+        fill: impl FnOnce(&mut Self) -> Result<(), E>,
+    ) -> Result<(), E> {
+        if self.exists()? {
+            return Err(Error::Misuse("the directory already has a journal").into());
+        }
+        let filled = self.begin_draft().map_err(E::from);
+        let filled = filled.and_then(|()| fill(self));
+        let created = filled.and_then(|()| self.publish_draft().map_err(E::from));
+        if created.is_err() {
+            self.state = State::Closed;
+            // The draft's segments would keep a full disk full.
+            if matches!(self.exists(), Ok(false)) {
+                segments::trim_spares(&mut self.directory, u64::MAX, 0);
+            }
+        }
+        created
+    }
+
+    /// Opens an existing journal, and gives each record to `each`, the oldest first. If this
+    /// fails, discard what `each` was given. It needs no free space.
+    ///
+    /// # Errors
+    ///
+    /// The journal is missing, damaged or of a newer format, or the disk failed.
+    pub fn recover(
+        &mut self,
+        mut each: impl FnMut(Position, Record<'_>),
+    ) -> Result<Recovery, Error> {
+        self.state = State::Closed;
+        self.manifest = Manifest::load(&mut self.directory)?;
+        let scan = recovery::scan(&mut self.directory, &self.manifest, &mut each)?;
+        (self.segments, self.end) = (scan.segments, scan.end);
+        self.name = segments::name(self.end.generation);
+        let found = match (self.manifest.is_closed, scan.torn) {
+            (true, _) => Recovery::Closed,
+            (false, None) => Recovery::Crashed,
+            (false, Some(_)) => Recovery::Torn,
+        };
+        if let Some(Position {
+            generation, offset, ..
+        }) = scan.torn
+        {
+            let name = segments::name(generation);
+            tracing::warn!(
+                "dropped the journal's incomplete last batch, at byte {offset} of {name}"
+            );
+        } else if found == Recovery::Crashed {
+            tracing::warn!(
+                "the journal was not closed; it ends at byte {} of {}, and a last batch that \
+                 cannot be read would be dropped",
+                self.end.offset,
+                self.name
+            );
+        }
+        // What a killed process wrote may be in the system's cache only.
+        self.directory.sync(FILE).map_err(Error::io(FILE))?;
+        self.directory.sync_names().map_err(Error::io(FILE))?;
+        self.state = State::Open;
+        let unsure = scan
+            .last
+            .filter(|last| last.position.sequence >= self.manifest.durable);
+        let repeated = unsure.map_or(Ok(()), |last| self.repeat(last));
+        repeated.inspect_err(|_| self.state = State::Failed)?;
+        self.manifest.is_closed = false;
+        self.store_manifest()?;
+        self.tidy();
+        Ok(found)
+    }
+
+    /// Makes a batch durable, and empties it.
+    ///
+    /// # Errors
+    ///
+    /// After [`Error::Failed`] the batch may or may not be there at the next start. After any other
+    /// error, such as [`Error::Full`], it is not stored, and the journal can still be used.
+    pub fn append(&mut self, batch: &mut Batch) -> Result<Position, Error> {
+        self.write(batch, Effect::Extend)
+    }
+
+    /// Replaces all records of all streams with a batch, atomically, and empties the batch.
+    ///
+    /// # Errors
+    ///
+    /// As [`append`](Self::append).
+    pub fn replace(&mut self, batch: &mut Batch) -> Result<Position, Error> {
+        let position = self.write(batch, Effect::Replace)?;
+        self.begin_at(position)?;
+        Ok(position)
+    }
+
+    /// Drops all batches before the one at `position`, atomically. Whole segments become free.
+    ///
+    /// # Errors
+    ///
+    /// The disk failed, or the position is not one of this journal.
+    pub fn drop_before(&mut self, position: Position) -> Result<(), Error> {
+        self.check_open()?;
+        if position.sequence <= self.manifest.first.sequence {
+            return Ok(());
+        }
+        // It is about to become the only evidence of all that precedes it.
+        self.read(position)?;
+        self.begin_at(position)
+    }
+
+    /// Reads a batch again, for example to serve a member that lags.
+    ///
+    /// # Errors
+    ///
+    /// The batch was dropped or is damaged, or the disk failed.
+    pub fn read(&mut self, position: Position) -> Result<Batch, Error> {
+        if position.sequence < self.manifest.first.sequence {
+            return Err(Error::Misuse("the batch at this position was dropped"));
+        }
+        recovery::read(&mut self.directory, self.manifest.salt, position)
+    }
+
+    /// The bytes on disk from the oldest batch to the newest, which is what a start has to read.
+    pub fn bytes(&self) -> u64 {
+        let full: u64 = self.segments.iter().rev().skip(1).sum();
+        (full + self.end.offset).saturating_sub(self.manifest.first.offset)
+    }
+
+    /// Removes the reserve and the spare segments, so that a node on a full disk can write a
+    /// snapshot or deletions. Says whether there was a reserve. It is restored when batches are
+    /// dropped and at each start, if there is room.
+    pub fn release_space(&mut self) -> bool {
+        segments::trim_spares(&mut self.directory, self.manifest.first.generation, 0);
+        segments::release_reserve(&mut self.directory)
+    }
+
+    /// Records that the journal is complete, so that damage to its last batch is noticed too.
+    /// Dropping a journal without this call is as safe as a crash.
+    ///
+    /// # Errors
+    ///
+    /// The journal is not open, or the disk failed.
+    pub fn close(&mut self) -> Result<(), Error> {
+        if self.state == State::Draft {
+            return Err(Error::Misuse("the journal is still being created"));
+        }
+        self.check_open()?;
+        self.manifest.is_closed = true;
+        self.store_manifest()?;
+        self.state = State::Closed;
+        Ok(())
+    }
+
+    fn has(&mut self, name: &str) -> Result<bool, Error> {
+        let len = self.directory.len(name).map_err(Error::io(name))?;
+        Ok(len.is_some())
+    }
+
+    fn check_open(&self) -> Result<(), Error> {
+        match self.state {
+            State::Draft | State::Open => Ok(()),
+            State::Closed => Err(Error::Misuse("the journal is not open")),
+            State::Failed => Err(Error::Failed(None)),
+        }
+    }
+
+    fn fail(&mut self, source: std::io::Error) -> Error {
+        self.state = State::Failed;
+        Error::Failed(Some(source))
+    }
+
+    /// The draft of the manifest is durable before any segment, and marks them as incomplete.
+    fn begin_draft(&mut self) -> Result<(), Error> {
+        (self.manifest.salt, self.manifest.first) = (crate::random()?, START);
+        (self.segments, self.end) = (Vec::new(), START);
+        self.manifest.is_closed = false;
+        self.manifest.draft(&mut self.directory)?;
+        self.directory.sync_names().map_err(Error::io(DRAFT))?;
+        for name in segments::generations(&mut self.directory)?
+            .into_iter()
+            .map(segments::name)
+        {
+            self.directory.remove(&name).map_err(Error::io(&name))?;
+        }
+        self.state = State::Draft;
+        self.add_segment(START.generation, BLOCK_BYTES)
+    }
+
+    fn publish_draft(&mut self) -> Result<(), Error> {
+        self.store_manifest()?;
+        self.manifest.draft(&mut self.directory)?;
+        file::publish(&mut self.directory, DRAFT, FILE)?;
+        self.state = State::Open;
+        self.tidy();
+        Ok(())
+    }
+
+    fn store_manifest(&mut self) -> Result<(), Error> {
+        self.check_open()?;
+        let len = self.segments.last().copied().unwrap_or(0);
+        self.manifest.last = (self.end.generation, len);
+        self.manifest.durable = self.end.sequence;
+        if self.state == State::Draft {
+            return Ok(());
+        }
+        let updated = self.manifest.update(&mut self.directory);
+        updated.map_err(|source| self.fail(source))
+    }
+
+    /// Moves the end to a new segment with room for `bytes`.
+    fn add_segment(&mut self, generation: u64, bytes: u64) -> Result<(), Error> {
+        let grown = self.bytes().max(SEGMENT_BYTES_MIN).saturating_mul(2);
+        let wanted = grown.min(self.options.segment_bytes);
+        let sizes = (BLOCK_BYTES + bytes, wanted.next_multiple_of(BLOCK_BYTES));
+        let generations = (self.manifest.first.generation, generation);
+        // After an error the segment may exist. It is empty, so recovery passes over it.
+        let len = segments::prepare(&mut self.directory, generations, sizes)?;
+        self.segments.push(len);
+        (self.end.generation, self.end.offset) = (generation, BLOCK_BYTES);
+        self.name = segments::name(generation);
+        self.store_manifest()
+    }
+
+    fn write(&mut self, batch: &mut Batch, effect: Effect) -> Result<Position, Error> {
+        self.check_open()?;
+        if batch.len() > BATCH_BYTES_MAX {
+            return Err(Error::Misuse("a batch has at most 1 GiB"));
+        }
+        let bytes = batch::stored_bytes(batch.len());
+        if self.end.offset + bytes > self.segments.last().copied().unwrap_or(0) {
+            self.add_segment(self.end.generation + 1, bytes)?;
+        }
+        let position = self.end;
+        self.write_at(position, batch, effect)?;
+        batch.clear();
+        self.end.sequence += 1;
+        self.end.offset += bytes;
+        Ok(position)
+    }
+
+    fn write_at(
+        &mut self,
+        position: Position,
+        batch: &mut Batch,
+        effect: Effect,
+    ) -> Result<(), Error> {
+        let header = Header {
+            replaces: effect == Effect::Replace,
+            position,
+            len: batch.len(),
+            checksum: crc32fast::hash(&batch.bytes[HEADER_BYTES..]),
+        };
+        batch.bytes[..HEADER_BYTES].copy_from_slice(&header.encode(self.manifest.salt));
+        // Whole blocks, or the system would first read the rest of the last one.
+        batch
+            .bytes
+            .resize(batch::stored_bytes(header.len) as usize, 0);
+        let written = self
+            .directory
+            .write(&self.name, position.offset, &batch.bytes);
+        batch.bytes.truncate(HEADER_BYTES + header.len);
+        let synced = written.and_then(|()| self.directory.sync(&self.name));
+        synced.map_err(|source| self.fail(source))
+    }
+
+    /// Stores the last batch once more, under the same number. A sync would not do: after a failed
+    /// sync, Linux shows data that it will never write. A copy leaves the original whole, which may
+    /// have been acknowledged. Only a full disk forces a write in place.
+    fn repeat(&mut self, last: Header) -> Result<(), Error> {
+        let mut batch = self.read(last.position)?;
+        self.end.sequence -= 1;
+        match self.append(&mut batch) {
+            Err(error) if error.is_full() => {
+                self.name = segments::name(last.position.generation);
+                self.write_at(last.position, &mut batch, Effect::Extend)?;
+                self.name = segments::name(self.end.generation);
+                self.end.sequence += 1;
+                Ok(())
+            }
+            appended => appended.map(drop),
+        }
+    }
+
+    fn begin_at(&mut self, position: Position) -> Result<(), Error> {
+        let dropped = position.generation - self.manifest.first.generation;
+        self.segments.drain(..dropped as usize);
+        self.manifest.first = position;
+        self.store_manifest()?;
+        self.tidy();
+        Ok(())
+    }
+
+    fn tidy(&mut self) {
+        let first = self.manifest.first.generation;
+        segments::trim_spares(&mut self.directory, first, self.options.spare_bytes);
+        segments::restore_reserve(&mut self.directory, self.options.reserve_bytes);
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Effect {
+    Extend,
+    Replace,
+}

@@ -1,0 +1,143 @@
+//! A batch: the records that share one write and one sync.
+//!
+//! ```text
+//! header:  "btch" | replaces u32 | sequence u64 | length u32 | CRC of the records u32 | seal u32
+//! record:  stream u32 | length u32 | bytes
+//! ```
+//!
+//! Numbers are little endian, and zeros fill the last block. The seal is the CRC-32 of the journal's
+//! random salt, the segment's generation, the offset and the rest of the header. So neither the old
+//! contents of a recycled segment nor a record that imitates a header is taken for a batch.
+
+use super::{BLOCK_BYTES, Position};
+use crate::file::take;
+
+const MAGIC: [u8; 4] = *b"btch";
+pub(super) const HEADER_BYTES: usize = 28;
+/// The most bytes in one batch, with 8 for each record.
+pub const BATCH_BYTES_MAX: usize = 1 << 30;
+/// An emptied batch keeps at most this much memory.
+const KEPT_BYTES_MAX: usize = 4 << 20;
+
+/// Records that become durable together: after a crash all of them are there, or none.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Batch {
+    /// Room for the header, then the records.
+    pub(super) bytes: Vec<u8>,
+}
+
+/// A record of the journal.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Record<'a> {
+    /// The stream that it was pushed to.
+    pub stream: u32,
+    /// Its contents.
+    pub bytes: &'a [u8],
+}
+
+impl Default for Batch {
+    fn default() -> Self {
+        let bytes = vec![0; HEADER_BYTES];
+        Self { bytes }
+    }
+}
+
+impl Batch {
+    /// An empty batch.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Adds one record, which consists of these parts. The stream number is the caller's: it lets
+    /// several logs share one journal, and so one sync.
+    pub fn push(&mut self, stream: u32, parts: &[&[u8]]) {
+        let len: usize = parts.iter().map(|part| part.len()).sum();
+        self.bytes.extend(stream.to_le_bytes());
+        // The journal refuses a batch long before this saturates.
+        let len = u32::try_from(len).unwrap_or(u32::MAX);
+        self.bytes.extend(len.to_le_bytes());
+        for part in parts {
+            self.bytes.extend_from_slice(part);
+        }
+    }
+
+    /// The size of its records in bytes, with 8 for each.
+    pub fn len(&self) -> usize {
+        self.bytes.len() - HEADER_BYTES
+    }
+
+    /// Whether it has no record.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Removes all records.
+    pub fn clear(&mut self) {
+        self.bytes.truncate(HEADER_BYTES);
+        self.bytes.shrink_to(KEPT_BYTES_MAX);
+    }
+
+    /// Its records, in order.
+    pub fn records(&self) -> impl Iterator<Item = Record<'_>> {
+        records(&self.bytes[HEADER_BYTES..])
+    }
+}
+
+pub(super) fn records(mut rest: &[u8]) -> impl Iterator<Item = Record<'_>> {
+    std::iter::from_fn(move || {
+        let stream = u32::from_le_bytes(take(&mut rest)?);
+        let len = u32::from_le_bytes(take(&mut rest)?);
+        let bytes = rest.split_off(..len as usize)?;
+        Some(Record { stream, bytes })
+    })
+}
+
+/// The bytes on disk of a batch whose records have this size.
+pub(super) fn stored_bytes(len: usize) -> u64 {
+    ((HEADER_BYTES + len) as u64).next_multiple_of(BLOCK_BYTES)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Header {
+    /// The batch counts only once the manifest says that the journal begins with it.
+    pub(super) replaces: bool,
+    pub(super) position: Position,
+    pub(super) len: usize,
+    pub(super) checksum: u32,
+}
+
+impl Header {
+    pub(super) fn encode(&self, salt: u64) -> [u8; HEADER_BYTES] {
+        let mut bytes = [0; HEADER_BYTES];
+        bytes[..4].copy_from_slice(&MAGIC);
+        bytes[4] = self.replaces.into();
+        bytes[8..16].copy_from_slice(&self.position.sequence.to_le_bytes());
+        bytes[16..20].copy_from_slice(&(self.len as u32).to_le_bytes());
+        bytes[20..24].copy_from_slice(&self.checksum.to_le_bytes());
+        let mut sealed = [0; 48];
+        sealed[..8].copy_from_slice(&salt.to_le_bytes());
+        sealed[8..16].copy_from_slice(&self.position.generation.to_le_bytes());
+        sealed[16..24].copy_from_slice(&self.position.offset.to_le_bytes());
+        sealed[24..].copy_from_slice(&bytes[..24]);
+        bytes[24..].copy_from_slice(&crc32fast::hash(&sealed).to_le_bytes());
+        bytes
+    }
+
+    /// The header at the front of `bytes`, if it was written at this place of this journal.
+    pub(super) fn decode(bytes: &[u8], salt: u64, generation: u64, offset: u64) -> Option<Self> {
+        let mut rest = bytes.strip_prefix(&MAGIC)?;
+        let header = Self {
+            replaces: take::<4>(&mut rest)? != [0; 4],
+            position: Position {
+                sequence: u64::from_le_bytes(take(&mut rest)?),
+                generation,
+                offset,
+            },
+            len: u32::from_le_bytes(take(&mut rest)?) as usize,
+            checksum: u32::from_le_bytes(take(&mut rest)?),
+        };
+        let is_sound = header.len <= BATCH_BYTES_MAX && bytes.starts_with(&header.encode(salt));
+        is_sound.then_some(header)
+    }
+}

@@ -1,0 +1,116 @@
+//! The manifest, which says where the journal begins and how far it reaches at least.
+//!
+//! Its first block is the line `node-io journal 1`. The next two each hold a copy of the manifest:
+//! nine little-endian `u64` in the order of [`Manifest::words`], and their CRC-32. The copies are
+//! overwritten in place, one after the other. So an update needs no free space, a power cut leaves
+//! one of them whole, and the loss of one block loses nothing.
+
+use super::{BLOCK_BYTES, Position};
+use crate::file::{self, take};
+use crate::{Directory, Error};
+
+pub(super) const FILE: &str = "journal";
+/// The manifest of a journal that is being created.
+pub(super) const DRAFT: &str = "journal.tmp";
+const BLOCK: usize = BLOCK_BYTES as usize;
+const WORDS: usize = 9;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Manifest {
+    /// Counts updates. The copy with the higher one holds.
+    pub(super) revision: u64,
+    pub(super) salt: u64,
+    /// The oldest batch that was not dropped.
+    pub(super) first: Position,
+    /// The generation and the length of the newest segment.
+    pub(super) last: (u64, u64),
+    /// Every batch with a lower sequence number is durable.
+    pub(super) durable: u64,
+    /// Nothing was appended after `durable`.
+    pub(super) is_closed: bool,
+    /// The copy that is overwritten first, because the other one is known to be whole.
+    pub(super) stale_copy: u64,
+}
+
+impl Manifest {
+    fn words(&self) -> [u64; WORDS] {
+        [
+            self.revision,
+            self.salt,
+            self.first.sequence,
+            self.first.generation,
+            self.first.offset,
+            self.last.0,
+            self.last.1,
+            self.durable,
+            self.is_closed.into(),
+        ]
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let words = self.words().into_iter();
+        let mut block: Vec<u8> = words.flat_map(u64::to_le_bytes).collect();
+        block.extend(crc32fast::hash(&block).to_le_bytes());
+        block.resize(BLOCK, 0);
+        block
+    }
+
+    fn decode(block: &[u8], stale_copy: u64) -> Option<Self> {
+        let (mut rest, mut trailer) = block.split_at_checked(WORDS * 8)?;
+        if crc32fast::hash(rest) != u32::from_le_bytes(take(&mut trailer)?) {
+            return None;
+        }
+        let mut word = || take(&mut rest).map(u64::from_le_bytes);
+        let manifest = Self {
+            revision: word()?,
+            salt: word()?,
+            first: Position {
+                sequence: word()?,
+                generation: word()?,
+                offset: word()?,
+            },
+            last: (word()?, word()?),
+            durable: word()?,
+            is_closed: word()? != 0,
+            stale_copy,
+        };
+        // No counter gets near this, so that arithmetic on them cannot overflow.
+        let counters = [&manifest.words()[..1], &manifest.words()[2..]].concat();
+        let is_sound = counters.iter().all(|word| *word < 1 << 62)
+            && manifest.first.generation <= manifest.last.0
+            && manifest.first.offset >= BLOCK_BYTES
+            && manifest.first.offset.is_multiple_of(BLOCK_BYTES);
+        is_sound.then_some(manifest)
+    }
+
+    pub(super) fn load(directory: &mut dyn Directory) -> Result<Self, Error> {
+        let bytes = file::read(directory, FILE)?;
+        let bytes = bytes.ok_or_else(|| Error::damaged(FILE, 0, "it is missing"))?;
+        file::check_header(FILE, FILE, &bytes)?;
+        if bytes.len() != 3 * BLOCK {
+            return Err(Error::damaged(FILE, 0, "its length is wrong"));
+        }
+        let copies = bytes.chunks(BLOCK).skip(1).zip([2, 1]);
+        let copies = copies.filter_map(|(block, other)| Self::decode(block, other));
+        let latest = copies.max_by_key(|copy| copy.revision);
+        latest.ok_or_else(|| Error::damaged(FILE, BLOCK_BYTES, "both copies in it are wrong"))
+    }
+
+    /// Writes the whole file under the name of a draft.
+    pub(super) fn draft(&self, directory: &mut dyn Directory) -> Result<(), Error> {
+        let mut bytes = file::header(FILE).into_bytes();
+        bytes.resize(BLOCK, 0);
+        bytes.extend(self.encode().repeat(2));
+        directory.write(DRAFT, 0, &bytes).map_err(Error::io(DRAFT))
+    }
+
+    pub(super) fn update(&mut self, directory: &mut dyn Directory) -> std::io::Result<()> {
+        self.revision += 1;
+        let block = self.encode();
+        for copy in [self.stale_copy, 3 - self.stale_copy] {
+            directory.write(FILE, copy * BLOCK_BYTES, &block)?;
+            directory.sync(FILE)?;
+        }
+        Ok(())
+    }
+}

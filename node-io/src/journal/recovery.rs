@@ -1,0 +1,204 @@
+//! Reading a journal, and telling a torn write from damage. Nothing here changes a file.
+//!
+//! Batches are numbered without gaps, and one is written only when all before it are durable. So a
+//! block that does not begin a sound batch proves nothing by itself, and the scan goes on to the end
+//! of the last segment. The journal is damaged if a number is missing before a later header, or
+//! before the number that the manifest calls durable.
+
+use super::batch::{self, Batch, HEADER_BYTES, Header, Record};
+use super::manifest::Manifest;
+use super::{BLOCK_BYTES, Position, segments};
+use crate::{Directory, Error};
+
+/// Small enough to stay in the processor's cache between the read and the checksum.
+const READ_BYTES: u64 = 256 << 10;
+
+/// What a scan has found.
+pub(super) struct Scan {
+    /// The lengths of the segments, from the first on.
+    pub(super) segments: Vec<u64>,
+    /// Where the next batch belongs.
+    pub(super) end: Position,
+    pub(super) last: Option<Header>,
+    /// An incomplete batch after the last one.
+    pub(super) torn: Option<Position>,
+}
+
+/// Buffered reads of one segment.
+struct Window {
+    name: String,
+    len: u64,
+    read_bytes: u64,
+    start: u64,
+    bytes: Vec<u8>,
+}
+
+impl Window {
+    fn open(&mut self, directory: &mut dyn Directory, generation: u64) -> Result<(), Error> {
+        self.name = segments::name(generation);
+        let len = directory.len(&self.name).map_err(Error::io(&self.name))?;
+        self.len = len.ok_or_else(|| Error::damaged(&self.name, 0, "it is missing"))?;
+        self.start = u64::MAX;
+        match self.len >= BLOCK_BYTES && self.len.is_multiple_of(BLOCK_BYTES) {
+            true => Ok(()),
+            false => Err(Error::damaged(&self.name, self.len, "it is cut off")),
+        }
+    }
+
+    fn new(read_bytes: u64) -> Self {
+        Self {
+            name: String::new(),
+            len: 0,
+            read_bytes,
+            start: u64::MAX,
+            bytes: Vec::new(),
+        }
+    }
+
+    /// `None` if the segment ends before these bytes do.
+    fn at(
+        &mut self,
+        directory: &mut dyn Directory,
+        offset: u64,
+        len: usize,
+    ) -> Result<Option<&[u8]>, Error> {
+        let end = offset.saturating_add(len as u64);
+        if end > self.len {
+            return Ok(None);
+        }
+        if offset < self.start || end > self.start + self.bytes.len() as u64 {
+            let wanted = self.read_bytes.max(len as u64).min(self.len - offset);
+            self.bytes.resize(wanted as usize, 0);
+            let read = directory.read(&self.name, offset, &mut self.bytes);
+            read.map_err(Error::io(&self.name))?;
+            self.start = offset;
+        }
+        Ok(Some(&self.bytes[(offset - self.start) as usize..][..len]))
+    }
+
+    fn header(
+        &mut self,
+        directory: &mut dyn Directory,
+        salt: u64,
+        (generation, offset): (u64, u64),
+    ) -> Result<Option<Header>, Error> {
+        let bytes = self.at(directory, offset, HEADER_BYTES)?;
+        Ok(bytes.and_then(|bytes| Header::decode(bytes, salt, generation, offset)))
+    }
+
+    /// The records of a batch, if they are whole.
+    fn records(
+        &mut self,
+        directory: &mut dyn Directory,
+        header: &Header,
+    ) -> Result<Option<&[u8]>, Error> {
+        let offset = header.position.offset + HEADER_BYTES as u64;
+        let bytes = self.at(directory, offset, header.len)?;
+        Ok(bytes.filter(|bytes| crc32fast::hash(bytes) == header.checksum))
+    }
+}
+
+fn damaged(at: Position, cause: &'static str) -> Error {
+    Error::damaged(&segments::name(at.generation), at.offset, cause)
+}
+
+pub(super) fn scan(
+    directory: &mut dyn Directory,
+    manifest: &Manifest,
+    each: &mut dyn FnMut(Position, Record<'_>),
+) -> Result<Scan, Error> {
+    let Manifest { first, last, .. } = *manifest;
+    let newest = segments::generations(directory)?.last().copied();
+    let newest = newest.unwrap_or(0).max(last.0);
+    let mut scan = Scan {
+        segments: Vec::new(),
+        end: first,
+        last: None,
+        torn: None,
+    };
+    let mut window = Window::new(READ_BYTES);
+    for generation in first.generation..=newest {
+        window.open(directory, generation)?;
+        let mut offset = match generation == first.generation {
+            true => first.offset,
+            false => BLOCK_BYTES,
+        };
+        if window.len < offset || (generation == last.0 && window.len < last.1) {
+            return Err(Error::damaged(&window.name, window.len, "it is cut off"));
+        }
+        scan.segments.push(window.len);
+        while offset < window.len {
+            let header = window.header(directory, manifest.salt, (generation, offset))?;
+            let mut step = BLOCK_BYTES;
+            if let Some(header) = header {
+                let records = window.records(directory, &header)?;
+                if scan.take(first, header, records, each)? {
+                    step = batch::stored_bytes(header.len);
+                }
+            }
+            offset += step;
+        }
+    }
+    if scan.end.sequence < manifest.durable {
+        let at = scan.torn.unwrap_or(scan.end);
+        return Err(damaged(at, "a batch that was durable is wrong or missing"));
+    }
+    if scan.end.generation < newest {
+        (scan.end.generation, scan.end.offset) = (newest, BLOCK_BYTES);
+    }
+    Ok(scan)
+}
+
+impl Scan {
+    /// Judges a batch whose header is sound, and says whether it belongs to the journal.
+    fn take(
+        &mut self,
+        first: Position,
+        header: Header,
+        records: Option<&[u8]>,
+        each: &mut dyn FnMut(Position, Record<'_>),
+    ) -> Result<bool, Error> {
+        let Header { position, .. } = header;
+        if position.sequence > self.end.sequence {
+            let at = self.torn.unwrap_or(self.end);
+            return Err(damaged(at, "a batch is wrong, and later ones follow it"));
+        }
+        let is_next = position.sequence == self.end.sequence;
+        let counts = !header.replaces || position == first;
+        let Some(records) = records.filter(|_| counts) else {
+            self.torn = self.torn.or(is_next.then_some(position));
+            return Ok(false);
+        };
+        if is_next {
+            batch::records(records).for_each(|record| each(position, record));
+            (self.last, self.torn) = (Some(header), None);
+            self.end.sequence += 1;
+        } else {
+            // Only the copy that a start makes of the last batch repeats a number.
+            let key = |it: Header| (it.position.sequence, it.len, it.checksum);
+            if self.last.map(key) != Some(key(header)) {
+                return Err(damaged(position, "two different batches have one number"));
+            }
+        }
+        self.end.generation = position.generation;
+        self.end.offset = position.offset + batch::stored_bytes(header.len);
+        Ok(true)
+    }
+}
+
+/// Reads the batch at a position.
+pub(super) fn read(
+    directory: &mut dyn Directory,
+    salt: u64,
+    position: Position,
+) -> Result<Batch, Error> {
+    let wrong = || damaged(position, "a batch that was durable is wrong or missing");
+    let mut window = Window::new(BLOCK_BYTES);
+    window.open(directory, position.generation)?;
+    let header = window.header(directory, salt, (position.generation, position.offset))?;
+    let header = header.filter(|it| it.position == position);
+    let records = window.records(directory, &header.ok_or_else(wrong)?)?;
+    let mut batch = Batch::new();
+    batch.bytes.extend_from_slice(records.ok_or_else(wrong)?);
+    Ok(batch)
+}

@@ -1,0 +1,124 @@
+//! Segment files and the reserve: their names, and how they are created, recycled and removed.
+//!
+//! A segment is named after its generation. One that precedes the journal's first segment is a
+//! spare. The first block of a segment stays empty, because a write at offset zero empties a file.
+
+use std::cmp::Reverse;
+
+use super::BLOCK_BYTES;
+use crate::{Directory, Error, file};
+
+const PREFIX: &str = "segment-";
+const NEW_SEGMENT: &str = "segment.tmp";
+const RESERVE: &str = "reserve";
+
+pub(super) fn name(generation: u64) -> String {
+    format!("{PREFIX}{generation:010}")
+}
+
+/// The generations of all segment files, in ascending order.
+pub(super) fn generations(directory: &mut dyn Directory) -> Result<Vec<u64>, Error> {
+    let names = directory.names().map_err(Error::io("the directory"))?;
+    let generation = |file: &String| {
+        let generation = file.strip_prefix(PREFIX)?.parse().ok()?;
+        (*file == name(generation)).then_some(generation)
+    };
+    let mut generations: Vec<u64> = names.iter().filter_map(generation).collect();
+    generations.sort_unstable();
+    Ok(generations)
+}
+
+/// The names and lengths of the spares, the longest first.
+fn spares(directory: &mut dyn Directory, first: u64) -> Result<Vec<(String, u64)>, Error> {
+    let mut spares = Vec::new();
+    for generation in generations(directory)? {
+        let name = name(generation);
+        if generation < first
+            && let Some(len) = directory.len(&name).map_err(Error::io(&name))?
+        {
+            spares.push((name, len));
+        }
+    }
+    spares.sort_by_key(|(_, len)| Reverse(*len));
+    Ok(spares)
+}
+
+/// Makes a segment durable that has at least `needed` bytes, and returns its length. It recycles a
+/// spare, or else zeroes a file of `wanted` bytes, or fewer if the disk is nearly full.
+pub(super) fn prepare(
+    directory: &mut dyn Directory,
+    (first, generation): (u64, u64),
+    (needed, wanted): (u64, u64),
+) -> Result<u64, Error> {
+    let name = name(generation);
+    if let Some((spare, len)) = spares(directory, first)?.first()
+        && *len >= needed
+        && len.is_multiple_of(BLOCK_BYTES)
+    {
+        file::publish(directory, spare, &name)?;
+        return Ok(*len);
+    }
+    let mut len = wanted.max(needed);
+    loop {
+        match zero(directory, NEW_SEGMENT, &name, len, BLOCK_BYTES) {
+            Err(error) if error.is_full() && len > needed => {
+                len = (len / 4).next_multiple_of(BLOCK_BYTES).max(needed);
+            }
+            zeroed => return zeroed.map(|()| len),
+        }
+    }
+}
+
+/// Writes zeros, so that the blocks are allocated and a later sync changes no metadata. Segments
+/// are written block by block: after larger writes, Linux caches the file in larger units, and
+/// then handles a whole unit for each small append.
+fn zero(
+    directory: &mut dyn Directory,
+    temporary: &str,
+    name: &str,
+    len: u64,
+    step: u64,
+) -> Result<(), Error> {
+    let zeros = vec![0; step as usize];
+    let mut write = |offset: u64| {
+        let part = &zeros[..step.min(len - offset) as usize];
+        let written = directory.write(temporary, offset, part);
+        written.map_err(Error::io(name))
+    };
+    let written = (0..len).step_by(step as usize).try_for_each(&mut write);
+    let published = written.and_then(|()| file::publish(directory, temporary, name));
+    if published.is_err() {
+        let _ = directory.remove(temporary);
+    }
+    published
+}
+
+/// Keeps spares of at most `bytes_max` in all. What cannot be removed now is removed next time.
+pub(super) fn trim_spares(directory: &mut dyn Directory, first: u64, bytes_max: u64) {
+    let mut left = bytes_max;
+    for (name, len) in spares(directory, first).unwrap_or_default() {
+        match left.checked_sub(len) {
+            Some(rest) => left = rest,
+            None => drop(directory.remove(&name)),
+        }
+    }
+}
+
+/// Creates the reserve if it is missing and the disk has room.
+pub(super) fn restore_reserve(directory: &mut dyn Directory, len: u64) {
+    if len > 0 && matches!(directory.len(RESERVE), Ok(None)) {
+        let temporary = file::temporary(RESERVE);
+        if let Err(error) = zero(directory, &temporary, RESERVE, len, 256 << 10) {
+            tracing::warn!("the journal has no reserve: {error}");
+        }
+    }
+}
+
+/// Removes the reserve, and says whether there was one.
+pub(super) fn release_reserve(directory: &mut dyn Directory) -> bool {
+    let _ = directory.remove(NEW_SEGMENT);
+    let is_released = directory.remove(RESERVE).is_ok();
+    // Some file systems reuse blocks only when their release is durable.
+    let _ = directory.sync_names();
+    is_released
+}

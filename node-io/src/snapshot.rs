@@ -1,0 +1,275 @@
+//! Snapshot files, which are written and read as streams, with a checksum for each block.
+//!
+//! A file is the line `node-io snapshot 1`, then blocks of 64 KiB. Each is followed by the CRC-32 of
+//! its number and its bytes. The last block is shorter, and may be empty, so a file that was cut off
+//! is noticed wherever it ends.
+//!
+//! [`Writer`] and [`Reader`] take the directory with each call, so that a node can keep one between
+//! the chunks of a transfer.
+
+use std::io;
+
+use crate::{Directory, Error, file};
+
+const KIND: &str = "snapshot";
+const BLOCK_BYTES: usize = 64 << 10;
+const CHECKSUM_BYTES: usize = 4;
+const STORED_BYTES: usize = BLOCK_BYTES + CHECKSUM_BYTES;
+/// Blocks in one system call.
+const BUFFER_BLOCKS: usize = 4;
+/// One sync of a whole large file would stall the journal's syncs on the same disk.
+const UNSYNCED_BYTES_MAX: u64 = 16 << 20;
+
+fn checksum(number: u64, block: &[u8]) -> [u8; CHECKSUM_BYTES] {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(&number.to_le_bytes());
+    hasher.update(block);
+    hasher.finalize().to_le_bytes()
+}
+
+/// Whether a file exists and begins as a snapshot file does, in any version.
+///
+/// # Errors
+///
+/// It cannot be read.
+pub fn is_snapshot(directory: &mut dyn Directory, name: &str) -> Result<bool, Error> {
+    file::is_kind(directory, name, KIND)
+}
+
+/// Writes a snapshot under a temporary name. After an error the file is removed, and every further
+/// call fails.
+#[derive(Clone, Debug)]
+pub struct Writer {
+    temporary: String,
+    /// Bytes that are not written yet. The last `filled` ones begin a block.
+    buffer: Vec<u8>,
+    filled: usize,
+    blocks: u64,
+    written: u64,
+    synced: u64,
+    has_failed: bool,
+}
+
+impl Writer {
+    /// Begins a snapshot. It overwrites what a crash left under the temporary name.
+    pub fn new(temporary: &str) -> Self {
+        Self {
+            temporary: temporary.to_owned(),
+            buffer: file::header(KIND).into_bytes(),
+            filled: 0,
+            blocks: 0,
+            written: 0,
+            synced: 0,
+            has_failed: false,
+        }
+    }
+
+    /// How many bytes it was given so far.
+    pub fn size(&self) -> u64 {
+        self.blocks * BLOCK_BYTES as u64 + self.filled as u64
+    }
+
+    /// Appends bytes.
+    ///
+    /// # Errors
+    ///
+    /// The disk is full or failed.
+    pub fn write(&mut self, directory: &mut dyn Directory, mut bytes: &[u8]) -> Result<(), Error> {
+        self.attempt(directory, |this, directory| {
+            while !bytes.is_empty() {
+                let (part, rest) = bytes.split_at(bytes.len().min(BLOCK_BYTES - this.filled));
+                this.buffer.extend_from_slice(part);
+                this.filled += part.len();
+                bytes = rest;
+                if this.filled == BLOCK_BYTES {
+                    this.seal();
+                    if this.buffer.len() >= BUFFER_BLOCKS * STORED_BYTES {
+                        this.flush(directory)?;
+                    }
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Makes the snapshot durable under its final name, atomically.
+    ///
+    /// # Errors
+    ///
+    /// The disk is full or failed.
+    pub fn finish(mut self, directory: &mut dyn Directory, name: &str) -> Result<(), Error> {
+        self.attempt(directory, |this, directory| {
+            this.seal();
+            this.flush(directory)?;
+            file::publish(directory, &this.temporary, name)
+        })
+    }
+
+    /// The writer as an [`io::Write`].
+    pub fn stream<'a>(&'a mut self, directory: &'a mut dyn Directory) -> impl io::Write + 'a {
+        Stream(self, directory)
+    }
+
+    fn attempt(
+        &mut self,
+        directory: &mut dyn Directory,
+        work: impl FnOnce(&mut Self, &mut dyn Directory) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        if self.has_failed {
+            return Err(Error::Misuse("an earlier write of this snapshot failed"));
+        }
+        work(self, directory).inspect_err(|_| {
+            self.has_failed = true;
+            // It would only take space.
+            let _ = directory.remove(&self.temporary);
+        })
+    }
+
+    fn seal(&mut self) {
+        let block = &self.buffer[self.buffer.len() - self.filled..];
+        self.buffer.extend(checksum(self.blocks, block));
+        self.blocks += 1;
+        self.filled = 0;
+    }
+
+    fn flush(&mut self, directory: &mut dyn Directory) -> Result<(), Error> {
+        let name = self.temporary.as_str();
+        let written = directory.write(name, self.written, &self.buffer);
+        written.map_err(Error::io(name))?;
+        self.written += self.buffer.len() as u64;
+        self.buffer.clear();
+        if self.written - self.synced >= UNSYNCED_BYTES_MAX {
+            directory.sync(name).map_err(Error::io(name))?;
+            self.synced = self.written;
+        }
+        Ok(())
+    }
+}
+
+/// Reads a snapshot at any offset. It returns no byte whose checksum it has not verified.
+#[derive(Clone, Debug)]
+pub struct Reader {
+    name: String,
+    size: u64,
+    /// Verified blocks with their checksums, from block `first` on.
+    buffer: Vec<u8>,
+    first: u64,
+    /// Where the next read of a [stream](Self::stream) begins.
+    position: u64,
+}
+
+impl Reader {
+    /// Opens a snapshot, and verifies its beginning and its end.
+    ///
+    /// # Errors
+    ///
+    /// It is missing, cannot be read, is damaged, or has a newer format.
+    pub fn open(directory: &mut dyn Directory, name: &str) -> Result<Self, Error> {
+        let len = directory.len(name).map_err(Error::io(name))?;
+        let len = len.ok_or_else(|| Error::damaged(name, 0, "it is missing"))?;
+        file::check_header(name, KIND, &file::head(directory, name)?)?;
+        let stored = len.saturating_sub(file::header(KIND).len() as u64);
+        let blocks = stored / STORED_BYTES as u64;
+        let last = (stored % STORED_BYTES as u64).checked_sub(CHECKSUM_BYTES as u64);
+        let last = last.ok_or_else(|| Error::damaged(name, len, "it is cut off"))?;
+        let mut reader = Self {
+            name: name.to_owned(),
+            size: blocks * BLOCK_BYTES as u64 + last,
+            buffer: Vec::new(),
+            first: 0,
+            position: 0,
+        };
+        reader.fill(directory, blocks)?;
+        Ok(reader)
+    }
+
+    /// The name of the file.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// The size of the snapshot in bytes, without checksums.
+    pub fn size(&self) -> u64 {
+        self.size
+    }
+
+    /// Fills `into` from an offset. Small reads in order are served from a buffer.
+    ///
+    /// # Errors
+    ///
+    /// The file cannot be read or is damaged, or the range ends after the snapshot.
+    pub fn read_at(
+        &mut self,
+        directory: &mut dyn Directory,
+        mut offset: u64,
+        mut into: &mut [u8],
+    ) -> Result<(), Error> {
+        let end = offset.checked_add(into.len() as u64);
+        if end.is_none_or(|end| end > self.size) {
+            return Err(Error::Misuse("the read ends after the snapshot"));
+        }
+        while !into.is_empty() {
+            let number = offset / BLOCK_BYTES as u64;
+            let buffered = self.buffer.len().div_ceil(STORED_BYTES) as u64;
+            if !(self.first..self.first + buffered).contains(&number) {
+                self.fill(directory, number)?;
+            }
+            let within = (offset % BLOCK_BYTES as u64) as usize;
+            let start = (number - self.first) as usize * STORED_BYTES + within;
+            let (part, rest) = into.split_at_mut(into.len().min(BLOCK_BYTES - within));
+            part.copy_from_slice(&self.buffer[start..start + part.len()]);
+            offset += part.len() as u64;
+            into = rest;
+        }
+        Ok(())
+    }
+
+    /// The reader as an [`io::Read`], which begins at the start and goes on where it stopped.
+    pub fn stream<'a>(&'a mut self, directory: &'a mut dyn Directory) -> impl io::Read + 'a {
+        Stream(self, directory)
+    }
+
+    fn fill(&mut self, directory: &mut dyn Directory, first: u64) -> Result<(), Error> {
+        let blocks = self.size / BLOCK_BYTES as u64 + 1;
+        let start = first * STORED_BYTES as u64;
+        let left = self.size + blocks * CHECKSUM_BYTES as u64 - start;
+        // It is put back only when it is verified.
+        let mut buffer = std::mem::take(&mut self.buffer);
+        buffer.resize(left.min((BUFFER_BLOCKS * STORED_BYTES) as u64) as usize, 0);
+        let header = file::header(KIND).len() as u64;
+        let read = directory.read(&self.name, header + start, &mut buffer);
+        read.map_err(Error::io(&self.name))?;
+        for (number, stored) in (first..).zip(buffer.chunks(STORED_BYTES)) {
+            let sound = stored.split_last_chunk();
+            if !sound.is_some_and(|(block, sum)| *sum == checksum(number, block)) {
+                let offset = header + number * STORED_BYTES as u64;
+                return Err(Error::damaged(&self.name, offset, "a checksum is wrong"));
+            }
+        }
+        (self.buffer, self.first) = (buffer, first);
+        Ok(())
+    }
+}
+
+struct Stream<'a, T>(&'a mut T, &'a mut dyn Directory);
+
+impl io::Write for Stream<'_, Writer> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.write(self.1, bytes)?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl io::Read for Stream<'_, Reader> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let Self(reader, directory) = self;
+        let len = (reader.size - reader.position).min(into.len() as u64) as usize;
+        reader.read_at(*directory, reader.position, &mut into[..len])?;
+        reader.position += len as u64;
+        Ok(len)
+    }
+}

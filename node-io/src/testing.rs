@@ -1,0 +1,301 @@
+//! A directory in memory that loses power, fails, fills up and decays, for tests.
+//!
+//! ```
+//! use node_io::file;
+//! use node_io::testing::{Fault, SimulatedDirectory};
+//!
+//! for operation in 0.. {
+//!     let mut directory = SimulatedDirectory::new();
+//!     file::store(&mut directory, "vote", b"old")?;
+//!     directory.inject(operation, Fault::PowerCut);
+//!     let is_done = file::store(&mut directory, "vote", b"new").is_ok();
+//!     directory.power_cycle(operation);
+//!     let vote = file::load(&mut directory, "vote")?.unwrap();
+//!     assert!(vote == b"new" || (vote == b"old" && !is_done));
+//!     if is_done {
+//!         break;
+//!     }
+//! }
+//! # Ok::<(), node_io::Error>(())
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{Error, ErrorKind, Result};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::Directory;
+
+const BLOCK: usize = crate::journal::BLOCK_BYTES as usize;
+
+/// What happens at an operation that changes the directory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Fault {
+    /// The operation and all later ones fail, until [`SimulatedDirectory::power_cycle`] or
+    /// [`SimulatedDirectory::restart`]. A write is under way, and a sync has done nothing.
+    PowerCut,
+    /// Only this operation fails. As on Linux, a failed sync leaves its data visible, and no later
+    /// sync stores it.
+    Error,
+}
+
+#[derive(Clone, Default, Debug)]
+struct File {
+    seen: Vec<u8>,
+    durable: Vec<u8>,
+    dirty_blocks: BTreeSet<usize>,
+}
+
+/// A name is removed, another is given to a file, or both in one step.
+type NameChange = (Option<String>, Option<(String, usize)>);
+
+#[derive(Clone, Default, Debug)]
+struct State {
+    files: BTreeMap<usize, File>,
+    created: usize,
+    names: BTreeMap<String, usize>,
+    durable_names: BTreeMap<String, usize>,
+    unsynced_names: Vec<NameChange>,
+    operations: u64,
+    fault: Option<(u64, Fault)>,
+    is_off: bool,
+    capacity: Option<u64>,
+}
+
+/// A simulated [`Directory`]. Clones are the same directory; [`fork`](Self::fork) makes a copy.
+#[derive(Clone, Default, Debug)]
+pub struct SimulatedDirectory(Arc<Mutex<State>>);
+
+impl SimulatedDirectory {
+    /// An empty directory.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// An independent copy, with all that is not synced.
+    pub fn fork(&self) -> Self {
+        Self(Arc::new(Mutex::new(self.state().clone())))
+    }
+
+    /// Lets `after` more writes, syncs, renames and removals succeed, and the next one fail.
+    pub fn inject(&self, after: u64, fault: Fault) {
+        let mut state = self.state();
+        state.fault = Some((state.operations + after, fault));
+    }
+
+    /// How many writes, syncs, renames and removals were attempted.
+    pub fn operations(&self) -> u64 {
+        self.state().operations
+    }
+
+    /// Limits the bytes of all files together.
+    pub fn set_capacity(&self, bytes: Option<u64>) {
+        self.state().capacity = bytes;
+    }
+
+    /// The process was killed: faults end, and what was not synced stays visible and not durable.
+    pub fn restart(&self) {
+        let mut state = self.state();
+        (state.fault, state.is_off) = (None, false);
+    }
+
+    /// The machine lost power. The seed decides for each unsynced block whether it is old, new,
+    /// zeros or garbage from some byte on, and for each unsynced name whether it has changed.
+    pub fn power_cycle(&self, mut seed: u64) {
+        let mut draw = |below: usize| {
+            seed = seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
+            let mixed = (seed ^ (seed >> 31)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+            (mixed >> 33) as usize % below
+        };
+        self.restart();
+        let state = &mut *self.state();
+        for file in state.files.values_mut() {
+            if draw(2) == 0 {
+                file.durable.resize(file.seen.len(), 0);
+            }
+            let len = file.seen.len().min(file.durable.len());
+            for block in std::mem::take(&mut file.dirty_blocks) {
+                let range = (block * BLOCK).min(len)..((block + 1) * BLOCK).min(len);
+                let (new, stored) = (&file.seen[range.clone()], &mut file.durable[range]);
+                match draw(8) {
+                    0 | 1 => {}
+                    2 => stored.fill(0),
+                    3 => {
+                        stored.copy_from_slice(new);
+                        let torn = stored.iter_mut().skip(draw(BLOCK) >> draw(8));
+                        torn.for_each(|byte| *byte = draw(256) as u8);
+                    }
+                    _ => stored.copy_from_slice(new),
+                }
+            }
+            file.seen = file.durable.clone();
+        }
+        for change in std::mem::take(&mut state.unsynced_names) {
+            if draw(2) == 0 {
+                apply(&mut state.durable_names, change);
+            }
+        }
+        state.names = state.durable_names.clone();
+    }
+
+    /// The visible contents of all files.
+    pub fn files(&self) -> BTreeMap<String, Vec<u8>> {
+        let state = self.state();
+        let contents = |(name, id): (&String, _)| (name.clone(), state.files[id].seen.clone());
+        state.names.iter().map(contents).collect()
+    }
+
+    /// Sets the contents of a file durably: to load a fixture, or to damage the file.
+    pub fn put(&self, name: &str, bytes: &[u8]) {
+        let mut state = self.state();
+        let id = state.open(name);
+        state.durable_names.insert(name.to_owned(), id);
+        let file = state.files.entry(id).or_default();
+        (file.seen, file.durable) = (bytes.to_vec(), bytes.to_vec());
+        file.dirty_blocks.clear();
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn powered(&self) -> Result<MutexGuard<'_, State>> {
+        let state = self.state();
+        match state.is_off {
+            true => Err(injected()),
+            false => Ok(state),
+        }
+    }
+}
+
+fn injected() -> Error {
+    Error::other("an injected fault")
+}
+
+fn apply(names: &mut BTreeMap<String, usize>, (removed, added): NameChange) {
+    if let Some(name) = removed {
+        names.remove(&name);
+    }
+    if let Some((name, id)) = added {
+        // A file has one name, even if an earlier rename of it was lost.
+        names.retain(|_, other| *other != id);
+        names.insert(name, id);
+    }
+}
+
+impl State {
+    fn begin(&mut self) -> Option<Fault> {
+        let fault = self.fault.take_if(|(at, _)| *at == self.operations);
+        self.operations += 1;
+        self.is_off = matches!(fault, Some((_, Fault::PowerCut)));
+        fault.map(|(_, fault)| fault)
+    }
+
+    fn change(&mut self, change: NameChange) {
+        apply(&mut self.names, change.clone());
+        self.unsynced_names.push(change);
+    }
+
+    fn find(&self, name: &str) -> Result<usize> {
+        Ok(*self.names.get(name).ok_or(ErrorKind::NotFound)?)
+    }
+
+    fn open(&mut self, name: &str) -> usize {
+        self.find(name).unwrap_or_else(|_| {
+            self.created += 1;
+            self.files.insert(self.created, File::default());
+            self.change((None, Some((name.to_owned(), self.created))));
+            self.created
+        })
+    }
+}
+
+impl Directory for SimulatedDirectory {
+    fn names(&mut self) -> Result<Vec<String>> {
+        Ok(self.powered()?.names.keys().cloned().collect())
+    }
+
+    fn len(&mut self, name: &str) -> Result<Option<u64>> {
+        let state = self.powered()?;
+        let id = state.names.get(name);
+        Ok(id.map(|id| state.files[id].seen.len() as u64))
+    }
+
+    fn read(&mut self, name: &str, offset: u64, into: &mut [u8]) -> Result<()> {
+        let state = self.powered()?;
+        let rest = state.files[&state.find(name)?].seen.get(offset as usize..);
+        let part = rest.and_then(|rest| rest.get(..into.len()));
+        into.copy_from_slice(part.ok_or(ErrorKind::UnexpectedEof)?);
+        Ok(())
+    }
+
+    fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> Result<()> {
+        let state = &mut *self.powered()?;
+        let fault = state.begin();
+        let id = state.open(name);
+        let others = state.names.values().filter(|other| **other != id);
+        let others: usize = others.map(|other| state.files[other].seen.len()).sum();
+        let file = state.files.entry(id).or_default();
+        if offset == 0 {
+            file.seen.clear();
+        }
+        let (start, end) = (offset as usize, offset as usize + bytes.len());
+        if end > file.seen.len() {
+            if state
+                .capacity
+                .is_some_and(|max| (others + end) as u64 > max)
+            {
+                return Err(ErrorKind::StorageFull.into());
+            }
+            file.seen.resize(end, 0);
+        }
+        file.seen[start..end].copy_from_slice(bytes);
+        file.dirty_blocks.extend(start / BLOCK..end.div_ceil(BLOCK));
+        fault.map_or(Ok(()), |_| Err(injected()))
+    }
+
+    fn sync(&mut self, name: &str) -> Result<()> {
+        let mut state = self.powered()?;
+        let (fault, id) = (state.begin(), state.find(name)?);
+        let file = state.files.entry(id).or_default();
+        if fault == Some(Fault::Error) {
+            file.dirty_blocks.clear();
+        }
+        if fault.is_some() {
+            return Err(injected());
+        }
+        let len = file.seen.len();
+        file.durable.resize(len, 0);
+        for block in std::mem::take(&mut file.dirty_blocks) {
+            let range = (block * BLOCK).min(len)..((block + 1) * BLOCK).min(len);
+            file.durable[range.clone()].copy_from_slice(&file.seen[range]);
+        }
+        Ok(())
+    }
+
+    fn rename(&mut self, from: &str, to: &str) -> Result<()> {
+        let mut state = self.powered()?;
+        state.begin().map_or(Ok(()), |_| Err(injected()))?;
+        let id = state.find(from)?;
+        state.change((Some(from.to_owned()), Some((to.to_owned(), id))));
+        Ok(())
+    }
+
+    fn remove(&mut self, name: &str) -> Result<()> {
+        let mut state = self.powered()?;
+        state.begin().map_or(Ok(()), |_| Err(injected()))?;
+        state.find(name)?;
+        state.change((Some(name.to_owned()), None));
+        Ok(())
+    }
+
+    fn sync_names(&mut self) -> Result<()> {
+        let state = &mut *self.powered()?;
+        state.begin().map_or(Ok(()), |_| Err(injected()))?;
+        state.unsynced_names.clear();
+        state.durable_names = state.names.clone();
+        let named: BTreeSet<usize> = state.names.values().copied().collect();
+        state.files.retain(|id, _| named.contains(id));
+        Ok(())
+    }
+}

@@ -1,0 +1,52 @@
+//! Text files that an operator provides, such as passwords and certificates, as editors save them.
+
+use std::fs::File;
+use std::io::{Error, ErrorKind, Read as _, Result};
+use std::path::Path;
+
+/// A longer file is not what the operator meant to name.
+const FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// Reads a file without its byte order mark, without blanks at the ends of its lines, and with LF
+/// for CRLF.
+///
+/// # Errors
+///
+/// It cannot be read, is longer than 4 MiB, or is UTF-16 or UTF-32. The text names the file.
+pub fn read(path: &Path) -> Result<Vec<u8>> {
+    Ok(clean(&read_unchanged(path)?))
+}
+
+/// As [`read`], but returns the bytes as they are.
+///
+/// # Errors
+///
+/// As [`read`].
+pub fn read_unchanged(path: &Path) -> Result<Vec<u8>> {
+    let refuse =
+        |kind, why: &str| Error::new(kind, format!("cannot read {}: {why}", path.display()));
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
+        .map_err(|error| refuse(error.kind(), &error.to_string()))?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(refuse(ErrorKind::InvalidData, "it is longer than 4 MiB"));
+    }
+    let encoding = match bytes.as_slice() {
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => "UTF-32",
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "UTF-16",
+        // Without a byte order mark, every other byte of ASCII text is zero.
+        [1..=127, 0, 1..=127, 0, ..] | [0, 1..=127, 0, 1..=127, ..] => "UTF-16",
+        _ => return Ok(bytes),
+    };
+    let why = format!("it is encoded in {encoding}; save it as UTF-8");
+    Err(refuse(ErrorKind::InvalidData, &why))
+}
+
+/// Removes what [`read`] removes.
+pub fn clean(bytes: &[u8]) -> Vec<u8> {
+    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+    let lines = bytes.split(|byte| *byte == b'\n');
+    let lines: Vec<&[u8]> = lines.map(<[u8]>::trim_ascii_end).collect();
+    lines.join(&b'\n')
+}
