@@ -4,10 +4,8 @@
 
 pub mod allocator;
 pub mod backlog;
-pub mod complaints;
 pub mod endpoint;
 pub mod files;
-pub mod glob;
 pub mod outbox;
 pub mod port;
 pub mod protection;
@@ -17,3 +15,5 @@ pub mod timestamp;
 pub mod tls;
 pub mod version;
 pub mod watch;
+
+pub use server_kit::{complaints, glob};

@@ -1,11 +1,19 @@
 //! Internal helpers that the programs kv, mesh, cache and bank share.
 //!
 //! [`client`] is a pipelining RESP client, and [`process`] starts child processes. With the feature
-//! `kv`, the module of that name runs a local kv cluster and injects faults into it.
+//! `kv`, the module of that name runs a local kv cluster and injects faults into it. [`glob`]
+//! matches the patterns of `SCAN`. The feature `port` adds a bounded port and a password for it.
 
 #![forbid(unsafe_code)]
 
 pub mod client;
+#[cfg(feature = "port")]
+pub mod complaints;
+pub mod glob;
 #[cfg(feature = "kv")]
 pub mod kv;
+#[cfg(feature = "port")]
+pub mod password;
+#[cfg(feature = "port")]
+pub mod port;
 pub mod process;

@@ -1,39 +1,23 @@
-//! A port that this process listens at: so many connections at a time, each with a task of its own.
-//!
-//! One connection too many takes the place of the oldest one that has proved nothing; if there is none, it is refused.
-
-mod unproven;
+//! A [bounded port](server_kit::port) whose connections may have to be encrypted.
 
 use core::net::SocketAddr;
-use core::time::Duration;
 use std::io;
 use std::rc::Rc;
 
-use anyhow::Context;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::{spawn_local, yield_now};
-use tokio::time::sleep;
+use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
-use tracing::debug;
 
 use crate::base::complaints::Complaints;
 use crate::base::stream::Stream;
 use crate::base::tls::explain;
 
-pub use unproven::Ticket;
-use unproven::Unproven;
-
-/// How long to wait when there is no room for more connections, here or in the system.
-const ACCEPT_DELAY: Duration = Duration::from_millis(50);
+pub use server_kit::port::Ticket;
 
 /// An open port.
 pub struct Port {
-    listener: TcpListener,
+    port: server_kit::port::Port,
     /// For whom it is, in messages.
     whom: &'static str,
-    connections_max: usize,
-    /// What is said to one connection too many.
-    farewell: &'static [u8],
     /// Encryption, and what is said to those who do not want it.
     secure: Option<(TlsAcceptor, Vec<u8>)>,
 }
@@ -49,15 +33,9 @@ impl Port {
         connections_max: usize,
         farewell: &'static [u8],
     ) -> anyhow::Result<Self> {
-        let bound = TcpListener::bind(address).await;
-        let listener = bound.with_context(|| format!("cannot listen at {address} for {whom}"))?;
-        Ok(Self {
-            listener,
-            whom,
-            connections_max,
-            farewell,
-            secure: None,
-        })
+        let port = server_kit::port::Port::open(address, whom, connections_max, farewell).await?;
+        let secure = None;
+        Ok(Self { port, whom, secure })
     }
 
     /// Takes only connections that are encrypted; to the others, `hint` is said.
@@ -73,57 +51,22 @@ impl Port {
     ) where
         Serving: Future<Output = ()> + 'static,
     {
-        let (count, complaints) = (Rc::new(()), Rc::<Complaints>::default());
-        let (serve, secure) = (Rc::new(serve), Rc::new(self.secure));
         let whom = self.whom;
-        let unproven = Unproven::default();
-        loop {
-            let (stream, address) = match self.listener.accept().await {
-                Ok(accepted) => accepted,
-                Err(error) => {
-                    complaints.report(format!(
-                        "cannot accept a connection to the port for {whom}: {error}"
-                    ));
-                    sleep(ACCEPT_DELAY).await;
-                    continue;
-                }
-            };
-            let is_full = || Rc::strong_count(&count) > self.connections_max;
-            if is_full() {
-                // Who can prove itself or end does so first.
-                yield_now().await;
-            }
-            if is_full() && !unproven.evict() {
-                let text = format!("on the port for {whom}, there are too many connections");
-                complaints.warn(address.ip(), text);
-                // If it cannot be told, closing says it too.
-                let _ = stream.try_write(self.farewell);
-                drop(stream);
-                sleep(ACCEPT_DELAY).await;
-                continue;
-            }
-            let share = Rc::clone(&count);
-            let (serve, secure) = (Rc::clone(&serve), Rc::clone(&secure));
-            let complaints = Rc::clone(&complaints);
-            let (ticket, evicted) = unproven.add();
-            let serving = async move {
-                match accept(stream, secure.as_ref().as_ref()).await {
+        let shared = Rc::new((serve, self.secure, Complaints::default()));
+        let serving = move |stream, address: SocketAddr, ticket| {
+            let shared = Rc::clone(&shared);
+            async move {
+                let (serve, secure, complaints) = &*shared;
+                match accept(stream, secure.as_ref()).await {
                     Ok(stream) => serve(stream, address, ticket).await,
                     Err(error) => {
                         let text = format!("on the port for {whom}, {}", explain(&error));
                         complaints.warn(address.ip(), text);
                     }
                 }
-            };
-            spawn_local(async move {
-                tokio::select! {
-                    biased;
-                    () = serving => {}
-                    Ok(()) = evicted => debug!("a connection made room for another"),
-                }
-                drop(share);
-            });
-        }
+            }
+        };
+        self.port.accept(serving).await;
     }
 }
 

@@ -221,38 +221,8 @@ impl ClientSession {
     }
 }
 
-const WRONG: &str = "WRONGPASS invalid username-password pair or user is disabled.";
-
-/// Whether the credentials are right; if not, what Redis says.
 fn check(credentials: &Credentials<'_>, password: Option<&str>) -> Result<(), &'static str> {
-    let is_default = credentials.user.is_none_or(|user| user == b"default");
-    let Some(password) = password else {
-        // The default user needs none: whatever is said is right.
-        if credentials.user.is_some() && is_default {
-            return Ok(());
-        }
-        if credentials.user.is_some() {
-            return Err(WRONG);
-        }
-        return Err(
-            "ERR AUTH <password> called without any password configured for the default user. Are you \
-             sure your configuration is correct?",
-        );
-    };
-    let right = same(credentials.password, password.as_bytes());
-    match is_default && right {
-        true => Ok(()),
-        false => Err(WRONG),
-    }
-}
-
-/// Compares without telling by the time it takes how much of a guess was right.
-fn same(guess: &[u8], secret: &[u8]) -> bool {
-    let differences = guess
-        .iter()
-        .zip(secret)
-        .fold(0, |sum, (a, b)| sum | (a ^ b));
-    guess.len() == secret.len() && core::hint::black_box(differences) == 0
+    server_kit::password::check(credentials.user, credentials.password, password)
 }
 
 #[cfg(test)]
