@@ -64,6 +64,21 @@ pub struct Request<'a> {
     pub consumed: usize,
 }
 
+impl Request<'_> {
+    /// Whether this is a line of an HTTP request: its name is `POST` or begins with `Host:`, in
+    /// upper or lower case.
+    ///
+    /// HTTP parses as inline requests, so a web page could have a browser send commands as the body
+    /// of a request, even to loopback. One of these lines precedes every such body. Close the
+    /// connection without executing anything more, as Redis does.
+    #[inline]
+    pub fn is_http(&self) -> bool {
+        let name = self.args.at(0).unwrap_or_default();
+        let start = name.get(..5).unwrap_or(name);
+        start.eq_ignore_ascii_case(b"post") || start.eq_ignore_ascii_case(b"host:")
+    }
+}
+
 /// What is wrong with the bytes a client sent. The client's fault; nothing after them can be understood,
 /// so the server answers with the text of the error and closes the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -28,8 +28,9 @@
 //! # Limits
 //!
 //! The crate needs `std` and has no features. Sockets, commands and authentication are the server's
-//! job, as is refusing HTTP requests, which parse as inline requests. The reply parser limits
-//! nesting but not size, and does not support RESP3 attributes or streamed types.
+//! job. HTTP parses as inline requests, so a server must close the connection when
+//! [`decode::Request::is_http`] is true. The reply parser limits nesting but not size, and does not
+//! support RESP3 attributes or streamed types.
 
 #![forbid(unsafe_code)]
 

@@ -13,6 +13,7 @@ use hashring::Key;
 use resp::Protocol;
 use resp::decode::{Args, Decoder, Limits};
 use resp::encode::Encoder;
+use server_kit::http;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -138,6 +139,10 @@ impl Connection {
             let writes = self.writing.len();
             let answers = match decoder.decode(rest) {
                 Ok(None) => break,
+                Ok(Some(request)) if http::must_close(&request) => {
+                    self.is_closing = true;
+                    break;
+                }
                 Ok(Some(request)) => {
                     taken += request.consumed;
                     if request.args.is_empty() {

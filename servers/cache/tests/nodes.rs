@@ -2,7 +2,8 @@
 
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
@@ -301,4 +302,21 @@ fn a_reader_that_has_had_enough_is_no_error() {
     let output = demo.wait_with_output().unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success() && errors.is_empty(), "{errors}");
+}
+
+#[test]
+fn the_body_of_an_http_request_is_not_executed() {
+    run(async |mut cluster| {
+        start(&mut cluster, &[1]).await;
+        for method in ["POST", "PUT"] {
+            let mut stream = TcpStream::connect(cluster.addresses(None)[0]).unwrap();
+            let request = format!("{method} / HTTP/1.1\r\nHost: a\r\n\r\nSET a 1\r\nQUIT\r\n");
+            stream.write_all(request.as_bytes()).unwrap();
+            let mut answer = String::new();
+            // A reset closes the connection too.
+            let _ = stream.read_to_string(&mut answer);
+            assert!(!answer.contains("+OK"), "{answer}");
+        }
+        assert_eq!(cluster.ask(1, &["GET", "a"]).await.unwrap(), "Null");
+    });
 }

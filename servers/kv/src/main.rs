@@ -8,7 +8,6 @@ use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, bail};
 use clap::{Args, Parser, Subcommand};
 use kv::admin::{backup, overview, recover, restore};
 use kv::base::endpoint::Endpoint;
@@ -281,16 +280,10 @@ struct Secret {
 
 impl Secret {
     fn read(&self) -> anyhow::Result<Option<Password>> {
-        let Some(path) = &self.password_file else {
-            return Ok(None);
-        };
-        let shown = path.display();
-        let text = std::fs::read_to_string(path);
-        let text = text.with_context(|| format!("cannot read the password in {shown}"))?;
-        match text.lines().next() {
-            Some(password) if !password.is_empty() => Ok(Some(Password::new(password))),
-            _ => bail!("there is no password in {shown}"),
-        }
+        self.password_file
+            .as_deref()
+            .map(Password::read)
+            .transpose()
     }
 }
 

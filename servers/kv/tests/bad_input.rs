@@ -284,6 +284,25 @@ fn a_password_keeps_strangers_out_and_lets_nodes_join() {
     assert_eq!(client.call(&["PING"]), "+PONG");
 }
 
+#[test]
+fn the_body_of_an_http_request_is_not_executed() {
+    let root = tempfile::tempdir().unwrap();
+    let mut node = Node::new(root.path(), 1);
+    node.init();
+    node.start();
+    wait_for("a leader", || node.leads().then_some(()));
+    for method in ["POST", "PUT"] {
+        let mut stream = TcpStream::connect(node.client).unwrap();
+        let request = format!("{method} / HTTP/1.1\r\nHost: localhost\r\n\r\nSET a 1\r\nQUIT\r\n");
+        stream.write_all(request.as_bytes()).unwrap();
+        let mut answer = String::new();
+        // A reset closes the connection too.
+        let _ = stream.read_to_string(&mut answer);
+        assert!(!answer.contains("+OK"), "{answer}");
+    }
+    assert_eq!(node.connect().call(&["EXISTS", "a"]), ":0");
+}
+
 /// The program with at most so many open files.
 fn limited(files: usize) -> Command {
     let mut command = Command::new("sh");

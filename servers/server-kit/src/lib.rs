@@ -2,7 +2,8 @@
 //!
 //! [`client`] is a pipelining RESP client, and [`process`] starts child processes. With the feature
 //! `kv`, the module of that name runs a local kv cluster and injects faults into it. [`glob`]
-//! matches the patterns of `SCAN`. The feature `port` adds a bounded port and a password for it.
+//! matches the patterns of `SCAN`. The feature `port` adds a bounded port, a password for it, and
+//! a guard against HTTP requests.
 
 #![forbid(unsafe_code)]
 
@@ -10,6 +11,8 @@ pub mod client;
 #[cfg(feature = "port")]
 pub mod complaints;
 pub mod glob;
+#[cfg(feature = "port")]
+pub mod http;
 #[cfg(feature = "kv")]
 pub mod kv;
 #[cfg(feature = "port")]

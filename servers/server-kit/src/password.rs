@@ -1,59 +1,158 @@
-//! The password of a server: how it is read from a file, and how a client's guess is checked.
+//! The password that a server asks of its clients: its file, and the check of `AUTH`.
 
+use core::fmt;
 use std::path::Path;
 
-use anyhow::{Context, ensure};
-
-/// Reads the first line of a file, without a byte order mark and without blanks at its end.
-///
-/// # Errors
-/// The file cannot be read, is not UTF-8, or has an empty first line.
-pub fn read(path: &Path) -> anyhow::Result<String> {
-    let shown = path.display();
-    let text = node_io::text::read(path).context("cannot read the password")?;
-    let line = text.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    ensure!(!line.is_empty(), "there is no password in {shown}");
-    let password = String::from_utf8(line.to_vec()).ok();
-    password.with_context(|| format!("cannot read the password in {shown}; save it as UTF-8"))
-}
+use anyhow::{Context as _, bail};
+use node_io::text;
+use subtle::{Choice, ConstantTimeEq as _};
+use tracing::warn;
 
 const WRONG: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+const UNEXPECTED: &str = "ERR AUTH <password> called without any password configured for the \
+                          default user. Are you sure your configuration is correct?";
 
-/// Checks the arguments of `AUTH` against the password of the server, if it has one.
+/// A password. `Debug` does not show it.
+#[derive(Clone)]
+pub struct Password {
+    /// One or two, the preferred one first.
+    spellings: Vec<String>,
+}
+
+impl Password {
+    /// Takes `text` as it is.
+    pub fn new(text: &str) -> Self {
+        let spellings = vec![text.to_owned()];
+        Self { spellings }
+    }
+
+    /// Reads the first line of a file, without a byte order mark and without blanks at its end.
+    ///
+    /// Earlier releases of kv took those for part of the password, and their clients still send
+    /// them. So the line as it is in the file remains a second spelling, and a warning says so.
+    ///
+    /// # Errors
+    ///
+    /// The file cannot be read, is not UTF-8, or its first line is empty.
+    pub fn read(path: &Path) -> anyhow::Result<Self> {
+        let shown = path.display();
+        let bytes = text::read_unchanged(path).context("cannot read the password")?;
+        let (Ok(clean), Ok(unchanged)) = (
+            String::from_utf8(text::clean(&bytes)),
+            String::from_utf8(bytes),
+        ) else {
+            bail!("cannot read the password in {shown}: it is not UTF-8; save it as UTF-8");
+        };
+        let [clean, unchanged] = [&clean, &unchanged].map(|text| text.lines().next().unwrap_or(""));
+        if matches!(unchanged, "" | "\u{feff}") {
+            bail!("there is no password in {shown}: write it on the first line");
+        }
+        let mut password = Self::new(unchanged);
+        if clean.is_empty() {
+            warn!("the password in {shown} consists of blanks: write a real one on the first line");
+        } else if clean != unchanged {
+            warn!(
+                "the password in {shown} has a byte order mark or ends in blanks. It is accepted \
+                 with and without them; remove them from the file once no client sends them"
+            );
+            password.spellings.insert(0, clean.to_owned());
+        }
+        if !clean.is_empty() && clean.starts_with([' ', '\t']) {
+            warn!("the password in {shown} begins with a blank, which clients have to send too");
+        }
+        Ok(password)
+    }
+
+    /// What a client sends to `AUTH`, in turn, until the server accepts one.
+    pub fn spellings(&self) -> impl Iterator<Item = &str> {
+        self.spellings.iter().map(String::as_str)
+    }
+
+    /// Compares every byte of `guess`, so that the time tells neither how much of it is right nor
+    /// whether its length is.
+    fn accepts(&self, guess: &[u8]) -> bool {
+        let is_equal = |secret: &str| {
+            let pairs = guess.iter().zip(secret.as_bytes().iter().cycle());
+            let is_as_long = guess.len().ct_eq(&secret.len());
+            pairs.fold(is_as_long, |all, (left, right)| all & left.ct_eq(right))
+        };
+        let results = self.spellings().map(is_equal);
+        results.fold(Choice::from(0), |any, one| any | one).into()
+    }
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Password")
+    }
+}
+
+/// Checks the credentials of `AUTH` or `HELLO` against the server's `password`, if it has one.
 ///
 /// # Errors
-/// What Redis replies.
+///
+/// The error reply that Redis gives.
 pub fn check(
     user: Option<&[u8]>,
     guess: &[u8],
-    password: Option<&str>,
+    password: Option<&Password>,
 ) -> Result<(), &'static str> {
     let is_default = user.is_none_or(|user| user == b"default");
-    let Some(password) = password else {
-        // The default user needs none: whatever is said is right.
-        if user.is_some() && is_default {
-            return Ok(());
-        }
-        if user.is_some() {
-            return Err(WRONG);
-        }
-        return Err(
-            "ERR AUTH <password> called without any password configured for the default user. Are you \
-             sure your configuration is correct?",
-        );
+    let is_right = match password {
+        Some(password) => password.accepts(guess),
+        None if user.is_none() => return Err(UNEXPECTED),
+        // The default user needs no password, so any is right.
+        None => true,
     };
-    let right = same(guess, password.as_bytes());
-    match is_default && right {
+    match is_default && is_right {
         true => Ok(()),
         false => Err(WRONG),
     }
 }
 
-/// Compares without telling by the time it takes how much of a guess was right.
-fn same(guess: &[u8], secret: &[u8]) -> bool {
-    let differences = guess
-        .iter()
-        .zip(secret)
-        .fold(0, |sum, (a, b)| sum | (a ^ b));
-    guess.len() == secret.len() && core::hint::black_box(differences) == 0
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(bytes: &[u8]) -> Result<Password, String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, bytes).unwrap();
+        Password::read(file.path()).map_err(|error| format!("{error:#}"))
+    }
+
+    #[test]
+    fn a_byte_order_mark_and_trailing_blanks_are_optional() {
+        for (file, spellings) in [
+            ("sesame", &["sesame"][..]),
+            ("sesame\r\nmore\r\n", &["sesame"]),
+            ("\u{feff}sesame\r\n", &["sesame", "\u{feff}sesame"]),
+            ("sesame \t\n", &["sesame", "sesame \t"]),
+            (" open sésame\n", &[" open sésame"]),
+            ("  \n", &["  "]),
+        ] {
+            let password = read(file.as_bytes()).unwrap();
+            assert_eq!(password.spellings().collect::<Vec<_>>(), spellings);
+            for right in spellings {
+                assert_eq!(check(None, right.as_bytes(), Some(&password)), Ok(()));
+            }
+            for wrong in ["", "sesam", "sesamesesame", "Sesame", "sesame  "] {
+                assert_eq!(check(None, wrong.as_bytes(), Some(&password)), Err(WRONG));
+            }
+        }
+    }
+
+    #[test]
+    fn an_empty_file_and_another_encoding_are_named() {
+        for (file, cause) in [
+            (&b""[..], "there is no password"),
+            (b"\r\nsesame\r\n", "on the first line"),
+            (b"\xef\xbb\xbf\r\n", "there is no password"),
+            (b"\xff\xfes\0e\0", "UTF-16"),
+            (b"\0s\0e", "UTF-16"),
+            (b"s\xe9same\n", "not UTF-8"),
+        ] {
+            let error = read(file).unwrap_err();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
 }

@@ -154,3 +154,21 @@ proptest! {
         prop_assert_eq!(decoded.unwrap(), requests);
     }
 }
+
+#[test]
+fn lines_of_an_http_request_are_told_from_commands() {
+    for (line, is_http) in [
+        ("POST / HTTP/1.1\r\n", true),
+        ("Host: localhost:7000\r\n", true),
+        ("host:localhost\r\n", true),
+        ("*1\r\n$4\r\npOsT\r\n", true),
+        ("SET post Host:\r\n", false),
+        ("POSTS\r\n", false),
+        ("HOST\r\n", false),
+        ("\r\n", false),
+    ] {
+        let mut decoder = Decoder::new(Limits::TRUSTED);
+        let request = decoder.decode(line.as_bytes()).unwrap().unwrap();
+        assert_eq!(request.is_http(), is_http, "{line:?}");
+    }
+}

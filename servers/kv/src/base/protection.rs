@@ -4,10 +4,10 @@
 //! them from it. So such an address is refused unless there are certificates, or the operator says
 //! `--insecure`, because the network itself is trusted.
 
-use core::fmt;
 use core::net::SocketAddr;
 
 use anyhow::bail;
+pub use server_kit::password::Password;
 
 use crate::base::tls::{Files, Tls};
 
@@ -28,28 +28,6 @@ pub enum Trust {
     Machine,
     /// Everybody who reaches a port: `--insecure`.
     Network,
-}
-
-/// What clients have to know. It is not shown where a log or a crash might show it.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Password(String);
-
-impl Password {
-    /// Takes a text for a password.
-    pub fn new(text: &str) -> Self {
-        Self(text.to_owned())
-    }
-
-    /// The password itself.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Debug for Password {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("Password")
-    }
 }
 
 impl Protection {

@@ -4,6 +4,7 @@ use crate::state::command::{Credentials, Session};
 use crate::state::transaction::Transaction;
 use resp::Protocol;
 use resp::encode::Encoder;
+use server_kit::password::{self, Password};
 
 /// What this server calls itself in `HELLO`. Clients compare the version with what they need of Redis,
 /// whose commands of that version the server follows.
@@ -49,7 +50,7 @@ enum Trust {
 
 impl ClientSession {
     /// A client that has just connected; it is trusted at once where no password is set.
-    pub fn new(id: u64, password: Option<&str>) -> Self {
+    pub fn new(id: u64, password: Option<&Password>) -> Self {
         Self {
             id,
             protocol: Protocol::default(),
@@ -103,7 +104,7 @@ impl ClientSession {
     pub fn answer(
         &mut self,
         command: &Session<'_>,
-        password: Option<&str>,
+        password: Option<&Password>,
         out: &mut Vec<u8>,
     ) -> Next {
         let mut encoder = Encoder::new(out, self.protocol);
@@ -164,7 +165,7 @@ impl ClientSession {
     fn authenticate(
         &mut self,
         credentials: &Credentials<'_>,
-        password: Option<&str>,
+        password: Option<&Password>,
         encoder: &mut Encoder<'_>,
     ) {
         match check(credentials, password) {
@@ -181,7 +182,7 @@ impl ClientSession {
         protocol: Option<Protocol>,
         credentials: Option<Credentials<'_>>,
         name: Option<&[u8]>,
-        password: Option<&str>,
+        password: Option<&Password>,
         out: &mut Vec<u8>,
     ) {
         let mut encoder = Encoder::new(out, self.protocol);
@@ -221,15 +222,19 @@ impl ClientSession {
     }
 }
 
-fn check(credentials: &Credentials<'_>, password: Option<&str>) -> Result<(), &'static str> {
-    server_kit::password::check(credentials.user, credentials.password, password)
+fn check(credentials: &Credentials<'_>, password: Option<&Password>) -> Result<(), &'static str> {
+    password::check(credentials.user, credentials.password, password)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn answer(session: &mut ClientSession, command: Session<'_>, password: Option<&str>) -> String {
+    fn answer(
+        session: &mut ClientSession,
+        command: Session<'_>,
+        password: Option<&Password>,
+    ) -> String {
         let mut out = Vec::new();
         session.answer(&command, password, &mut out);
         String::from_utf8(out).unwrap()
@@ -267,7 +272,7 @@ mod tests {
 
     #[test]
     fn strangers_may_only_authenticate_or_leave() {
-        let password = Some("secret");
+        let password = Some(&Password::new("secret"));
         let mut session = ClientSession::new(1, password);
         let refused = "-NOAUTH Authentication required.\r\n";
         assert_eq!(answer(&mut session, Session::Ping(None), password), refused);

@@ -30,6 +30,7 @@ use crate::run::serve::{Served, Service};
 use crate::state::transaction::Watching;
 use resp::decode::{Decoder, Limits, ProtocolError};
 use resp::encode::Encoder;
+use server_kit::http;
 
 /// The most requests of one client that may be unanswered.
 pub const WAITING_MAX: usize = 1024;
@@ -346,6 +347,10 @@ impl Connection {
                 }
                 let arrived = self.buffer.get(self.start..self.end).unwrap_or_default();
                 let request = match self.decoder.decode(arrived) {
+                    Ok(Some(request)) if http::must_close(&request) => {
+                        self.state = State::Closing;
+                        break Pause::NothingLeft;
+                    }
                     Ok(Some(request)) => request,
                     Ok(None) => break Pause::NothingLeft,
                     Err(error) => {
@@ -418,6 +423,7 @@ mod tests {
     use super::*;
     use crate::base::backlog::{BACKLOG_BYTES_MAX, Backlog};
     use core::net::Ipv4Addr;
+    use server_kit::password::Password;
     use tokio::net::{TcpListener, TcpStream};
     use tokio::runtime::Builder;
 
@@ -428,7 +434,7 @@ mod tests {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
             let address = listener.local_addr().unwrap();
             for (password, kept_max) in [
-                (Some("open sesame"), STRANGER_KEPT_BYTES_MAX),
+                (Some(&Password::new("open sesame")), STRANGER_KEPT_BYTES_MAX),
                 (None, KEPT_BYTES_MAX),
             ] {
                 let stream = Stream::Plain(TcpStream::connect(address).await.unwrap());

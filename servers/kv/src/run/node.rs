@@ -132,8 +132,8 @@ impl Node {
     }
 
     /// What clients have to know to be served.
-    pub fn password(&self) -> Option<&str> {
-        self.password.as_ref().map(Password::as_str)
+    pub fn password(&self) -> Option<&Password> {
+        self.password.as_ref()
     }
 
     /// How this node proves who it is, if connections are encrypted.

@@ -1,0 +1,23 @@
+//! Keeps HTTP requests away from a RESP port, which a web page can make a browser send to loopback.
+
+use std::sync::Once;
+
+use resp::decode::Request;
+use tracing::warn;
+
+/// Whether the server must close the connection, without a reply to `request` and without
+/// executing anything after it. The first such request of a process is logged.
+pub fn must_close(request: &Request<'_>) -> bool {
+    static LOGGED: Once = Once::new();
+    let is_http = request.is_http();
+    if is_http {
+        LOGGED.call_once(|| {
+            warn!(
+                "closed a connection that sent an HTTP request (POST or Host:) to a port for Redis \
+                 clients. Either a program has the wrong port, or a web page is trying a \
+                 cross-protocol attack. Further such connections are closed without a message"
+            );
+        });
+    }
+    is_http
+}
