@@ -13,11 +13,11 @@ use anyhow::{Context as _, Result, bail, ensure};
 use pbft_core::{Client, Duration, Outcome};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
-use crate::keys::{Keyring, place};
-use crate::ledger::{FORTUNE, Ledger, PAYEES, REFUSED, RELEASED, order};
 use crate::lie::Lie;
-use crate::line::{Card, Report, Roster};
-use crate::{COMMAND_BYTES, Clock, FRAME_BYTES, MEMBERS, group, random};
+use treasury::keys::{Keyring, place};
+use treasury::ledger::{FORTUNE, Ledger, PAYEES, REFUSED, RELEASED, order};
+use treasury::line::{Card, Report, Roster};
+use treasury::{COMMAND_BYTES, Clock, FRAME_BYTES, MEMBERS, group, random};
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Arguments {

@@ -9,18 +9,18 @@ use pbft_core::{Digest, Keys, Party, Signature, Tag, Verifier};
 use crate::{MEMBERS, PARTIES};
 
 /// What a party publishes: its key for signatures, then its key for the exchange.
-pub(crate) type Public = [[u8; 32]; 2];
+pub type Public = [[u8; 32]; 2];
 
 /// The keys of one party.
 #[derive(Clone)]
-pub(crate) struct Keyring {
+pub struct Keyring {
     own: KeyPair,
     /// For each party: its key for signatures, and the key that is shared with it.
     others: [(PublicKey, [u8; 32]); PARTIES],
 }
 
 /// The place of a party in every list: the members, then the one client.
-pub(crate) fn place(party: Party) -> usize {
+pub fn place(party: Party) -> usize {
     match party {
         Party::Member(member) if member < MEMBERS => usize::from(member),
         Party::Member(_) => PARTIES,
@@ -37,13 +37,14 @@ fn derive(secret: &[u8; 32]) -> (KeyPair, x25519::SecretKey) {
 }
 
 /// The public keys that belong to a secret.
-pub(crate) fn public(secret: &[u8; 32]) -> Result<Public, Error> {
+pub fn public(secret: &[u8; 32]) -> Result<Public, Error> {
     let (signing, exchange) = derive(secret);
     Ok([*signing.pk, *exchange.recover_public_key()?])
 }
 
 impl Keyring {
-    pub(crate) fn new(secret: &[u8; 32], parties: &[Public; PARTIES]) -> Result<Keyring, Error> {
+    /// The keys of the party with this secret. It fails if a public key is not valid.
+    pub fn new(secret: &[u8; 32], parties: &[Public; PARTIES]) -> Result<Keyring, Error> {
         let (own, exchange) = derive(secret);
         let mut others = [(own.pk, [0; 32]); PARTIES];
         for (other, [signing, theirs]) in others.iter_mut().zip(parties) {

@@ -3,28 +3,32 @@
 use pbft_core::Service;
 
 /// What the vault holds at first.
-pub(crate) const FORTUNE: u32 = 1_000;
+pub const FORTUNE: u32 = 1_000;
 /// The payees. The clerk never pays the last one.
-pub(crate) const PAYEES: [&str; 4] = ["baker", "mason", "weaver", "thief"];
-/// The results of a payment.
-pub(crate) const RELEASED: &[u8] = b"released";
-pub(crate) const REFUSED: &[u8] = b"refused";
+pub const PAYEES: [&str; 4] = ["baker", "mason", "weaver", "thief"];
+/// The result of a payment that was made.
+pub const RELEASED: &[u8] = b"released";
+/// The result of a payment that was not.
+pub const REFUSED: &[u8] = b"refused";
 
+/// The replicated state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Ledger {
+pub struct Ledger {
     /// Orders that were executed, refused ones included.
-    pub(crate) orders: u32,
-    pub(crate) paid: [u32; PAYEES.len()],
+    pub orders: u32,
+    /// The sum that each payee has received.
+    pub paid: [u32; PAYEES.len()],
 }
 
 /// The command for a payment.
-pub(crate) const fn order(payee: u8, amount: u32) -> [u8; 5] {
+pub const fn order(payee: u8, amount: u32) -> [u8; 5] {
     let [a, b, c, d] = amount.to_le_bytes();
     [payee, a, b, c, d]
 }
 
 impl Ledger {
-    pub(crate) fn vault(&self) -> u32 {
+    /// What is left.
+    pub fn vault(&self) -> u32 {
         FORTUNE - self.paid.iter().sum::<u32>()
     }
 

@@ -3,9 +3,9 @@
 use clap::ValueEnum;
 use pbft_core::{Digest, Frame, Group, Message, Party, Request, Statement, Vote};
 
-use crate::keys::Keyring;
-use crate::ledger::{FORTUNE, PAYEES, REFUSED, RELEASED, order};
-use crate::{FRAME_BYTES, MEMBERS};
+use treasury::keys::Keyring;
+use treasury::ledger::{FORTUNE, PAYEES, REFUSED, RELEASED, order};
+use treasury::{FRAME_BYTES, MEMBERS};
 
 /// What the thief would like the clerk to have ordered.
 const THEFT: [u8; 5] = order(PAYEES.len() as u8 - 1, FORTUNE / 2);

@@ -10,20 +10,24 @@ use crate::ledger::Ledger;
 
 /// Where a party listens on this machine, and its public keys.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Card {
-    port: u16,
-    pub(crate) keys: Public,
+pub struct Card {
+    /// Its UDP port on the loopback interface.
+    pub port: u16,
+    /// Its public keys.
+    pub keys: Public,
 }
 
 /// What a member says of itself whenever it changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Report {
-    pub(crate) ledger: Ledger,
-    pub(crate) view: u32,
+pub struct Report {
+    /// Its state.
+    pub ledger: Ledger,
+    /// Its view.
+    pub view: u32,
     /// The member against which it has evidence.
-    pub(crate) exposed: Option<u32>,
+    pub exposed: Option<u32>,
     /// Frames with a wrong signature, since it was started.
-    pub(crate) forgeries: u32,
+    pub forgeries: u32,
 }
 
 fn numbers(line: &str) -> Result<Vec<u32>> {
@@ -40,7 +44,7 @@ fn line(numbers: impl IntoIterator<Item = u32>) -> String {
 
 impl Card {
     /// A socket on a free port of the loopback interface, and the card for it.
-    pub(crate) fn open(secret: &[u8; 32]) -> Result<(UdpSocket, Card)> {
+    pub fn open(secret: &[u8; 32]) -> Result<(UdpSocket, Card)> {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))
             .context("no socket on the loopback interface")?;
         let (port, keys) = (
@@ -50,11 +54,13 @@ impl Card {
         Ok((socket, Card { port, keys }))
     }
 
-    pub(crate) fn address(&self) -> SocketAddr {
+    /// Where it listens.
+    pub fn address(&self) -> SocketAddr {
         (Ipv4Addr::LOCALHOST, self.port).into()
     }
 
-    pub(crate) fn write(cards: &[Card]) -> String {
+    /// The line for these cards.
+    pub fn write(cards: &[Card]) -> String {
         let keys = |card: &Card| card.keys.into_iter().flatten().map(u32::from);
         line(
             cards
@@ -63,7 +69,8 @@ impl Card {
         )
     }
 
-    pub(crate) fn read<const N: usize>(line: &str) -> Result<[Card; N]> {
+    /// Parses a line of exactly `N` cards.
+    pub fn read<const N: usize>(line: &str) -> Result<[Card; N]> {
         let card = |it: &[u32; 65]| Card {
             port: it[64] as u16,
             keys: [0, 32].map(|first| std::array::from_fn(|at| it[first + at] as u8)),
@@ -77,15 +84,17 @@ impl Card {
 }
 
 /// The cards of all parties.
-pub(crate) type Roster = [Card; PARTIES];
+pub type Roster = [Card; PARTIES];
 
 impl Report {
-    pub(crate) fn write(&self) -> String {
+    /// Its line.
+    pub fn write(&self) -> String {
         let head = [self.view, self.forgeries, self.ledger.orders];
         line(head.into_iter().chain(self.ledger.paid).chain(self.exposed))
     }
 
-    pub(crate) fn read(line: &str) -> Result<Report> {
+    /// Parses its line.
+    pub fn read(line: &str) -> Result<Report> {
         let [view, forgeries, orders, a, b, c, d, ref exposed @ ..] = numbers(line)?[..] else {
             bail!("`{line}` is no report");
         };

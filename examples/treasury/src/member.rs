@@ -11,11 +11,11 @@ use pbft_core::{Config, Refusal};
 use pbft_driver::Output;
 use raft_driver::Files;
 
-use crate::keys::{Keyring, place};
-use crate::ledger::Ledger;
 use crate::lie::Lie;
-use crate::line::{Card, Report, Roster};
-use crate::{COMMAND_BYTES, Clock, FRAME_BYTES, group, random};
+use treasury::keys::{Keyring, place};
+use treasury::ledger::Ledger;
+use treasury::line::{Card, Report, Roster};
+use treasury::{COMMAND_BYTES, Clock, FRAME_BYTES, group, random};
 
 /// Room for one liar, 8 slots and one client.
 type Node = pbft_driver::Node<Ledger, Files, Keyring, Vec<u8>, 1, 8, 1, COMMAND_BYTES>;

@@ -1,15 +1,9 @@
 //! The demo as people run it. It fails by itself if a ledger differs from what the clerk was told.
 
-#[path = "../src/keys.rs"]
-mod keys;
 mod stored;
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Output, Stdio};
-
-const MEMBERS: u8 = 4;
-/// The members and the clerk.
-const PARTIES: usize = MEMBERS as usize + 1;
 
 fn demo(arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_treasury"));

@@ -11,8 +11,8 @@ use std::{env, fs, thread};
 
 use pbft_core::{Client, Group, Instant, Outcome};
 
-use crate::MEMBERS;
-use crate::keys::{Keyring, Public, place, public};
+use treasury::MEMBERS;
+use treasury::keys::{Keyring, Public, place, public};
 
 const CLERK_SECRET: [u8; 32] = [7; 32];
 /// After this a test fails instead of hanging.
