@@ -40,7 +40,7 @@ pub struct Folder {
     path: PathBuf,
     /// The file that was written last, and those that are not synced yet.
     files: BTreeMap<String, Open>,
-    lock: Arc<Lock>,
+    lock: Option<Arc<Lock>>,
 }
 
 #[derive(Debug)]
@@ -85,10 +85,24 @@ impl Folder {
             TryLockError::Error(error) => error,
         })?;
         Ok(Folder {
+            lock: Some(Arc::new(Lock(lock))),
+            ..Self::unlocked(path)
+        })
+    }
+
+    /// A directory that is not a node's own, such as that of a backup. This creates nothing and
+    /// takes no lock, so keep no journal in it.
+    pub fn unlocked(path: impl Into<PathBuf>) -> Self {
+        let mut path = path.into();
+        // The parent of a bare file name is empty.
+        if path.as_os_str().is_empty() {
+            path.push(".");
+        }
+        Folder {
             path,
             files: BTreeMap::new(),
-            lock: Arc::new(Lock(lock)),
-        })
+            lock: None,
+        }
     }
 
     /// Where the directory is.
@@ -116,7 +130,7 @@ impl Clone for Folder {
         Folder {
             path: self.path.clone(),
             files: BTreeMap::new(),
-            lock: Arc::clone(&self.lock),
+            lock: self.lock.clone(),
         }
     }
 }

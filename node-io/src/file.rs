@@ -32,6 +32,10 @@ pub fn replace(directory: &mut dyn Directory, name: &str, bytes: &[u8]) -> Resul
 ///
 /// The disk is full or failed. `to` has the old or the new contents.
 pub fn publish(directory: &mut dyn Directory, from: &str, to: &str) -> Result<(), Error> {
+    // A sync may create a missing file, which would then replace a good one.
+    if directory.len(from).map_err(Error::io(from))?.is_none() {
+        return Err(Error::io(from)(std::io::ErrorKind::NotFound.into()));
+    }
     directory.sync(from).map_err(Error::io(to))?;
     directory.rename(from, to).map_err(Error::io(to))?;
     directory.sync_names().map_err(Error::io(to))
@@ -64,7 +68,8 @@ pub fn store(directory: &mut dyn Directory, name: &str, contents: &[u8]) -> Resu
     replace(directory, name, &bytes)
 }
 
-/// The contents of a checked file, if it exists.
+/// The contents of a checked file, if it exists. They are durable, even if a process was killed
+/// while it stored them.
 ///
 /// # Errors
 ///
@@ -76,7 +81,10 @@ pub fn load(directory: &mut dyn Directory, name: &str) -> Result<Option<Vec<u8>>
     check_header(name, name, &bytes)?;
     let (checked, found) = bytes.split_at(bytes.len().saturating_sub(TRAILER_BYTES));
     match checked.get(header(name).len()..) {
-        Some(contents) if found == trailer(checked).as_bytes() => Ok(Some(contents.to_vec())),
+        Some(contents) if found == trailer(checked).as_bytes() => {
+            directory.sync_names().map_err(Error::io(name))?;
+            Ok(Some(contents.to_vec()))
+        }
         Some(_) | None => Err(Error::damaged(name, 0, "its checksum is wrong")),
     }
 }

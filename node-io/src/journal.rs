@@ -14,6 +14,9 @@
 //! last batch. Peers that have seen the batch can notice its loss. After [`Journal::close`], or the
 //! next start, the exception no longer covers that batch.
 //!
+//! An older copy of the whole directory is a valid journal, and only peers can notice it. After a
+//! crash, the same holds for an older copy of the newest segment.
+//!
 //! ```
 //! use node_io::journal::{Batch, Options};
 //! use node_io::{Folder, Journal};
@@ -30,6 +33,7 @@
 
 mod batch;
 mod manifest;
+mod options;
 mod recovery;
 mod segments;
 
@@ -37,40 +41,13 @@ use crate::{Directory, Error, Folder, file};
 pub use batch::{BATCH_BYTES_MAX, Batch, Record};
 use batch::{HEADER_BYTES, Header};
 use manifest::{DRAFT, FILE, Manifest};
+pub use options::Options;
+pub use recovery::Recovery;
 
 /// The unit in which disks are taken to write, tear and lose data.
 pub const BLOCK_BYTES: u64 = 4096;
 /// Segments grow with the journal from this size, so that a small journal starts quickly.
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
-
-/// How a journal uses the disk. Options may differ from one start to the next.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub struct Options {
-    /// Segments grow to this size, or to that of a larger batch. The default is 8 MiB.
-    pub segment_bytes: u64,
-    /// Dropped segments of this size in all are kept for reuse. The default is 64 MiB.
-    pub spare_bytes: u64,
-    /// The size of the file that [`Journal::release_space`] removes. The default is 4 MiB.
-    pub reserve_bytes: u64,
-}
-
-impl Options {
-    /// The defaults.
-    pub const fn new() -> Self {
-        Self {
-            segment_bytes: 8 << 20,
-            spare_bytes: 64 << 20,
-            reserve_bytes: 4 << 20,
-        }
-    }
-}
-
-impl Default for Options {
-    fn default() -> Self {
-        Self::new()
-    }
-}
 
 /// Where a batch is. Later batches have greater positions. Take them anew after each start.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -78,21 +55,6 @@ pub struct Position {
     sequence: u64,
     generation: u64,
     offset: u64,
-}
-
-/// How the journal was found.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub enum Recovery {
-    /// There was none.
-    Created,
-    /// It was closed, and is whole.
-    Closed,
-    /// It was not closed, and no torn batch is visible. If the disk has damaged the first block of
-    /// the last batch, that batch is gone.
-    Crashed,
-    /// It was not closed, and an incomplete last batch was dropped.
-    Torn,
 }
 
 /// A journal in a directory. Its files are `journal`, `segment-*` and `reserve`.
@@ -159,7 +121,7 @@ impl<D: Directory> Journal<D> {
                 last: (0, 0),
                 durable: 0,
                 is_closed: false,
-                stale_copy: 1,
+                unsure_copy: 1,
             },
             segments: Vec::new(),
             end: START,
@@ -224,39 +186,19 @@ impl<D: Directory> Journal<D> {
         self.state = State::Closed;
         self.manifest = Manifest::load(&mut self.directory)?;
         let scan = recovery::scan(&mut self.directory, &self.manifest, &mut each)?;
+        let found = scan.report(&self.manifest);
         (self.segments, self.end) = (scan.segments, scan.end);
         self.name = segments::name(self.end.generation);
-        let found = match (self.manifest.is_closed, scan.torn) {
-            (true, _) => Recovery::Closed,
-            (false, None) => Recovery::Crashed,
-            (false, Some(_)) => Recovery::Torn,
-        };
-        if let Some(Position {
-            generation, offset, ..
-        }) = scan.torn
-        {
-            let name = segments::name(generation);
-            tracing::warn!(
-                "dropped the journal's incomplete last batch, at byte {offset} of {name}"
-            );
-        } else if found == Recovery::Crashed {
-            tracing::warn!(
-                "the journal was not closed; it ends at byte {} of {}, and a last batch that \
-                 cannot be read would be dropped",
-                self.end.offset,
-                self.name
-            );
-        }
-        // What a killed process wrote may be in the system's cache only.
-        self.directory.sync(FILE).map_err(Error::io(FILE))?;
+        // The names that a killed process gave may be in the system's cache only.
         self.directory.sync_names().map_err(Error::io(FILE))?;
+        scan.torn.iter().try_for_each(|torn| self.erase(*torn))?;
+        self.manifest.is_closed = false;
         self.state = State::Open;
         let unsure = scan
             .last
             .filter(|last| last.position.sequence >= self.manifest.durable);
         let repeated = unsure.map_or(Ok(()), |last| self.repeat(last));
         repeated.inspect_err(|_| self.state = State::Failed)?;
-        self.manifest.is_closed = false;
         self.store_manifest()?;
         self.tidy();
         Ok(found)
@@ -293,6 +235,9 @@ impl<D: Directory> Journal<D> {
         if position.sequence <= self.manifest.first.sequence {
             return Ok(());
         }
+        if position.sequence >= self.end.sequence {
+            return Err(Error::Misuse("the position is not one of this journal"));
+        }
         // It is about to become the only evidence of all that precedes it.
         self.read(position)?;
         self.begin_at(position)
@@ -304,10 +249,16 @@ impl<D: Directory> Journal<D> {
     ///
     /// The batch was dropped or is damaged, or the disk failed.
     pub fn read(&mut self, position: Position) -> Result<Batch, Error> {
-        if position.sequence < self.manifest.first.sequence {
-            return Err(Error::Misuse("the batch at this position was dropped"));
+        let dropped = Error::Misuse("the batch at this position was dropped");
+        let is_dropped = |manifest: Manifest| position.sequence < manifest.first.sequence;
+        if is_dropped(self.manifest) {
+            return Err(dropped);
         }
-        recovery::read(&mut self.directory, self.manifest.salt, position)
+        match recovery::read(&mut self.directory, self.manifest.salt, position) {
+            // A clone does not know what the writer has dropped since.
+            Err(_) if Manifest::load(&mut self.directory).is_ok_and(is_dropped) => Err(dropped),
+            read => read,
+        }
     }
 
     /// The bytes on disk from the oldest batch to the newest, which is what a start has to read.
@@ -320,8 +271,17 @@ impl<D: Directory> Journal<D> {
     /// snapshot or deletions. Says whether there was a reserve. It is restored when batches are
     /// dropped and at each start, if there is room.
     pub fn release_space(&mut self) -> bool {
-        segments::trim_spares(&mut self.directory, self.manifest.first.generation, 0);
+        // After a failure, the manifest on disk may still need segments that look like spares.
+        if self.check_open().is_ok() {
+            segments::trim_spares(&mut self.directory, self.manifest.first.generation, 0);
+        }
         segments::release_reserve(&mut self.directory)
+    }
+
+    /// Creates the reserve if it is missing and the disk has room, and logs nothing. Says whether
+    /// it exists now, or [is not wanted](Options::reserve_bytes).
+    pub fn restore_reserve(&mut self) -> bool {
+        segments::restore_reserve(&mut self.directory, self.options.reserve_bytes).is_ok()
     }
 
     /// Records that the journal is complete, so that damage to its last batch is noticed too.
@@ -437,6 +397,7 @@ impl<D: Directory> Journal<D> {
         let header = Header {
             replaces: effect == Effect::Replace,
             position,
+            oldest: self.manifest.first.sequence,
             len: batch.len(),
             checksum: crc32fast::hash(&batch.bytes[HEADER_BYTES..]),
         };
@@ -450,6 +411,14 @@ impl<D: Directory> Journal<D> {
             .write(&self.name, position.offset, &batch.bytes);
         batch.bytes.truncate(HEADER_BYTES + header.len);
         let synced = written.and_then(|()| self.directory.sync(&self.name));
+        synced.map_err(|source| self.fail(source))
+    }
+
+    /// Removes the header of a dropped batch, so that no later start reports it or revives it.
+    fn erase(&mut self, torn: Position) -> Result<(), Error> {
+        let (name, zeros) = (segments::name(torn.generation), [0; BLOCK_BYTES as usize]);
+        let written = self.directory.write(&name, torn.offset, &zeros);
+        let synced = written.and_then(|()| self.directory.sync(&name));
         synced.map_err(|source| self.fail(source))
     }
 
@@ -483,7 +452,10 @@ impl<D: Directory> Journal<D> {
     fn tidy(&mut self) {
         let first = self.manifest.first.generation;
         segments::trim_spares(&mut self.directory, first, self.options.spare_bytes);
-        segments::restore_reserve(&mut self.directory, self.options.reserve_bytes);
+        let restored = segments::restore_reserve(&mut self.directory, self.options.reserve_bytes);
+        if let Err(error) = restored {
+            tracing::warn!("the journal has no reserve: {error}");
+        }
     }
 }
 

@@ -1,8 +1,9 @@
 //! Snapshot files, which are written and read as streams, with a checksum for each block.
 //!
-//! A file is the line `node-io snapshot 1`, then blocks of 64 KiB. Each is followed by the CRC-32 of
-//! its number and its bytes. The last block is shorter, and may be empty, so a file that was cut off
-//! is noticed wherever it ends.
+//! A file is the line `node-io snapshot 1`, a random salt of 8 bytes, then blocks of 64 KiB. Each is
+//! followed by the CRC-32 of the salt, its number and its bytes, so blocks of two snapshots never
+//! mix. The last block is shorter, and may be empty, so a file that was cut off is noticed wherever
+//! it ends.
 //!
 //! [`Writer`] and [`Reader`] take the directory with each call, so that a node can keep one between
 //! the chunks of a transfer.
@@ -20,8 +21,21 @@ const BUFFER_BLOCKS: usize = 4;
 /// One sync of a whole large file would stall the journal's syncs on the same disk.
 const UNSYNCED_BYTES_MAX: u64 = 16 << 20;
 
-fn checksum(number: u64, block: &[u8]) -> [u8; CHECKSUM_BYTES] {
+type Salt = [u8; 8];
+
+/// Where the first block begins.
+fn start() -> u64 {
+    (file::header(KIND).len() + size_of::<Salt>()) as u64
+}
+
+/// The salt of a file that begins with these bytes.
+fn salt(head: &[u8]) -> Option<Salt> {
+    file::take(&mut head.strip_prefix(file::header(KIND).as_bytes())?)
+}
+
+fn checksum(salt: Salt, number: u64, block: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let mut hasher = crc32fast::Hasher::new();
+    hasher.update(&salt);
     hasher.update(&number.to_le_bytes());
     hasher.update(block);
     hasher.finalize().to_le_bytes()
@@ -41,6 +55,8 @@ pub fn is_snapshot(directory: &mut dyn Directory, name: &str) -> Result<bool, Er
 #[derive(Clone, Debug)]
 pub struct Writer {
     temporary: String,
+    /// It is drawn by the first call that can fail.
+    salt: Option<Salt>,
     /// Bytes that are not written yet. The last `filled` ones begin a block.
     buffer: Vec<u8>,
     filled: usize,
@@ -55,6 +71,7 @@ impl Writer {
     pub fn new(temporary: &str) -> Self {
         Self {
             temporary: temporary.to_owned(),
+            salt: None,
             buffer: file::header(KIND).into_bytes(),
             filled: 0,
             blocks: 0,
@@ -118,6 +135,10 @@ impl Writer {
         if self.has_failed {
             return Err(Error::Misuse("an earlier write of this snapshot failed"));
         }
+        if self.salt.is_none() {
+            let salt = self.salt.insert(crate::random()?.to_le_bytes());
+            self.buffer.extend_from_slice(salt);
+        }
         work(self, directory).inspect_err(|_| {
             self.has_failed = true;
             // It would only take space.
@@ -127,13 +148,18 @@ impl Writer {
 
     fn seal(&mut self) {
         let block = &self.buffer[self.buffer.len() - self.filled..];
-        self.buffer.extend(checksum(self.blocks, block));
+        let sum = checksum(self.salt.unwrap_or_default(), self.blocks, block);
+        self.buffer.extend(sum);
         self.blocks += 1;
         self.filled = 0;
     }
 
     fn flush(&mut self, directory: &mut dyn Directory) -> Result<(), Error> {
         let name = self.temporary.as_str();
+        if self.written > 0 && salt(&file::head(directory, name)?) != self.salt {
+            let rule = "the temporary file of a snapshot was removed or overwritten";
+            return Err(Error::Misuse(rule));
+        }
         let written = directory.write(name, self.written, &self.buffer);
         written.map_err(Error::io(name))?;
         self.written += self.buffer.len() as u64;
@@ -150,6 +176,7 @@ impl Writer {
 #[derive(Clone, Debug)]
 pub struct Reader {
     name: String,
+    salt: Salt,
     size: u64,
     /// Verified blocks with their checksums, from block `first` on.
     buffer: Vec<u8>,
@@ -167,13 +194,16 @@ impl Reader {
     pub fn open(directory: &mut dyn Directory, name: &str) -> Result<Self, Error> {
         let len = directory.len(name).map_err(Error::io(name))?;
         let len = len.ok_or_else(|| Error::damaged(name, 0, "it is missing"))?;
-        file::check_header(name, KIND, &file::head(directory, name)?)?;
-        let stored = len.saturating_sub(file::header(KIND).len() as u64);
+        let head = file::head(directory, name)?;
+        file::check_header(name, KIND, &head)?;
+        let salt = salt(&head).ok_or_else(|| Error::damaged(name, len, "it is cut off"))?;
+        let stored = len.saturating_sub(start());
         let blocks = stored / STORED_BYTES as u64;
         let last = (stored % STORED_BYTES as u64).checked_sub(CHECKSUM_BYTES as u64);
         let last = last.ok_or_else(|| Error::damaged(name, len, "it is cut off"))?;
         let mut reader = Self {
             name: name.to_owned(),
+            salt,
             size: blocks * BLOCK_BYTES as u64 + last,
             buffer: Vec::new(),
             first: 0,
@@ -197,7 +227,8 @@ impl Reader {
     ///
     /// # Errors
     ///
-    /// The file cannot be read or is damaged, or the range ends after the snapshot.
+    /// The file cannot be read or is damaged. [`Error::Misuse`] if the range ends after the
+    /// snapshot, or if another snapshot has replaced the file.
     pub fn read_at(
         &mut self,
         directory: &mut dyn Directory,
@@ -212,7 +243,8 @@ impl Reader {
             let number = offset / BLOCK_BYTES as u64;
             let buffered = self.buffer.len().div_ceil(STORED_BYTES) as u64;
             if !(self.first..self.first + buffered).contains(&number) {
-                self.fill(directory, number)?;
+                let filled = self.fill(directory, number);
+                filled.map_err(|error| self.explain(directory, error))?;
             }
             let within = (offset % BLOCK_BYTES as u64) as usize;
             let start = (number - self.first) as usize * STORED_BYTES + within;
@@ -229,20 +261,29 @@ impl Reader {
         Stream(self, directory)
     }
 
+    /// A file that was replaced since it was opened is not damaged.
+    fn explain(&self, directory: &mut dyn Directory, error: Error) -> Error {
+        match Self::open(directory, &self.name) {
+            Ok(other) if other.salt != self.salt => {
+                Error::Misuse("the snapshot was replaced while it was being read")
+            }
+            Ok(_) | Err(_) => error,
+        }
+    }
+
     fn fill(&mut self, directory: &mut dyn Directory, first: u64) -> Result<(), Error> {
         let blocks = self.size / BLOCK_BYTES as u64 + 1;
-        let start = first * STORED_BYTES as u64;
-        let left = self.size + blocks * CHECKSUM_BYTES as u64 - start;
+        let skipped = first * STORED_BYTES as u64;
+        let left = self.size + blocks * CHECKSUM_BYTES as u64 - skipped;
         // It is put back only when it is verified.
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.resize(left.min((BUFFER_BLOCKS * STORED_BYTES) as u64) as usize, 0);
-        let header = file::header(KIND).len() as u64;
-        let read = directory.read(&self.name, header + start, &mut buffer);
+        let read = directory.read(&self.name, start() + skipped, &mut buffer);
         read.map_err(Error::io(&self.name))?;
         for (number, stored) in (first..).zip(buffer.chunks(STORED_BYTES)) {
             let sound = stored.split_last_chunk();
-            if !sound.is_some_and(|(block, sum)| *sum == checksum(number, block)) {
-                let offset = header + number * STORED_BYTES as u64;
+            if !sound.is_some_and(|(block, sum)| *sum == checksum(self.salt, number, block)) {
+                let offset = start() + number * STORED_BYTES as u64;
                 return Err(Error::damaged(&self.name, offset, "a checksum is wrong"));
             }
         }

@@ -1,7 +1,7 @@
 //! A batch: the records that share one write and one sync.
 //!
 //! ```text
-//! header:  "btch" | replaces u32 | sequence u64 | length u32 | CRC of the records u32 | seal u32
+//! header:  "btch" | replaces u32 | sequence u64 | oldest u64 | length u32 | records' CRC u32 | seal u32
 //! record:  stream u32 | length u32 | bytes
 //! ```
 //!
@@ -13,7 +13,7 @@ use super::{BLOCK_BYTES, Position};
 use crate::file::take;
 
 const MAGIC: [u8; 4] = *b"btch";
-pub(super) const HEADER_BYTES: usize = 28;
+pub(super) const HEADER_BYTES: usize = 36;
 /// The most bytes in one batch, with 8 for each record.
 pub const BATCH_BYTES_MAX: usize = 1 << 30;
 /// An emptied batch keeps at most this much memory.
@@ -103,6 +103,8 @@ pub(super) struct Header {
     /// The batch counts only once the manifest says that the journal begins with it.
     pub(super) replaces: bool,
     pub(super) position: Position,
+    /// The number of the journal's first batch at the time. It exposes an outdated manifest.
+    pub(super) oldest: u64,
     pub(super) len: usize,
     pub(super) checksum: u32,
 }
@@ -113,14 +115,15 @@ impl Header {
         bytes[..4].copy_from_slice(&MAGIC);
         bytes[4] = self.replaces.into();
         bytes[8..16].copy_from_slice(&self.position.sequence.to_le_bytes());
-        bytes[16..20].copy_from_slice(&(self.len as u32).to_le_bytes());
-        bytes[20..24].copy_from_slice(&self.checksum.to_le_bytes());
-        let mut sealed = [0; 48];
+        bytes[16..24].copy_from_slice(&self.oldest.to_le_bytes());
+        bytes[24..28].copy_from_slice(&(self.len as u32).to_le_bytes());
+        bytes[28..32].copy_from_slice(&self.checksum.to_le_bytes());
+        let mut sealed = [0; 56];
         sealed[..8].copy_from_slice(&salt.to_le_bytes());
         sealed[8..16].copy_from_slice(&self.position.generation.to_le_bytes());
         sealed[16..24].copy_from_slice(&self.position.offset.to_le_bytes());
-        sealed[24..].copy_from_slice(&bytes[..24]);
-        bytes[24..].copy_from_slice(&crc32fast::hash(&sealed).to_le_bytes());
+        sealed[24..].copy_from_slice(&bytes[..32]);
+        bytes[32..].copy_from_slice(&crc32fast::hash(&sealed).to_le_bytes());
         bytes
     }
 
@@ -134,6 +137,7 @@ impl Header {
                 generation,
                 offset,
             },
+            oldest: u64::from_le_bytes(take(&mut rest)?),
             len: u32::from_le_bytes(take(&mut rest)?) as usize,
             checksum: u32::from_le_bytes(take(&mut rest)?),
         };

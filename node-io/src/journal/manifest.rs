@@ -3,7 +3,10 @@
 //! Its first block is the line `node-io journal 1`. The next two each hold a copy of the manifest:
 //! nine little-endian `u64` in the order of [`Manifest::words`], and their CRC-32. The copies are
 //! overwritten in place, one after the other. So an update needs no free space, a power cut leaves
-//! one of them whole, and the loss of one block loses nothing.
+//! one of them whole, and the loss of one copy loses nothing.
+//!
+//! An update begins with the copy that is wrong, or else with the one that was written last. That
+//! one may be in the system's cache only, after a kill or a failed sync, while the other is durable.
 
 use super::{BLOCK_BYTES, Position};
 use crate::file::{self, take};
@@ -17,7 +20,7 @@ const WORDS: usize = 9;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Manifest {
-    /// Counts updates. The copy with the higher one holds.
+    /// Counts the writes of copies. The copy with the higher one holds.
     pub(super) revision: u64,
     pub(super) salt: u64,
     /// The oldest batch that was not dropped.
@@ -29,7 +32,7 @@ pub(super) struct Manifest {
     /// Nothing was appended after `durable`.
     pub(super) is_closed: bool,
     /// The copy that is overwritten first, because the other one is known to be whole.
-    pub(super) stale_copy: u64,
+    pub(super) unsure_copy: u64,
 }
 
 impl Manifest {
@@ -55,7 +58,7 @@ impl Manifest {
         block
     }
 
-    fn decode(block: &[u8], stale_copy: u64) -> Option<Self> {
+    fn decode(block: &[u8], unsure_copy: u64) -> Option<Self> {
         let (mut rest, mut trailer) = block.split_at_checked(WORDS * 8)?;
         if crc32fast::hash(rest) != u32::from_le_bytes(take(&mut trailer)?) {
             return None;
@@ -72,7 +75,7 @@ impl Manifest {
             last: (word()?, word()?),
             durable: word()?,
             is_closed: word()? != 0,
-            stale_copy,
+            unsure_copy,
         };
         // No counter gets near this, so that arithmetic on them cannot overflow.
         let counters = [&manifest.words()[..1], &manifest.words()[2..]].concat();
@@ -90,10 +93,17 @@ impl Manifest {
         if bytes.len() != 3 * BLOCK {
             return Err(Error::damaged(FILE, 0, "its length is wrong"));
         }
-        let copies = bytes.chunks(BLOCK).skip(1).zip([2, 1]);
-        let copies = copies.filter_map(|(block, other)| Self::decode(block, other));
-        let latest = copies.max_by_key(|copy| copy.revision);
-        latest.ok_or_else(|| Error::damaged(FILE, BLOCK_BYTES, "both copies in it are wrong"))
+        match [1, 2].map(|copy| Self::decode(&bytes[copy * BLOCK..], copy as u64)) {
+            [Some(one), Some(two)] => Ok(std::cmp::max_by_key(one, two, |copy| copy.revision)),
+            [Some(whole), None] | [None, Some(whole)] => Ok(Self {
+                unsure_copy: 3 - whole.unsure_copy,
+                ..whole
+            }),
+            [None, None] => {
+                let cause = "both copies in it are wrong";
+                Err(Error::damaged(FILE, BLOCK_BYTES, cause))
+            }
+        }
     }
 
     /// Writes the whole file under the name of a draft.
@@ -105,10 +115,10 @@ impl Manifest {
     }
 
     pub(super) fn update(&mut self, directory: &mut dyn Directory) -> std::io::Result<()> {
-        self.revision += 1;
-        let block = self.encode();
-        for copy in [self.stale_copy, 3 - self.stale_copy] {
-            directory.write(FILE, copy * BLOCK_BYTES, &block)?;
+        for copy in [self.unsure_copy, 3 - self.unsure_copy] {
+            self.revision += 1;
+            self.unsure_copy = copy;
+            directory.write(FILE, copy * BLOCK_BYTES, &self.encode())?;
             directory.sync(FILE)?;
         }
         Ok(())

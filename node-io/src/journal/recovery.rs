@@ -6,12 +6,27 @@
 //! before the number that the manifest calls durable.
 
 use super::batch::{self, Batch, HEADER_BYTES, Header, Record};
-use super::manifest::Manifest;
+use super::manifest::{self, Manifest};
 use super::{BLOCK_BYTES, Position, segments};
 use crate::{Directory, Error};
 
 /// Small enough to stay in the processor's cache between the read and the checksum.
 const READ_BYTES: u64 = 256 << 10;
+
+/// How the journal was found.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Recovery {
+    /// There was none.
+    Created,
+    /// It was closed, and is whole.
+    Closed,
+    /// It was not closed, and no torn batch is visible. If the disk has damaged the first block of
+    /// the last batch, that batch is gone.
+    Crashed,
+    /// It was not closed, and an incomplete last batch was dropped.
+    Torn,
+}
 
 /// What a scan has found.
 pub(super) struct Scan {
@@ -20,8 +35,8 @@ pub(super) struct Scan {
     /// Where the next batch belongs.
     pub(super) end: Position,
     pub(super) last: Option<Header>,
-    /// An incomplete batch after the last one.
-    pub(super) torn: Option<Position>,
+    /// Incomplete batches after the last one. There are several if a start was copying one.
+    pub(super) torn: Vec<Position>,
 }
 
 /// Buffered reads of one segment.
@@ -114,7 +129,7 @@ pub(super) fn scan(
         segments: Vec::new(),
         end: first,
         last: None,
-        torn: None,
+        torn: Vec::new(),
     };
     let mut window = Window::new(READ_BYTES);
     for generation in first.generation..=newest {
@@ -140,8 +155,7 @@ pub(super) fn scan(
         }
     }
     if scan.end.sequence < manifest.durable {
-        let at = scan.torn.unwrap_or(scan.end);
-        return Err(damaged(at, "a batch that was durable is wrong or missing"));
+        return Err(scan.gap("a batch that was durable is wrong or missing"));
     }
     if scan.end.generation < newest {
         (scan.end.generation, scan.end.offset) = (newest, BLOCK_BYTES);
@@ -150,6 +164,31 @@ pub(super) fn scan(
 }
 
 impl Scan {
+    /// Says how the journal was found, and logs it if its last batch may be gone.
+    pub(super) fn report(&self, manifest: &Manifest) -> Recovery {
+        let at = self.torn.first().unwrap_or(&self.end);
+        let (name, offset) = (segments::name(at.generation), at.offset);
+        if !self.torn.is_empty() {
+            tracing::warn!(
+                "dropped the journal's incomplete last batch, at byte {offset} of {name}"
+            );
+            return Recovery::Torn;
+        }
+        if manifest.is_closed && self.end.sequence == manifest.durable {
+            return Recovery::Closed;
+        }
+        tracing::warn!(
+            "the journal was not closed; it ends at byte {offset} of {name}, and a last batch that \
+             cannot be read would be dropped"
+        );
+        Recovery::Crashed
+    }
+
+    /// Reports damage where the next batch should be.
+    fn gap(&self, cause: &'static str) -> Error {
+        damaged(self.torn.first().copied().unwrap_or(self.end), cause)
+    }
+
     /// Judges a batch whose header is sound, and says whether it belongs to the journal.
     fn take(
         &mut self,
@@ -159,19 +198,23 @@ impl Scan {
         each: &mut dyn FnMut(Position, Record<'_>),
     ) -> Result<bool, Error> {
         let Header { position, .. } = header;
+        if header.oldest > first.sequence {
+            let cause = "it is older than the segments";
+            return Err(Error::damaged(manifest::FILE, BLOCK_BYTES, cause));
+        }
         if position.sequence > self.end.sequence {
-            let at = self.torn.unwrap_or(self.end);
-            return Err(damaged(at, "a batch is wrong, and later ones follow it"));
+            return Err(self.gap("a batch is wrong, and later ones follow it"));
         }
         let is_next = position.sequence == self.end.sequence;
         let counts = !header.replaces || position == first;
         let Some(records) = records.filter(|_| counts) else {
-            self.torn = self.torn.or(is_next.then_some(position));
+            self.torn.extend(is_next.then_some(position));
             return Ok(false);
         };
         if is_next {
             batch::records(records).for_each(|record| each(position, record));
-            (self.last, self.torn) = (Some(header), None);
+            self.last = Some(header);
+            self.torn.clear();
             self.end.sequence += 1;
         } else {
             // Only the copy that a start makes of the last batch repeats a number.

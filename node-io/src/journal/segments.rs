@@ -105,13 +105,18 @@ pub(super) fn trim_spares(directory: &mut dyn Directory, first: u64, bytes_max: 
 }
 
 /// Creates the reserve if it is missing and the disk has room.
-pub(super) fn restore_reserve(directory: &mut dyn Directory, len: u64) {
-    if len > 0 && matches!(directory.len(RESERVE), Ok(None)) {
-        let temporary = file::temporary(RESERVE);
-        if let Err(error) = zero(directory, &temporary, RESERVE, len, 256 << 10) {
-            tracing::warn!("the journal has no reserve: {error}");
-        }
+pub(super) fn restore_reserve(directory: &mut dyn Directory, len: u64) -> Result<(), Error> {
+    let found = directory.len(RESERVE).map_err(Error::io(RESERVE))?;
+    if len == 0 || found.is_some() {
+        return Ok(());
     }
+    zero(
+        directory,
+        &file::temporary(RESERVE),
+        RESERVE,
+        len,
+        256 << 10,
+    )
 }
 
 /// Removes the reserve, and says whether there was one.

@@ -1,0 +1,31 @@
+//! The settings of a journal.
+
+/// How a journal uses the disk. Options may differ from one start to the next.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Options {
+    /// Segments grow to this size, or to that of a larger batch. The default is 8 MiB.
+    pub segment_bytes: u64,
+    /// Dropped segments of this size in all are kept for reuse. The default is 64 MiB.
+    pub spare_bytes: u64,
+    /// The size of the file that [`release_space`](super::Journal::release_space) removes. The
+    /// default is 4 MiB.
+    pub reserve_bytes: u64,
+}
+
+impl Options {
+    /// The defaults.
+    pub const fn new() -> Self {
+        Self {
+            segment_bytes: 8 << 20,
+            spare_bytes: 64 << 20,
+            reserve_bytes: 4 << 20,
+        }
+    }
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self::new()
+    }
+}
