@@ -36,7 +36,7 @@ impl Cause {
     };
     pub(crate) const OTHER_NODE: Self = Self {
         name: "another node's directory",
-        cause: &["belongs to node", "belongs to member", "another node"],
+        cause: &["directory belongs to"],
         cure: &["own directory", "right directory"],
     };
     pub(crate) const OTHER_CLUSTER: Self = Self {
@@ -56,7 +56,7 @@ impl Cause {
     };
     pub(crate) const TORN_TAIL: Self = Self {
         name: "a dropped torn tail",
-        cause: &["torn"],
+        cause: &["incomplete last batch"],
         cure: REJOIN,
     };
     pub(crate) const NEWER_FORMAT: Self = Self {

@@ -68,6 +68,8 @@ impl State for Map {
 }
 
 fn main() -> ExitCode {
+    let log = tracing_subscriber::fmt().with_writer(io::stderr);
+    log.with_ansi(false).init();
     let Err(error) = run(&Options::parse()) else {
         return ExitCode::SUCCESS;
     };

@@ -192,19 +192,14 @@ pub(super) fn last_write(cell: &Cell) -> Result<Outcome> {
     cluster.verify([node])?;
     node.kill();
     let mut files = Files::read(&node.directory)?;
-    // The journal is the largest file that has changed.
-    let changed = files
-        .0
-        .iter_mut()
-        .filter(|it| before.0.get(it.0) != Some(it.1));
-    let (name, bytes) = changed
-        .max_by_key(|it| it.1.len())
-        .context("no file has changed")?;
-    let old = before.0.get(name).map_or(&[][..], Vec::as_slice);
-    let is_new = |at: &usize| bytes[*at] != 0 && old.get(*at) != Some(&bytes[*at]);
-    let at = (0..bytes.len())
-        .rfind(is_new)
-        .context("nothing was written")?;
+    // The end of the journal is in the largest file that has new contents.
+    let written = files.0.iter_mut().filter_map(|(name, bytes)| {
+        let old = before.0.get(name).map_or(&[][..], Vec::as_slice);
+        let is_new = |at: &usize| bytes[*at] != 0 && old.get(*at) != Some(&bytes[*at]);
+        Some(((0..bytes.len()).rfind(is_new)?, name, bytes))
+    });
+    let largest = written.max_by_key(|(_, _, bytes)| bytes.len());
+    let (at, name, bytes) = largest.context("nothing was written")?;
     cell.note(&format!("flipped at {at} of {}", name.display()));
     *bytes = harmed(bytes, Harm::FlippedBit, at..at + 1);
     files.write(&node.directory)?;
