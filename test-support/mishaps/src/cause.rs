@@ -36,7 +36,7 @@ impl Cause {
     };
     pub(crate) const OTHER_NODE: Self = Self {
         name: "another node's directory",
-        cause: &["directory belongs to"],
+        cause: &["directory belongs to", "another node"],
         cure: &["own directory", "right directory"],
     };
     pub(crate) const OTHER_CLUSTER: Self = Self {

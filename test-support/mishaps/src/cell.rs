@@ -9,7 +9,7 @@ use anyhow::{Result, anyhow, bail};
 
 use crate::columns::Column;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
 
 /// What the affected node does in a cell that passes. Of several trials, the greatest counts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -81,15 +81,16 @@ impl Cell {
         what: &str,
         mut look: impl FnMut() -> Result<Poll<T>>,
     ) -> Result<T> {
-        let start = Instant::now();
+        let (start, mut pause) = (Instant::now(), POLL_INTERVAL_MAX / 16);
         loop {
             match look()? {
                 Poll::Ready(value) => return Ok(value),
                 Poll::Pending(why) if start.elapsed() > self.timeout => {
                     bail!("timed out waiting until {what}: {why:#}")
                 }
-                Poll::Pending(_) => thread::sleep(POLL_INTERVAL),
+                Poll::Pending(_) => thread::sleep(pause),
             }
+            pause = POLL_INTERVAL_MAX.min(2 * pause);
         }
     }
 

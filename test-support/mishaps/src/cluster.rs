@@ -6,6 +6,7 @@ use std::process::ExitStatus;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use rustix::process::Signal;
 
 use crate::cell::{Cell, Poll};
 use crate::columns::{Bootstrap, Contents, Program, Write};
@@ -114,7 +115,7 @@ impl<'a> Cluster<'a> {
     /// Prepares an empty directory, and says whether that worked. If not, the node's exit status
     /// and log are those of the command that failed.
     pub(crate) fn prepare(&self, node: &Node) -> Result<bool> {
-        let Some(mut command) = self.program.prepare(node) else {
+        let Some(mut command) = self.program.prepare(node)? else {
             return Ok(true);
         };
         node.spawn(&mut command)?;
@@ -139,7 +140,7 @@ impl<'a> Cluster<'a> {
 
     pub(crate) fn shut_down(&self, node: &Node) -> Result<()> {
         ensure_running(node)?;
-        self.program.shut_down(node)?;
+        node.signal(Signal::TERM)?;
         self.await_exit(node).map(drop)
     }
 
@@ -169,7 +170,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Overwrites the first key with a large value, so that the log grows and the state does not.
-    /// A program without large values gets an ordinary write.
+    /// It does nothing to a program without large values.
     pub(crate) fn try_ballast(&self, node: &Node) -> Result<()> {
         self.send(node, 1, BALLAST_PADDING)
     }

@@ -7,6 +7,7 @@ mod kv;
 mod mesh;
 mod redis;
 mod service;
+mod treasury;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -15,14 +16,19 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Result;
-use rustix::process::Signal;
 
 use crate::node::Node;
 
 /// How long one request may take before the harness tries another.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(crate) const COLUMNS: &[Column] = &[service::COLUMN, kv::RAFT, kv::PAXOS, mesh::COLUMN];
+pub(crate) const COLUMNS: &[Column] = &[
+    service::COLUMN,
+    kv::RAFT,
+    kv::PAXOS,
+    mesh::COLUMN,
+    treasury::COLUMN,
+];
 
 pub(crate) struct Column {
     /// Its name in the table and on the command line.
@@ -72,12 +78,13 @@ pub(crate) enum Port {
     Clients(SocketAddr),
     /// Any other TCP port.
     Tcp(SocketAddr),
+    Udp(SocketAddr),
 }
 
 impl Port {
     pub(crate) fn address(self) -> SocketAddr {
         match self {
-            Self::Clients(address) | Self::Tcp(address) => address,
+            Self::Clients(address) | Self::Tcp(address) | Self::Udp(address) => address,
         }
     }
 }
@@ -85,20 +92,18 @@ impl Port {
 /// Starts and asks the nodes of one cluster. A request that fails is tried again by the caller.
 pub(crate) trait Program: Sync {
     /// The command that prepares an empty directory, if the program has one.
-    fn prepare(&self, _: &Node) -> Option<Command> {
-        None
+    fn prepare(&self, _: &Node) -> Result<Option<Command>> {
+        Ok(None)
     }
 
     /// Starts the node's process, with the same command line each time.
     fn start(&self, node: &Node) -> Result<()>;
 
-    /// Asks the process for a clean shutdown.
-    fn shut_down(&self, node: &Node) -> Result<()> {
-        node.signal(Signal::TERM)
-    }
-
     /// Succeeds only if the write was acknowledged.
     fn write(&self, node: &Node, write: Write) -> Result<()>;
+
+    /// Tells a client with state that the whole cluster was put back to this write.
+    fn rewind(&self, _last: u32) {}
 
     /// What the node itself holds of the writes up to `last`.
     fn read(&self, node: &Node, cluster: &str, last: u32) -> Result<Contents>;

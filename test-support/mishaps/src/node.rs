@@ -3,8 +3,9 @@
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
-use std::process::{self, Child, Command, ExitStatus, Stdio};
+use std::process::{self, Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -160,6 +161,19 @@ impl Node {
     /// Sends SIGKILL, and waits until the process is gone.
     pub(crate) fn kill(&self) {
         *self.process() = None;
+    }
+
+    /// Another handle to the standard input of the current process.
+    pub(crate) fn input(&self) -> Result<ChildStdin> {
+        let process = self.process();
+        let input = process.as_ref().and_then(|it| it.child.stdin.as_ref());
+        let input = input.context("no process was started")?;
+        Ok(input.as_fd().try_clone_to_owned()?.into())
+    }
+
+    /// What the current process has written to standard output.
+    pub(crate) fn output(&self) -> Result<String> {
+        Ok(fs::read_to_string(self.home.with_extension("out"))?)
     }
 
     /// What the current process has written to standard error.

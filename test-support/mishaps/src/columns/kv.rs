@@ -37,7 +37,7 @@ impl Kv {
 }
 
 impl Program for Kv {
-    fn prepare(&self, node: &Node) -> Option<Command> {
+    fn prepare(&self, node: &Node) -> Result<Option<Command>> {
         let first = match &node.entry {
             Entry::Listed(members) => members[0],
             Entry::Alone => node.contact,
@@ -49,7 +49,7 @@ impl Program for Kv {
         };
         let mut command = self.command(subcommand, node);
         command.args([flag, format!("--id={}", node.contact.id)]);
-        Some(command)
+        Ok(Some(command))
     }
 
     fn start(&self, node: &Node) -> Result<()> {

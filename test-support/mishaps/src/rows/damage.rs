@@ -111,6 +111,7 @@ impl<'a> Stage<'a> {
             files.write(&node.directory)?;
         }
         *cluster.history() = self.history.clone();
+        cluster.program.rewind(self.history.last);
         let path = node.directory.join(name);
         ensure!(std::fs::read(&path)? != bytes, "the file would not change");
         std::fs::write(&path, bytes)?;

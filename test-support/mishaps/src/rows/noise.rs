@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{self, ErrorKind, Write as _};
-use std::net::{Shutdown, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
@@ -120,8 +120,12 @@ fn send_all(cell: &Cell, messages: &[Vec<u8>]) -> Result<Outcome> {
     Ok(Outcome::Works)
 }
 
-/// Returns when the node has closed the connection, and so has dealt with the message.
+/// Returns when the node has closed the connection or taken the datagram.
 fn deliver(cell: &Cell, port: Port, message: &[u8]) -> Result<()> {
+    if let Port::Udp(address) = port {
+        send_datagram(address, message)?;
+        return cell.until_true("the node reads the datagram", || is_drained(address));
+    }
     let mut stream = TcpStream::connect_timeout(&port.address(), cell.timeout)?;
     stream.set_read_timeout(Some(cell.timeout))?;
     stream.set_write_timeout(Some(cell.timeout))?;
@@ -134,6 +138,27 @@ fn deliver(cell: &Cell, port: Port, message: &[u8]) -> Result<()> {
         // The node may reset the connection at any point.
         Ok(_) | Err(_) => Ok(()),
     }
+}
+
+/// Fails if no socket has the port.
+fn send_datagram(address: SocketAddr, message: &[u8]) -> Result<UdpSocket> {
+    let socket = UdpSocket::bind((address.ip(), 0))?;
+    socket.connect(address)?;
+    socket.send(message)?;
+    socket.take_error()?.map_or(Ok(socket), |it| Err(it.into()))
+}
+
+/// Whether the kernel's table of sockets shows nothing queued at this port.
+fn is_drained(address: SocketAddr) -> Result<bool> {
+    let (table, port) = (
+        fs::read_to_string("/proc/net/udp")?,
+        format!(":{:04X}", address.port()),
+    );
+    Ok(table.lines().any(|line| {
+        let fields: Vec<_> = line.split_whitespace().collect();
+        matches!(fields[..], [_, local, _, _, queues, ..]
+            if local.ends_with(&port) && queues.ends_with(":00000000"))
+    }))
 }
 
 /// While the connections are open, another node restarts and has to get through to this one.
@@ -165,9 +190,16 @@ pub(super) fn idle(cell: &Cell) -> Result<Outcome> {
     Ok(Outcome::Works)
 }
 
-/// A full backlog drops the attempt, and a new one is quicker than the kernel's retry.
 fn open(port: Port) -> Result<OwnedFd> {
-    Ok(TcpStream::connect_timeout(&port.address(), Duration::from_millis(200))?.into())
+    // A full backlog drops the attempt, and a new one is quicker than the kernel's retry.
+    const TIMEOUT: Duration = Duration::from_millis(200);
+    Ok(match port {
+        Port::Clients(address) | Port::Tcp(address) => {
+            TcpStream::connect_timeout(&address, TIMEOUT)?.into()
+        }
+        // The nearest thing to an idle connection: a sender that says nothing.
+        Port::Udp(address) => send_datagram(address, &[])?.into(),
+    })
 }
 
 fn raise_open_files() -> Result<()> {

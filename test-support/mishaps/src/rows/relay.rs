@@ -1,7 +1,7 @@
 //! Forwards what arrives at the port of a stopped node to another node, as a reused address would.
 
 use std::io::{self, Read as _, Write as _};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
@@ -34,6 +34,19 @@ impl Relay {
                 let listener = TcpListener::bind(from)?;
                 listener.set_nonblocking(true)?;
                 Box::new(move |flags| connect(listener.accept()?.0, to, flags))
+            }
+            Port::Udp(from) => {
+                let socket = UdpSocket::bind(from)?;
+                socket.set_nonblocking(true)?;
+                Box::new(move |flags| {
+                    let mut datagram = [0; 1 << 16];
+                    let (len, sender) = socket.recv_from(&mut datagram)?;
+                    if sender != to {
+                        socket.send_to(&datagram[..len], to)?;
+                        flags.has_forwarded.store(true, Ordering::Relaxed);
+                    }
+                    Ok(())
+                })
             }
         };
         let thread = Some(thread::spawn(move || {
