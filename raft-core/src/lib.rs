@@ -154,7 +154,7 @@ pub use node::poll::Committed;
 pub use node::recover::Survivor;
 pub use node::restore::Recovered;
 pub use progress::{CatchingUp, MemberProgress};
-pub use raft::{Raft, Status};
+pub use raft::{Acknowledged, Raft, Status};
 pub use read::{ReadFailure, ReadOutcome, ReadTicket};
 pub use snapshot::{Piece, Receipt};
 pub use types::RoleName as Role;

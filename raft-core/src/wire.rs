@@ -85,6 +85,11 @@ pub fn version(frame: &[u8]) -> Option<u8> {
     frame.first().map(|first| first >> 4)
 }
 
+/// Whether a frame says that it is an acknowledgement which refuses an append.
+pub(crate) const fn is_refusal(frame: &[u8]) -> bool {
+    matches!(frame, [first, flags, ..] if *first == (VERSION << 4) | KIND_ACK && *flags & FLAG_REJECT != 0)
+}
+
 /// Why a message could not be encoded; nothing was lost, the message can be encoded again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]

@@ -130,6 +130,7 @@ assert_all! { [Format + Serialize + DeserializeOwned]
     replication_core::reconcile::Error<u8>,
     replication_core::reconcile::Key<8>,
     replication_core::reconcile::Range<8>,
+    raft_core::Acknowledged,
     raft_core::Config,
     raft_core::Event,
     raft_core::error::ProposeError,

@@ -141,6 +141,8 @@ pub(super) const PIECES: &[Piece] = &[
             "is_witness",
             "matched",
             "progress",
+            "disputed",
+            "has_lost",
             "stickiness",
             "in_flight",
             "uncommitted_bytes",
