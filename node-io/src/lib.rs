@@ -1,20 +1,27 @@
 //! The I/O of a cluster node.
 
+mod complaints;
 mod directory;
 mod error;
 pub mod file;
 mod identity;
 pub mod journal;
+pub mod peer;
 pub mod snapshot;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod text;
+#[cfg(feature = "tls")]
+pub mod tls;
 
+pub use complaints::Complaints;
 pub use directory::{Directory, Folder};
 pub use error::Error;
 pub use identity::{ClusterId, Identity};
 pub use journal::Journal;
 pub use quorum::{self, NodeId};
+#[cfg(feature = "tls")]
+pub use rustls;
 
 /// A number from the operating system's generator that is not zero, for incarnations and ids.
 ///

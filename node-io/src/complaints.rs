@@ -1,0 +1,73 @@
+//! Warnings about strangers, limited so that they cannot flood the log.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// How long a line is not repeated.
+const QUIET_TIME: Duration = Duration::from_secs(60);
+/// The most lines about strangers in that time.
+const LINES_MAX: usize = 64;
+
+/// Logs each warning at most once a minute, and at most 64 about strangers in a minute.
+///
+/// A node that is refused tries again twice a second, and other programs as often as they like. A
+/// log full of that hides what matters, and fills a disk.
+#[derive(Debug, Default)]
+pub struct Complaints(Mutex<BTreeMap<(Option<IpAddr>, String), Instant>>);
+
+impl Complaints {
+    /// Warns that a stranger was refused.
+    pub fn warn(&self, now: Instant, address: IpAddr, text: &str) {
+        match self.is_news(now, Some(address), text) {
+            true => tracing::warn!("refused {address}: {text}"),
+            false => tracing::debug!("refused {address}: {text}"),
+        }
+    }
+
+    /// Warns of something that no stranger can multiply.
+    pub fn report(&self, now: Instant, text: &str) {
+        match self.is_news(now, None, text) {
+            true => tracing::warn!("{text}"),
+            false => tracing::debug!("{text}"),
+        }
+    }
+
+    fn is_news(&self, now: Instant, address: Option<IpAddr>, text: &str) -> bool {
+        let mut said = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        said.retain(|_, at| now.saturating_duration_since(*at) < QUIET_TIME);
+        let line = (address, text.to_owned());
+        // No stranger can hide what the system does.
+        let is_too_much = address.is_some() && said.len() >= LINES_MAX;
+        if said.contains_key(&line) || is_too_much {
+            return false;
+        }
+        said.insert(line, now);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::Ipv4Addr;
+
+    #[test]
+    fn a_line_is_repeated_only_after_a_minute_and_strangers_get_few_lines() {
+        let complaints = Complaints::default();
+        let here = Some(IpAddr::from(Ipv4Addr::LOCALHOST));
+        let start = Instant::now();
+        assert!(complaints.is_news(start, here, "a"));
+        assert!(!complaints.is_news(start, here, "a"));
+        assert!(complaints.is_news(start, here, "b"));
+        assert!(complaints.is_news(start, Some(Ipv4Addr::BROADCAST.into()), "a"));
+        let later = start + QUIET_TIME;
+        assert!(!complaints.is_news(later - Duration::from_millis(1), here, "a"));
+        assert!(complaints.is_news(later, here, "a"));
+        let news = (0..1000).filter(|number| complaints.is_news(later, here, &number.to_string()));
+        assert_eq!(news.count(), LINES_MAX - 1);
+        assert!(complaints.is_news(later, None, "a"));
+        assert!(!complaints.is_news(later, None, "a"));
+    }
+}

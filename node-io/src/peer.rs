@@ -1,0 +1,68 @@
+//! Connections between the nodes of a cluster: handshake, framing, liveness and redial.
+//!
+//! Each node dials every member and sends only on what it has dialled, so no two nodes have to agree
+//! on which connection to keep. Frames may be lost when a connection ends, and are never repeated.
+//!
+//! The protocol does no I/O. [`Peers`] holds what a node knows, [`Connection`] is one end of one
+//! connection, and [`Dialer`] says when to dial again. The modules `tcp`, [`udp`] and `tokio` drive
+//! them over sockets.
+//!
+//! # What the handshake refuses
+//!
+//! | the other end | result |
+//! |---|---|
+//! | is another program, has a newer protocol, or wants another node | refused |
+//! | belongs to another cluster | refused |
+//! | has no certificate for its id, where TLS is on | refused |
+//! | has the id of a process that still answers | refused, and it stops: [`Stop::Duplicate`] |
+//! | remembers a start of this node that this node does not | this node stops: [`Stop::RolledBack`] |
+//! | belongs to another cluster, and has met this node's id at this address | this node stops, unless it has met its own cluster there: [`Stop::Displaced`] |
+//!
+//! Both ends log a refusal, at most once a minute, and [count](Peers::refusals) it.
+//!
+//! # Rollback detection
+//!
+//! Each start of a node draws a random start number, and so does each hour that it runs. The node
+//! stores all of its numbers before it announces one, and its peers store the latest that they have
+//! seen. A directory that was put back from a copy lacks that number, so the node stops before it
+//! has sent a frame. This misses a copy that was taken while the node ran, within the hour before it
+//! stopped. Only the protocol above can notice that, by what the node had acknowledged.
+//!
+//! One peer's word is enough to stop a node, so this does not suit Byzantine protocols.
+
+mod closed;
+mod connection;
+mod dialer;
+mod greeting;
+mod handler;
+mod history;
+mod legacy;
+mod peers;
+mod settings;
+#[cfg(any(feature = "tcp", feature = "tokio"))]
+mod socket;
+mod speakers;
+#[cfg(feature = "tcp")]
+pub mod tcp;
+#[cfg(feature = "tokio")]
+pub mod tokio;
+pub mod udp;
+mod wire;
+
+pub use closed::{Closed, Refusal, Stop};
+pub use connection::{Connection, Phase};
+pub use dialer::Dialer;
+pub use greeting::{Greeting, Sighting};
+pub use handler::Handler;
+pub use history::History;
+pub use legacy::{Legacy, Parsed};
+pub use peers::Peers;
+pub use settings::{Security, Settings};
+pub use wire::{frames, push_frame};
+
+/// Locks a mutex. A panic elsewhere leaves this module's state whole, so poison is ignored.
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex
+        .lock()
+        .unwrap_or_else(std::sync::PoisonError::into_inner)
+}

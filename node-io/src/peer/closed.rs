@@ -1,0 +1,190 @@
+//! Why a connection ends, and why a node has to stop.
+
+use std::{error, fmt, io};
+
+use quorum::NodeId;
+
+use crate::ClusterId;
+
+/// Why this node must take no further part in a cluster. The program should exit with this text.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Stop {
+    /// The data directory is older than what a peer has seen of this node.
+    RolledBack {
+        /// The peer.
+        peer: NodeId,
+    },
+    /// Another process with this node's id is running.
+    Duplicate {
+        /// The peer that is connected to it.
+        peer: NodeId,
+    },
+    /// This node's id and address belong to a member of another cluster, whose directory was
+    /// probably wiped or replaced.
+    Displaced {
+        /// A member of that cluster.
+        peer: NodeId,
+        /// That cluster.
+        cluster: ClusterId,
+    },
+}
+
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const REJOIN: &str = "and let it join again with an empty directory";
+        match self {
+            Self::RolledBack { peer } => write!(
+                f,
+                "the data directory is an older copy: node {peer} has met this node at a later \
+                 time, so it has forgotten what it acknowledged; remove this node from the \
+                 cluster, {REJOIN}"
+            ),
+            Self::Duplicate { peer } => write!(
+                f,
+                "another process has the same id, and is connected to node {peer}; stop that \
+                 process first, or give this node a new id and an empty directory"
+            ),
+            Self::Displaced { peer, cluster } => write!(
+                f,
+                "node {peer} of another cluster, {cluster}, knows this id at this address, so the \
+                 data directory was wiped or replaced; put the right directory back, or remove \
+                 this node from that cluster, {REJOIN}"
+            ),
+        }
+    }
+}
+
+impl error::Error for Stop {}
+
+/// Why this node refuses the other end of a connection.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Refusal {
+    /// It does not speak the protocol.
+    NotAPeer,
+    /// It does not speak this protocol, and the [legacy](super::Legacy) one has ended.
+    LegacyEnded,
+    /// It did not finish the handshake in time.
+    Slow,
+    /// It speaks this newer version of the protocol.
+    Version(u8),
+    /// It is a node of this other program.
+    Program(String),
+    /// It belongs to another cluster.
+    Cluster {
+        /// Its cluster.
+        theirs: ClusterId,
+        /// This node's cluster.
+        ours: ClusterId,
+    },
+    /// The dialer wants another node than the one at this address.
+    Address {
+        /// The node that the dialer wants.
+        wanted: NodeId,
+        /// The node that is there.
+        found: NodeId,
+    },
+    /// It has this node's id.
+    OwnId,
+    /// Another process with its id is connected, and has not answered since. It may try again.
+    Busy,
+    /// Another process with its id is connected, and answers.
+    Duplicate,
+    /// It speaks TLS, and this node does not.
+    UnexpectedTls,
+    /// TLS failed, or its certificate is not that of its id.
+    Tls(String),
+    /// It sent a frame that is too long or makes no sense.
+    Frame,
+    /// The program refuses it for this reason.
+    Application(String),
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotAPeer => f.write_str("it is not a peer; this port is for nodes only"),
+            Self::LegacyEnded => f.write_str(
+                "it is not a peer, or runs an earlier release whose protocol this cluster no \
+                 longer speaks; if it is a node, upgrade it",
+            ),
+            Self::Slow => f.write_str("it did not finish the handshake in time"),
+            Self::Version(version) => write!(
+                f,
+                "it speaks version {version} of the protocol; upgrade the older node"
+            ),
+            Self::Program(name) => write!(
+                f,
+                "it is a node of another program, {name}; correct the list of addresses"
+            ),
+            Self::Cluster { theirs, ours } => write!(
+                f,
+                "it belongs to another cluster, {theirs}, and not to {ours}; correct the list of \
+                 addresses, or start it with its own directory"
+            ),
+            Self::Address { wanted, found } => write!(
+                f,
+                "node {wanted} was dialled, and node {found} is there; correct the list of addresses"
+            ),
+            Self::OwnId => f.write_str("both have the same id; give one of them another"),
+            Self::Busy => f.write_str("an earlier process with its id is still connected"),
+            Self::Duplicate => f.write_str(
+                "another process with the same id is running; stop one, or give it another id",
+            ),
+            Self::UnexpectedTls => {
+                f.write_str("only one of the two speaks TLS; give every node a certificate")
+            }
+            Self::Frame => f.write_str("it sent a frame that is too long or makes no sense"),
+            Self::Tls(why) | Self::Application(why) => f.write_str(why),
+        }
+    }
+}
+
+/// Why a connection has ended.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Closed {
+    /// The other end closed it or could not be reached.
+    Lost(io::ErrorKind),
+    /// The other end was silent, or took nothing, for too long.
+    Silent,
+    /// A newer connection takes its place.
+    Replaced,
+    /// The other end does not know the handshake. It may be of an earlier release.
+    Unanswered,
+    /// The other end is still connected to an earlier process with this node's id.
+    Deferred,
+    /// This node refuses the other end. That was logged.
+    Refused(Refusal),
+    /// The other end refuses this node for this reason, whose control characters are escaped. That
+    /// was logged.
+    RefusedByPeer(String),
+    /// This node has to stop.
+    Stop(Stop),
+}
+
+impl fmt::Display for Closed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Lost(kind) => write!(f, "the connection was lost: {kind}"),
+            Self::Silent => f.write_str("the peer is silent"),
+            Self::Replaced => f.write_str("a newer connection replaces this one"),
+            Self::Unanswered => f.write_str("the other end does not answer the handshake"),
+            Self::Deferred => {
+                f.write_str("the peer still waits for an earlier process of this node")
+            }
+            Self::Refused(refusal) => write!(f, "the peer is refused: {refusal}"),
+            Self::RefusedByPeer(why) => write!(f, "the peer refuses this node: {why}"),
+            Self::Stop(stop) => stop.fmt(f),
+        }
+    }
+}
+
+impl error::Error for Closed {}
+
+impl From<Refusal> for Closed {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}

@@ -1,0 +1,428 @@
+//! One end of one connection, as a state machine: bytes and time go in, bytes and frames come out.
+
+mod channel;
+mod handshake;
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use quorum::NodeId;
+
+use super::settings::TICKS_PER_TIMEOUT;
+use super::wire::{LENGTH_BYTES, PING_BYTES_MAX, PING_FLAG, Ping};
+use super::{Closed, Greeting, Legacy, Peers, Refusal};
+use channel::Channel;
+
+/// Time is counted in ticks that this node was awake for, so its own stall closes nothing.
+const HANDSHAKE_TICKS: u32 = 2 * TICKS_PER_TIMEOUT;
+/// A peer that takes nothing for this long is gone, whatever it says.
+const STALL_TICKS: u32 = 4 * TICKS_PER_TIMEOUT;
+/// A legacy connection has no pings. That of a stranger ends after this long without a frame.
+const LEGACY_TICKS: u32 = 16 * TICKS_PER_TIMEOUT;
+
+/// How far a connection is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Phase {
+    /// The other end has not said yet who it is.
+    Handshake,
+    /// A dialer has passed all checks, and waits for [`Connection::accept`] or [`Connection::refuse`].
+    Asked,
+    /// Frames go from the dialer to the acceptor.
+    Open,
+    /// It has ended: send what [`Connection::poll_output`] still has, and close the socket.
+    Closed,
+}
+
+#[derive(Debug)]
+enum Role {
+    Dialer {
+        own: Box<Greeting>,
+    },
+    /// The ticket says that the connection speaks for its peer.
+    Acceptor {
+        ticket: Option<u64>,
+    },
+}
+
+/// One end of a connection. A [`Dialer`](super::Dialer) makes the end that sends frames, and
+/// [`incoming`](Self::incoming) the end that receives them.
+///
+/// After each [`handle_input`](Self::handle_input), call [`poll_frames`](Self::poll_frames) until it
+/// has nothing, at both ends. After any call, send [`poll_output`](Self::poll_output).
+#[derive(Debug)]
+pub struct Connection {
+    peers: Peers,
+    remote: SocketAddr,
+    role: Role,
+    phase: Phase,
+    closed: Option<Closed>,
+    channel: Channel,
+    legacy: Option<Arc<dyn Legacy>>,
+    peer: Option<Greeting>,
+    /// Whether a frame or a ping has arrived since the handshake.
+    is_confirmed: bool,
+    /// The latest ping that was sent, and the latest challenge that arrived.
+    pinged: Option<Ping>,
+    challenge: u64,
+    next_tick: Instant,
+    silent_ticks: u32,
+    stalled_ticks: u32,
+}
+
+impl Connection {
+    /// The end of a connection that was accepted from `remote`.
+    pub fn incoming(now: Instant, peers: &Peers, remote: SocketAddr) -> Self {
+        let mut connection = Self::new(now, peers, remote, Role::Acceptor { ticket: None });
+        let secured = connection.channel.secure(peers, None);
+        connection.conclude(now, secured.map_err(Closed::from));
+        connection
+    }
+
+    pub(super) fn dial(
+        now: Instant,
+        peers: &Peers,
+        (to, remote): (Option<NodeId>, SocketAddr),
+        application: &[u8],
+        legacy: Option<Arc<dyn Legacy>>,
+    ) -> Self {
+        let hello = peers.state().greeting(to, None, application);
+        let own = Box::new(hello.clone());
+        let mut connection = Self::new(now, peers, remote, Role::Dialer { own });
+        connection.legacy = legacy;
+        let begun = (peers.stop().map_or(Ok(()), |stop| Err(Closed::Stop(stop))))
+            .and_then(|()| Ok(connection.channel.secure(peers, Some(to))?))
+            .and_then(|()| connection.greet(&hello))
+            .and_then(|()| connection.shake_hands());
+        connection.conclude(now, begun);
+        connection
+    }
+
+    fn new(now: Instant, peers: &Peers, remote: SocketAddr, role: Role) -> Self {
+        Self {
+            peers: peers.clone(),
+            remote,
+            role,
+            phase: Phase::Handshake,
+            closed: None,
+            channel: Channel::default(),
+            legacy: None,
+            peer: None,
+            is_confirmed: false,
+            pinged: None,
+            challenge: 0,
+            next_tick: now + peers.settings().tick(),
+            silent_ticks: 0,
+            stalled_ticks: 0,
+        }
+    }
+
+    /// How far it is.
+    pub fn phase(&self) -> Phase {
+        self.phase
+    }
+
+    /// Why it has ended, if it has.
+    pub fn closed(&self) -> Option<&Closed> {
+        self.closed.as_ref()
+    }
+
+    /// What the other end has said of itself. It is verified in the phases `Asked` and `Open`.
+    pub fn peer(&self) -> Option<&Greeting> {
+        self.peer.as_ref()
+    }
+
+    /// The address of the other end's socket.
+    pub fn remote(&self) -> SocketAddr {
+        self.remote
+    }
+
+    /// Bytes have arrived. Pass at most 256 KiB at a time, and none in the phase `Asked`.
+    pub fn handle_input(&mut self, now: Instant, bytes: &[u8]) {
+        if self.phase == Phase::Closed {
+            return;
+        }
+        if self.phase == Phase::Open {
+            self.silent_ticks = 0;
+        }
+        let received = self.channel.receive(bytes).map_err(Closed::from);
+        let handled = received.and_then(|()| self.shake_hands());
+        self.conclude(now, handled);
+    }
+
+    /// The socket has ended or failed.
+    pub fn handle_lost(&mut self, now: Instant, kind: io::ErrorKind) {
+        let closed = match (&self.role, self.phase) {
+            (Role::Dialer { .. }, Phase::Handshake) if self.channel.is_securing() => {
+                let why = "it ended the TLS handshake; does it speak TLS?";
+                Refusal::Tls(why.to_owned()).into()
+            }
+            (Role::Dialer { .. }, Phase::Handshake) => Closed::Unanswered,
+            _ => Closed::Lost(kind),
+        };
+        self.conclude(now, Err(closed));
+    }
+
+    /// This many bytes of [`poll_output`](Self::poll_output) were sent.
+    pub fn handle_sent(&mut self, len: usize) {
+        self.channel.output.take(len);
+        if len > 0 {
+            self.stalled_ticks = 0;
+        }
+    }
+
+    /// The time of [`poll_timeout`](Self::poll_timeout) may have come.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        if now >= self.next_tick && self.phase != Phase::Closed {
+            self.next_tick = now + self.peers.settings().tick();
+            let ticked = self.tick();
+            self.conclude(now, ticked);
+        }
+    }
+
+    /// When to call [`handle_timeout`](Self::handle_timeout).
+    pub fn poll_timeout(&self) -> Instant {
+        self.next_tick
+    }
+
+    /// The bytes to send.
+    pub fn poll_output(&self) -> &[u8] {
+        self.channel.output.front()
+    }
+
+    /// Sends a [queue of frames](super::push_frame), and empties it. Frames are dropped unless this
+    /// is an open connection that was dialled. Queue more only when the output is empty.
+    pub fn send(&mut self, now: Instant, frames: &mut Vec<u8>) {
+        if self.phase == Phase::Open && matches!(self.role, Role::Dialer { .. }) {
+            // A change of cluster precedes the first frame of that cluster.
+            let checked = self.check().map(|ping| match self.pinged == Some(ping) {
+                true => {}
+                false => self.send_ping(ping),
+            });
+            if checked.is_ok() {
+                self.channel.send_all(frames);
+            }
+            self.conclude(now, checked);
+        }
+        frames.clear();
+    }
+
+    /// One or more whole frames that have arrived, each behind its length; see
+    /// [`frames`](super::frames).
+    pub fn poll_frames(&mut self, now: Instant) -> Option<&[u8]> {
+        let len = self.ready_frames(now)?;
+        Some(self.channel.input.take(len))
+    }
+
+    /// How many bytes [`poll_frames`](Self::poll_frames) would return. They stay where they are.
+    pub(super) fn ready_frames(&mut self, now: Instant) -> Option<usize> {
+        if self.phase != Phase::Open {
+            return None;
+        }
+        let found = self.find_frames();
+        let len = *found.as_ref().unwrap_or(&0);
+        self.conclude(now, found.map(drop));
+        (len > 0).then_some(len)
+    }
+
+    #[cfg(feature = "tokio")]
+    pub(super) fn take_frames(&mut self, len: usize) -> &[u8] {
+        self.channel.input.take(len)
+    }
+
+    /// Whether a part of a message has arrived and the rest has not.
+    pub(super) fn has_partial_input(&self) -> bool {
+        !self.channel.input.front().is_empty()
+    }
+
+    /// Whether another connection has taken its place.
+    pub(super) fn is_replaced(&self) -> bool {
+        self.check() == Err(Closed::Replaced)
+    }
+
+    /// Makes the next [`send`](Self::send) begin with a ping, for a transport that loses some.
+    pub(super) fn forget_ping(&mut self) {
+        self.pinged = None;
+    }
+
+    /// Handles the pings at the front of the input, and measures the frames that follow them.
+    fn find_frames(&mut self) -> Result<usize, Closed> {
+        let frame_bytes_max = self.peers.settings().frame_bytes_max;
+        let is_legacy = self.legacy.is_some();
+        let mut len = 0;
+        while let Some((head, rest)) = self.channel.input.front()[len..].split_first_chunk() {
+            let head = u32::from_le_bytes(*head);
+            let (is_ping, size) = (head & PING_FLAG != 0, (head & !PING_FLAG) as usize);
+            let is_skipped = is_ping || (is_legacy && size == 0);
+            let is_valid = match is_ping {
+                true => !is_legacy && size <= PING_BYTES_MAX,
+                false => size <= frame_bytes_max && matches!(self.role, Role::Acceptor { .. }),
+            };
+            match rest.get(..size) {
+                _ if len > 0 && (is_skipped || !is_valid) => break,
+                _ if !is_valid => return Err(Refusal::Frame.into()),
+                None => break,
+                Some(body) if is_skipped => {
+                    let ping = is_ping.then(|| Ping::decode(body).ok_or(Refusal::Frame));
+                    self.channel.input.take(LENGTH_BYTES + size);
+                    self.hear(ping.transpose()?)?;
+                }
+                Some(_) => len += LENGTH_BYTES + size,
+            }
+        }
+        match (len, self.is_confirmed) {
+            (0, _) => {}
+            (_, true) => drop(self.check()?),
+            (_, false) => self.hear(None)?,
+        }
+        Ok(len)
+    }
+
+    /// The peer has sent a ping or its first frame, so it has accepted this node.
+    fn hear(&mut self, ping: Option<Ping>) -> Result<(), Closed> {
+        self.is_confirmed = true;
+        if let (Some(peer), Some(ping)) = (&mut self.peer, ping) {
+            peer.identity.cluster = ping.cluster.or(peer.identity.cluster);
+            peer.start = ping.start;
+            self.challenge = self.challenge.max(ping.challenge);
+        }
+        self.check()?;
+        let Some(peer) = &self.peer else {
+            return Ok(());
+        };
+        let mut state = self.peers.state();
+        state.note_protocol(peer);
+        match self.role {
+            Role::Acceptor { ticket } => {
+                let ticket = ticket.unwrap_or(0);
+                state
+                    .speakers
+                    .handle_answer(peer.node(), ticket, self.challenge);
+                state.meet(peer, peer.start);
+            }
+            Role::Dialer { .. } => state.meet(peer, None),
+        }
+        Ok(())
+    }
+
+    /// Checks that the connection may go on, and returns what a ping would say now.
+    fn check(&self) -> Result<Ping, Closed> {
+        let mut state = self.peers.state();
+        let mut ping = Ping {
+            cluster: state.identity.cluster,
+            start: state.start,
+            challenge: self.challenge,
+        };
+        let Some(peer) = &self.peer else {
+            return Ok(ping);
+        };
+        state.check(peer)?;
+        match &self.role {
+            Role::Acceptor { ticket } => {
+                let challenge = ticket.and_then(|it| state.speakers.challenge(peer.node(), it));
+                ping.challenge = challenge.ok_or(Closed::Replaced)?;
+            }
+            // Without pings, only a new handshake can tell the peer of a change.
+            Role::Dialer { own } if peer.is_legacy() => {
+                if state.speakers.has_process(peer.node()) || own.start != state.start {
+                    return Err(Closed::Replaced);
+                }
+            }
+            Role::Dialer { .. } => {}
+        }
+        Ok(ping)
+    }
+
+    fn ping(&mut self) -> Result<(), Closed> {
+        self.check().map(|ping| self.send_ping(ping))
+    }
+
+    fn send_ping(&mut self, ping: Ping) {
+        self.pinged = Some(ping);
+        if self.legacy.is_none() {
+            self.channel.send(&ping.encode());
+        }
+    }
+
+    fn tick(&mut self) -> Result<(), Closed> {
+        self.silent_ticks = self.silent_ticks.saturating_add(1);
+        self.stalled_ticks += u32::from(!self.poll_output().is_empty());
+        let is_dialer = matches!(self.role, Role::Dialer { .. });
+        let silent_ticks_max = match (self.phase, &self.peer) {
+            (Phase::Open, Some(peer)) if peer.is_legacy() => {
+                let is_member = self.peers.state().members.contains(&peer.node());
+                (!is_dialer && !is_member).then_some(LEGACY_TICKS)
+            }
+            (Phase::Open, _) => Some(TICKS_PER_TIMEOUT),
+            _ => Some(HANDSHAKE_TICKS),
+        };
+        let is_silent = silent_ticks_max.is_some_and(|max| self.silent_ticks > max);
+        if is_silent && self.phase == Phase::Handshake && !is_dialer {
+            return Err(Refusal::Slow.into());
+        }
+        if is_silent || self.stalled_ticks > STALL_TICKS {
+            return Err(Closed::Silent);
+        }
+        match self.phase {
+            Phase::Open => self.ping(),
+            Phase::Handshake | Phase::Asked | Phase::Closed => Ok(()),
+        }
+    }
+
+    /// Ends the connection after an error.
+    fn conclude(&mut self, now: Instant, result: Result<(), Closed>) {
+        let (Err(closed), None) = (result, &self.closed) else {
+            return;
+        };
+        if matches!(self.role, Role::Acceptor { .. }) && self.phase != Phase::Open {
+            self.answer_with(&closed);
+        }
+        self.log(now, &closed);
+        self.release();
+        (self.phase, self.closed) = (Phase::Closed, Some(closed));
+    }
+
+    fn log(&self, now: Instant, closed: &Closed) {
+        let (complaints, remote) = (self.peers.complaints(), self.remote);
+        let node = self.peer.as_ref().map(Greeting::node);
+        match (closed, &self.role) {
+            (Closed::Refused(Refusal::Busy), _) => return,
+            (Closed::Refused(refusal), Role::Acceptor { .. }) => {
+                let claim = node.map(|node| format!("it says that it is node {node}, but "));
+                let text = format!("{}{refusal}", claim.unwrap_or_default());
+                complaints.warn(now, remote.ip(), &text);
+            }
+            (Closed::Refused(_) | Closed::RefusedByPeer(_), Role::Dialer { own }) => {
+                let name = own
+                    .to
+                    .map_or("the node".to_owned(), |to| format!("node {to}"));
+                complaints.report(now, &format!("{name} at {remote}: {closed}"));
+            }
+            (Closed::Unanswered, _) if self.peers.legacy().is_none() => {
+                let cure = "check the address, and upgrade a node of an earlier release";
+                return complaints.report(now, &format!("{remote}: {closed}; {cure}"));
+            }
+            _ => return tracing::debug!("the connection with {remote} has ended: {closed}"),
+        }
+        self.peers.state().refusals += 1;
+    }
+
+    fn release(&self) {
+        if let (
+            Role::Acceptor {
+                ticket: Some(ticket),
+            },
+            Some(peer),
+        ) = (&self.role, &self.peer)
+        {
+            self.peers.state().speakers.release(peer.node(), *ticket);
+        }
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.release();
+    }
+}

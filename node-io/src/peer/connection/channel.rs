@@ -1,0 +1,128 @@
+//! The bytes of one connection in both directions, encrypted or not.
+
+use quorum::NodeId;
+
+use crate::peer::{Peers, Refusal};
+#[cfg(feature = "tls")]
+use crate::{peer::Security, tls::Session};
+
+/// An emptied buffer keeps at most this much memory.
+const KEPT_BYTES_MAX: usize = 1 << 20;
+
+/// Bytes that are added at the end and taken from the front.
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    bytes: Vec<u8>,
+    taken: usize,
+}
+
+impl Queue {
+    pub(super) fn front(&self) -> &[u8] {
+        &self.bytes[self.taken..]
+    }
+
+    pub(super) fn take(&mut self, len: usize) -> &[u8] {
+        let start = self.taken;
+        self.taken = start.saturating_add(len).min(self.bytes.len());
+        &self.bytes[start..self.taken]
+    }
+
+    fn back(&mut self) -> &mut Vec<u8> {
+        // Each byte is moved at most once, on average.
+        if self.taken > 0 && self.taken >= self.bytes.len() / 2 {
+            self.bytes.drain(..std::mem::take(&mut self.taken));
+            self.bytes
+                .shrink_to(KEPT_BYTES_MAX.max(2 * self.bytes.len()));
+        }
+        &mut self.bytes
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Channel {
+    /// What has arrived, decrypted.
+    pub(super) input: Queue,
+    /// What is to be sent, encrypted.
+    pub(super) output: Queue,
+    #[cfg(feature = "tls")]
+    session: Option<Box<Session>>,
+}
+
+impl Channel {
+    pub(super) fn receive(&mut self, bytes: &[u8]) -> Result<(), Refusal> {
+        #[cfg(feature = "tls")]
+        if let Some(session) = &mut self.session {
+            let received = session.receive(bytes, self.input.back(), self.output.back());
+            return received.map_err(Refusal::Tls);
+        }
+        self.input.back().extend_from_slice(bytes);
+        Ok(())
+    }
+
+    pub(super) fn send(&mut self, bytes: &[u8]) {
+        #[cfg(feature = "tls")]
+        if let Some(session) = &mut self.session {
+            return session.send(bytes, self.output.back());
+        }
+        self.output.back().extend_from_slice(bytes);
+    }
+
+    /// Sends and empties a buffer, without a copy where that is possible.
+    pub(super) fn send_all(&mut self, bytes: &mut Vec<u8>) {
+        match !self.is_encrypted() && self.output.front().is_empty() {
+            true => std::mem::swap(self.output.back(), bytes),
+            false => self.send(bytes),
+        }
+        bytes.clear();
+    }
+}
+
+#[cfg(feature = "tls")]
+impl Channel {
+    /// Turns TLS on if the settings ask for it. `to` is `None` for an acceptor.
+    pub(super) fn secure(
+        &mut self,
+        peers: &Peers,
+        to: Option<Option<NodeId>>,
+    ) -> Result<(), Refusal> {
+        if let Security::Tls(tls) = &peers.settings().security {
+            let session = to.map_or_else(|| tls.accept(), |to| tls.dial(to));
+            self.session = Some(Box::new(session.map_err(Refusal::Tls)?));
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_encrypted(&self) -> bool {
+        self.session.is_some()
+    }
+
+    /// Whether TLS has not yet shown who the other end is.
+    pub(super) fn is_securing(&self) -> bool {
+        self.session.as_ref().is_some_and(|it| it.is_handshaking())
+    }
+
+    /// Checks that the other end's certificate, if TLS is on, is that of this node.
+    pub(super) fn prove(&self, node: NodeId) -> Result<(), Refusal> {
+        let proof = self.session.as_ref().map(|session| session.prove(node));
+        proof.unwrap_or(Ok(())).map_err(Refusal::Tls)
+    }
+}
+
+#[cfg(not(feature = "tls"))]
+impl Channel {
+    pub(super) fn secure(&mut self, _: &Peers, _: Option<Option<NodeId>>) -> Result<(), Refusal> {
+        Ok(())
+    }
+
+    pub(super) fn is_encrypted(&self) -> bool {
+        false
+    }
+
+    pub(super) fn is_securing(&self) -> bool {
+        false
+    }
+
+    pub(super) fn prove(&self, _: NodeId) -> Result<(), Refusal> {
+        Ok(())
+    }
+}

@@ -1,0 +1,198 @@
+//! The handshake of a connection: the dialer's hello, and the acceptor's answer.
+
+use std::time::Instant;
+
+use super::{Connection, Phase, Role};
+use crate::peer::wire::{APPLICATION_BYTES_MAX, HANDSHAKE_BYTES_MAX, MAGIC, Message};
+use crate::peer::{Closed, Greeting, Parsed, Refusal, Stop};
+
+/// The first two bytes of a TLS handshake.
+const TLS_HELLO: &[u8] = &[0x16, 0x03];
+
+impl Connection {
+    /// Accepts a dialer in the phase [`Phase::Asked`], with the program's own part of the answer.
+    pub fn accept(&mut self, now: Instant, application: &[u8]) {
+        let (Phase::Asked, Some(peer)) = (self.phase, &self.peer) else {
+            return;
+        };
+        let (to, incarnation) = (Some(peer.node()), Some(peer.identity.incarnation));
+        let own = self.peers.state().greeting(to, incarnation, application);
+        let sent = self.greet(&own).and_then(|()| self.open());
+        self.conclude(now, sent);
+    }
+
+    /// Refuses the other end for a reason of the program's, which is logged. A dialer in the phase
+    /// [`Phase::Asked`] is told.
+    pub fn refuse(&mut self, now: Instant, reason: &str) {
+        self.conclude(now, Err(Refusal::Application(reason.to_owned()).into()));
+    }
+
+    pub(super) fn greet(&mut self, own: &Greeting) -> Result<(), Closed> {
+        if own.application.len() > APPLICATION_BYTES_MAX {
+            let why = "this node's own part of the handshake is longer than 8 KiB";
+            return Err(Refusal::Application(why.to_owned()).into());
+        }
+        let bytes = match (&self.legacy, &self.role) {
+            (None, _) => Message::Greeting(own.clone()).encode(),
+            (Some(legacy), Role::Dialer { .. }) => legacy.hello(own),
+            (Some(legacy), Role::Acceptor { .. }) => legacy.answer(Ok(own)),
+        };
+        self.channel.send(&bytes);
+        Ok(())
+    }
+
+    /// Reads as much of the handshake as has arrived.
+    pub(super) fn shake_hands(&mut self) -> Result<(), Closed> {
+        match (self.phase, &self.role) {
+            (Phase::Handshake, Role::Dialer { .. }) => self.read_answer()?,
+            (Phase::Handshake, Role::Acceptor { .. }) => self.read_hello()?,
+            (Phase::Asked | Phase::Open | Phase::Closed, _) => {}
+        }
+        let is_flooded = self.channel.input.front().len() > HANDSHAKE_BYTES_MAX;
+        match self.phase == Phase::Handshake && is_flooded {
+            true => Err(self.peers.stranger().into()),
+            false => Ok(()),
+        }
+    }
+
+    fn read_hello(&mut self) -> Result<(), Closed> {
+        let bytes = self.channel.input.front();
+        let (hello, len) = match Message::read(bytes) {
+            Parsed::Incomplete => return Ok(()),
+            Parsed::Done(Message::Greeting(hello), len) => (hello, len),
+            Parsed::Done(Message::Version(version), _) => {
+                return Err(Refusal::Version(version).into());
+            }
+            Parsed::Done(Message::Refused(_) | Message::Busy | Message::Duplicate(_), _) => {
+                return Err(Refusal::NotAPeer.into());
+            }
+            Parsed::Invalid if bytes.starts_with(MAGIC) => return Err(Refusal::NotAPeer.into()),
+            Parsed::Invalid => {
+                // Even after it has ended, the legacy handshake can tell a node why it is refused.
+                let legacy = self.peers.settings().legacy.clone();
+                match legacy
+                    .as_ref()
+                    .map_or(Parsed::Invalid, |it| it.read_hello(bytes))
+                {
+                    Parsed::Done(hello, len) => {
+                        self.legacy = legacy;
+                        (
+                            Greeting {
+                                process: None,
+                                ..hello
+                            },
+                            len,
+                        )
+                    }
+                    Parsed::Incomplete => return Ok(()),
+                    Parsed::Invalid if bytes.starts_with(TLS_HELLO) => {
+                        return Err(Refusal::UnexpectedTls.into());
+                    }
+                    Parsed::Invalid => return Err(Refusal::NotAPeer.into()),
+                }
+            }
+        };
+        self.channel.input.take(len);
+        let hello = self.peer.insert(hello);
+        self.channel.prove(hello.node())?;
+        if hello.is_legacy() && self.peers.is_upgraded() {
+            return Err(Refusal::LegacyEnded.into());
+        }
+        let state = &mut *self.peers.state();
+        state.judge(hello)?;
+        let ticket = state
+            .speakers
+            .claim(hello.node(), hello.process, &state.members)?;
+        self.role = Role::Acceptor {
+            ticket: Some(ticket),
+        };
+        self.phase = Phase::Asked;
+        Ok(())
+    }
+
+    fn read_answer(&mut self) -> Result<(), Closed> {
+        let (Role::Dialer { own }, false) = (&self.role, self.channel.is_securing()) else {
+            return Ok(());
+        };
+        let bytes = self.channel.input.front();
+        let parsed = match self.legacy.as_ref().map(|it| it.read_answer(own, bytes)) {
+            None => Message::read(bytes),
+            Some(Parsed::Incomplete) => Parsed::Incomplete,
+            Some(Parsed::Invalid) => Parsed::Invalid,
+            Some(Parsed::Done(Err(why), len)) => Parsed::Done(Message::Refused(why), len),
+            Some(Parsed::Done(Ok(answer), len)) => {
+                let process = None;
+                Parsed::Done(Message::Greeting(Greeting { process, ..answer }), len)
+            }
+        };
+        let (answer, len) = match parsed {
+            Parsed::Incomplete => return Ok(()),
+            // A TLS alert.
+            Parsed::Invalid if bytes.starts_with(&[0x15]) => {
+                return Err(Refusal::UnexpectedTls.into());
+            }
+            Parsed::Invalid => return Err(Closed::Unanswered),
+            Parsed::Done(Message::Greeting(answer), len) => (answer, len),
+            Parsed::Done(Message::Refused(why), _) => {
+                return Err(Closed::RefusedByPeer(escape(&why)));
+            }
+            Parsed::Done(Message::Busy, _) => return Err(Closed::Deferred),
+            Parsed::Done(Message::Version(version), _) => {
+                return Err(Refusal::Version(version).into());
+            }
+            Parsed::Done(Message::Duplicate(peer), _) => {
+                return Err(self.peers.state().halt(Stop::Duplicate { peer }));
+            }
+        };
+        self.channel.input.take(len);
+        let found = answer.node();
+        if let Some(wanted) = own.to.filter(|to| *to != found) {
+            return Err(Refusal::Address { wanted, found }.into());
+        }
+        self.channel.prove(found)?;
+        self.peers.state().judge(&answer)?;
+        if let Some(legacy) = &self.legacy {
+            self.channel.send(&legacy.confirmation(&answer));
+        }
+        self.peer = Some(answer);
+        self.open()?;
+        self.ping()
+    }
+
+    fn open(&mut self) -> Result<(), Closed> {
+        self.phase = Phase::Open;
+        self.silent_ticks = 0;
+        if let Some(peer) = &self.peer {
+            self.peers.state().note_protocol(peer);
+        }
+        self.check().map(drop)
+    }
+
+    /// Tells a dialer why it is not accepted.
+    pub(super) fn answer_with(&mut self, closed: &Closed) {
+        let own = self.peers.identity().node;
+        let why = match closed {
+            // It would not understand, and may be an earlier release that logs what it gets.
+            Closed::Refused(Refusal::NotAPeer | Refusal::Slow) => return,
+            Closed::Refused(refusal) => refusal.to_string(),
+            Closed::Stop(_) => format!("node {own} has stopped; see its log"),
+            _ => return,
+        };
+        let bytes = match (&self.legacy, closed) {
+            (Some(legacy), _) => legacy.answer(Err(&why)),
+            (None, Closed::Refused(Refusal::Busy)) => Message::Busy.encode(),
+            (None, Closed::Refused(Refusal::Duplicate)) => Message::Duplicate(own).encode(),
+            (None, _) => Message::Refused(why).encode(),
+        };
+        self.channel.send(&bytes);
+    }
+}
+
+/// A peer's text must not forge lines in the log.
+fn escape(text: &str) -> String {
+    let escaped = text.chars().take(1024).map(|c| match c.is_control() {
+        true => c.escape_default().to_string(),
+        false => c.to_string(),
+    });
+    escaped.collect()
+}

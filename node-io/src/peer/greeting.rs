@@ -1,0 +1,83 @@
+//! What each end of a connection says of itself.
+
+use quorum::NodeId;
+
+use crate::{ClusterId, Identity};
+
+/// What one end says in the handshake. A [legacy](super::Legacy) handshake leaves out what it lacks.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Greeting {
+    /// The sender.
+    pub identity: Identity,
+    /// Its latest start number.
+    pub start: Option<u64>,
+    /// Random for each run of the sender, so that it tells two processes with one directory apart.
+    pub process: Option<u64>,
+    /// Where the sender wants to be reached.
+    pub address: String,
+    /// The node that it is meant for. A node that joins through an address may not know that.
+    pub to: Option<NodeId>,
+    /// What the sender remembers of that node.
+    pub remembers: Option<Sighting>,
+    /// The program's own part, of at most 8 KiB.
+    pub application: Vec<u8>,
+}
+
+/// The latest that one node has seen of another.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Sighting {
+    /// Its incarnation.
+    pub incarnation: u64,
+    /// Its start number.
+    pub start: u64,
+    /// The address that it announced; empty if that is not known.
+    pub address: String,
+}
+
+impl Greeting {
+    /// A greeting that names the sender and nothing else.
+    pub fn new(program: &str, cluster: Option<ClusterId>, node: NodeId, incarnation: u64) -> Self {
+        Self {
+            identity: Identity {
+                program: program.to_owned(),
+                cluster,
+                node,
+                incarnation,
+            },
+            start: None,
+            process: None,
+            address: String::new(),
+            to: None,
+            remembers: None,
+            application: Vec::new(),
+        }
+    }
+
+    /// The sender's id.
+    pub fn node(&self) -> NodeId {
+        self.identity.node
+    }
+
+    /// Whether it came through the handshake of an earlier release.
+    pub fn is_legacy(&self) -> bool {
+        self.process.is_none()
+    }
+}
+
+impl Sighting {
+    /// A sighting without an address.
+    pub fn new(incarnation: u64, start: u64) -> Self {
+        Self {
+            incarnation,
+            start,
+            address: String::new(),
+        }
+    }
+}
+
+/// Whether an address can stand as one word in a file or a log.
+pub(super) fn is_plain(address: &str) -> bool {
+    address.len() <= 255 && !address.contains(|c: char| c.is_whitespace() || c.is_control())
+}

@@ -1,0 +1,32 @@
+//! What a transport with a thread of its own asks of the program.
+
+use std::net::SocketAddr;
+
+use quorum::NodeId;
+
+use super::{Greeting, Stop};
+
+/// A node that is not a member is no longer dialled after this many timeouts without a frame for it.
+pub(super) const UNUSED_TIMEOUTS: u32 = 30;
+/// Connections that have not finished the handshake. One more closes the oldest.
+pub(super) const HANDSHAKES_MAX: usize = 64;
+
+/// The program's side of a transport. Its methods run on the transport's thread, and must be quick.
+/// They may call the transport's `Sender`.
+pub trait Handler: Send + 'static {
+    /// Where a node listens, as `host:port`. It is asked before each dial.
+    fn address(&mut self, node: NodeId) -> Option<String>;
+
+    /// A node has connected from `remote`, and has passed the checks of the handshake.
+    ///
+    /// # Errors
+    ///
+    /// The reason why it is refused, for both logs.
+    fn handle_hello(&mut self, peer: &Greeting, remote: SocketAddr) -> Result<(), String>;
+
+    /// A frame has arrived.
+    fn handle_frame(&mut self, from: NodeId, frame: &[u8]);
+
+    /// The node has to stop. This is called once, and no frame follows.
+    fn handle_stop(&mut self, stop: Stop);
+}

@@ -1,0 +1,133 @@
+//! The file `peers`: what a node remembers of its own starts and of its peers.
+//!
+//! It has a line `own START` for each start of this node, a line `node ID INCARNATION START ADDRESS`
+//! for each peer, `settled ADDRESS`, and `upgraded`. Start numbers are hexadecimal.
+
+use std::fmt::Write as _;
+
+use quorum::NodeId;
+
+use super::Sighting;
+use super::greeting::is_plain;
+use crate::{Directory, Error, file};
+
+const FILE: &str = "peers";
+/// More than a year of running, at one number for each hour.
+const STARTS_MAX: usize = 10_000;
+const SIGHTINGS_MAX: usize = 1024;
+
+/// What a node remembers of its own starts and of its peers.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct History {
+    /// The start numbers of this node, the oldest first.
+    pub(super) starts: Vec<u64>,
+    /// One for each incarnation of a peer, the most recent last.
+    sightings: Vec<(NodeId, Sighting)>,
+    /// The address that this node announced when it last met a member of its cluster.
+    pub(super) settled: Option<String>,
+    /// Every member has spoken today's protocol.
+    pub(super) is_upgraded: bool,
+}
+
+impl History {
+    /// The history in a directory, if it has one.
+    ///
+    /// # Errors
+    ///
+    /// The file cannot be read, is damaged, or has a newer format.
+    pub fn load(directory: &mut dyn Directory) -> Result<Option<Self>, Error> {
+        let parse = |bytes: Vec<u8>| {
+            let parsed = str::from_utf8(&bytes).ok().and_then(Self::parse);
+            parsed.ok_or_else(|| Error::damaged(FILE, 0, "a line makes no sense"))
+        };
+        file::load(directory, FILE)?.map(parse).transpose()
+    }
+
+    /// Stores it atomically and durably.
+    ///
+    /// # Errors
+    ///
+    /// The disk is full or failed.
+    pub fn store(&self, directory: &mut dyn Directory) -> Result<(), Error> {
+        let mut text = String::new();
+        // Writing to a string cannot fail.
+        for start in &self.starts {
+            let _ = writeln!(text, "own {start:x}");
+        }
+        for (node, it) in &self.sightings {
+            let (node, incarnation) = (node.value(), it.incarnation);
+            let _ = writeln!(
+                text,
+                "node {node} {incarnation} {:x} {}",
+                it.start, it.address
+            );
+        }
+        if let Some(address) = &self.settled {
+            let _ = writeln!(text, "settled {address}");
+        }
+        if self.is_upgraded {
+            text.push_str("upgraded\n");
+        }
+        file::store(directory, FILE, text.as_bytes())
+    }
+
+    /// Reads the lines of the file, without its first and last. kv's file `lives` has the same.
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut history = Self::default();
+        let hexadecimal = |digits| u64::from_str_radix(digits, 16).ok();
+        for line in text.lines() {
+            match line.split(' ').collect::<Vec<_>>()[..] {
+                ["own", start] => history.starts.push(hexadecimal(start)?),
+                ["node", node, incarnation, start, ref address @ ..] => {
+                    let mut sighting =
+                        Sighting::new(incarnation.parse().ok()?, hexadecimal(start)?);
+                    sighting.address = address.concat();
+                    history.meet(NodeId::new(node.parse().ok()?), sighting, |_| true);
+                }
+                ["settled", address] => history.settled = Some(address.to_owned()),
+                ["upgraded"] => history.is_upgraded = true,
+                _ => return None,
+            }
+        }
+        Some(history)
+    }
+
+    /// Adds a start number. Store the history before the number is announced.
+    pub fn add_start(&mut self, start: u64) {
+        self.starts.push(start.max(1));
+        let excess = self.starts.len().saturating_sub(STARTS_MAX);
+        self.starts.drain(..excess);
+    }
+
+    /// The latest sighting of a node, in this incarnation or in any.
+    pub(super) fn sighting(&self, node: NodeId, incarnation: Option<u64>) -> Option<&Sighting> {
+        let of_node = self.sightings.iter().filter(|(other, _)| *other == node);
+        let mut sightings = of_node.map(|(_, sighting)| sighting);
+        sightings.rfind(|it| incarnation.is_none_or(|wanted| it.incarnation == wanted))
+    }
+
+    /// Notes a sighting, and says whether it is news. If there are too many, the oldest one that is
+    /// not a member's is forgotten.
+    pub(super) fn meet(
+        &mut self,
+        node: NodeId,
+        mut sighting: Sighting,
+        is_member: impl Fn(NodeId) -> bool,
+    ) -> bool {
+        if !is_plain(&sighting.address) {
+            sighting.address.clear();
+        }
+        if self.sighting(node, None) == Some(&sighting) {
+            return false;
+        }
+        let key = (node, sighting.incarnation);
+        self.sightings
+            .retain(|(node, it)| (*node, it.incarnation) != key);
+        if self.sightings.len() >= SIGHTINGS_MAX {
+            let stranger = self.sightings.iter().position(|(it, _)| !is_member(*it));
+            self.sightings.remove(stranger.unwrap_or(0));
+        }
+        self.sightings.push((node, sighting));
+        true
+    }
+}

@@ -1,0 +1,42 @@
+//! The handshake of a program's earlier releases, for a rolling upgrade.
+
+use std::fmt::Debug;
+
+use super::Greeting;
+
+/// The result of reading the front of a byte stream.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Parsed<T> {
+    /// More bytes are needed.
+    Incomplete,
+    /// The bytes are something else.
+    Invalid,
+    /// A message, and how many bytes it took.
+    Done(T, usize),
+}
+
+/// Translates greetings to and from an earlier handshake, after which frames follow as they do
+/// today: each behind its length of 4 bytes, little endian.
+///
+/// A node tries today's handshake first, and this one if the peer hangs up on it. Once every
+/// [member](super::Peers::set_members) of a cluster of two or more has spoken today's, the node stores
+/// that, and never speaks or accepts the earlier one again.
+pub trait Legacy: Debug + Send + Sync {
+    /// What a dialer sends first.
+    fn hello(&self, own: &Greeting) -> Vec<u8>;
+
+    /// Reads what a dialer has sent. `process` has to stay `None`.
+    fn read_hello(&self, bytes: &[u8]) -> Parsed<Greeting>;
+
+    /// The answer that accepts a dialer, or refuses it for a reason. It may be empty.
+    fn answer(&self, own: Result<&Greeting, &str>) -> Vec<u8>;
+
+    /// Reads the answer to the hello `own`. It is first called with no bytes, for a handshake that
+    /// has no answer.
+    fn read_answer(&self, own: &Greeting, bytes: &[u8]) -> Parsed<Result<Greeting, String>>;
+
+    /// What a dialer sends after it has accepted the answer. An empty frame is not delivered.
+    fn confirmation(&self, _answer: &Greeting) -> Vec<u8> {
+        Vec::new()
+    }
+}

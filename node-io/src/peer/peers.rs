@@ -1,0 +1,379 @@
+//! What all connections of one node share, and the rules by which it judges a peer.
+
+use std::collections::BTreeSet;
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use quorum::NodeId;
+
+use super::greeting::is_plain;
+use super::speakers::Speakers;
+use super::{Closed, Greeting, History, Legacy, Refusal, Settings, Sighting, Stop, lock};
+use crate::identity::check_program;
+use crate::{ClusterId, Complaints, Directory, Error, Identity, random};
+
+/// A running node draws a new start number this often.
+const RENEWAL_TIME: Duration = Duration::from_secs(3600);
+/// After a history could not be stored.
+const RETRY_TIME: Duration = Duration::from_secs(5);
+
+/// What a node knows of itself and its peers. Clones are the same node.
+#[derive(Clone, Debug)]
+pub struct Peers(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    settings: Settings,
+    complaints: Complaints,
+    state: Arc<Mutex<State>>,
+    keeper: Option<JoinHandle<()>>,
+}
+
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) identity: Identity,
+    announce: String,
+    process: u64,
+    /// The latest start number that is stored.
+    pub(super) start: Option<u64>,
+    history: History,
+    /// Tells the thread that stores the history of a change.
+    changed: Option<SyncSender<()>>,
+    pub(super) members: BTreeSet<NodeId>,
+    /// The nodes whose latest handshake was today's.
+    pub(super) upgraded: BTreeSet<NodeId>,
+    pub(super) speakers: Speakers,
+    pub(super) refusals: u64,
+    stop: Option<Stop>,
+}
+
+impl Peers {
+    /// Begins a start of the node whose directory this is. A thread keeps the directory, and stores
+    /// the file `peers` there, until the last clone and the last connection are dropped.
+    ///
+    /// # Errors
+    ///
+    /// That file is damaged or cannot be read, or the settings are not valid. If it cannot be
+    /// written, as on a full disk, the node warns and goes on with its previous start number.
+    pub fn open(
+        mut directory: impl Directory + Send + 'static,
+        identity: Identity,
+        settings: Settings,
+    ) -> Result<Self, Error> {
+        let history = History::load(&mut directory)?.unwrap_or_default();
+        let mut shared = Shared::new(identity, settings, history, random()?)?;
+        let (changed, changes) = sync_channel(1);
+        let state = Arc::clone(&shared.state);
+        lock(&state).changed = Some(changed);
+        let mut is_stored = store(&state, &mut directory, Some(random()?), true);
+        let mut renewed = is_stored.then(Instant::now);
+        let keep = move || {
+            loop {
+                let age = renewed.map_or(RENEWAL_TIME, |at| at.elapsed());
+                let wait = match is_stored {
+                    true => RENEWAL_TIME.saturating_sub(age),
+                    false => RETRY_TIME,
+                };
+                if changes.recv_timeout(wait) == Err(RecvTimeoutError::Disconnected) {
+                    return;
+                }
+                let is_due = renewed.is_none_or(|at| at.elapsed() >= RENEWAL_TIME);
+                let start = random().ok().filter(|_| is_due);
+                is_stored = store(&state, &mut directory, start, is_stored);
+                if is_stored && is_due {
+                    renewed = Some(Instant::now());
+                }
+            }
+        };
+        let keeper = thread::Builder::new().name("peers".into()).spawn(keep);
+        shared.keeper = Some(keeper.map_err(Error::io("a thread"))?);
+        Ok(Self(Arc::new(shared)))
+    }
+
+    /// A node that does no I/O, for a simulation or a node without a directory. The last start
+    /// number in `history` is announced, and `process` has to differ from one run to the next.
+    ///
+    /// # Errors
+    ///
+    /// The name of the program or the announced address is not valid.
+    pub fn new(
+        identity: Identity,
+        settings: Settings,
+        history: History,
+        process: u64,
+    ) -> Result<Self, Error> {
+        let shared = Shared::new(identity, settings, history, process)?;
+        Ok(Self(Arc::new(shared)))
+    }
+
+    /// The settings.
+    pub fn settings(&self) -> &Settings {
+        &self.0.settings
+    }
+
+    /// Who this node is.
+    pub fn identity(&self) -> Identity {
+        self.state().identity.clone()
+    }
+
+    /// What it remembers now.
+    pub fn history(&self) -> History {
+        self.state().history.clone()
+    }
+
+    /// The node has created or joined a cluster. Call it before the first frame of that cluster is
+    /// sent. Until then the node talks to nodes of any cluster; from now on no frame of another
+    /// cluster is delivered.
+    pub fn set_cluster(&self, cluster: ClusterId) {
+        self.state().identity.cluster = Some(cluster);
+    }
+
+    /// Names all members, this node included if it is one. Their connections are never closed to
+    /// make room, and the legacy protocol ends when all of them have spoken today's.
+    pub fn set_members(&self, members: impl IntoIterator<Item = NodeId>) {
+        let mut state = self.state();
+        state.members = members.into_iter().collect();
+        state.check_upgraded();
+    }
+
+    /// Declares that this node's address is its own, whatever another cluster remembers. Call it
+    /// for a cluster that was restored from a backup, whose old members may still be running.
+    pub fn settle(&self) {
+        self.state().settle();
+    }
+
+    /// Whether every member has spoken today's protocol, now or before this start.
+    pub fn is_upgraded(&self) -> bool {
+        self.state().history.is_upgraded
+    }
+
+    /// How many connections this node has refused or was refused, since it started.
+    pub fn refusals(&self) -> u64 {
+        self.state().refusals
+    }
+
+    /// Why this node has to stop, if it has to. From then on no connection carries a frame.
+    pub fn stop(&self) -> Option<Stop> {
+        self.state().stop
+    }
+
+    pub(super) fn complaints(&self) -> &Complaints {
+        &self.0.complaints
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.0.state)
+    }
+
+    /// The legacy handshake, while it may be spoken.
+    pub(super) fn legacy(&self) -> Option<Arc<dyn Legacy>> {
+        self.settings()
+            .legacy
+            .clone()
+            .filter(|_| !self.is_upgraded())
+    }
+
+    /// The refusal for bytes that are no handshake.
+    pub(super) fn stranger(&self) -> Refusal {
+        match self.settings().legacy.is_some() && self.is_upgraded() {
+            true => Refusal::LegacyEnded,
+            false => Refusal::NotAPeer,
+        }
+    }
+}
+
+/// Stores the history, with a new start number if one is given, and says whether that worked.
+fn store(
+    state: &Mutex<State>,
+    directory: &mut dyn Directory,
+    start: Option<u64>,
+    was_stored: bool,
+) -> bool {
+    let mut history = lock(state).history.clone();
+    start.into_iter().for_each(|start| history.add_start(start));
+    let stored = history.store(directory);
+    match &stored {
+        Ok(()) => {
+            let mut state = lock(state);
+            state.start = history.starts.last().copied();
+            state.history.starts = history.starts;
+        }
+        Err(error) if was_stored => tracing::warn!("rollback detection is out of date: {error}"),
+        Err(_) => {}
+    }
+    stored.is_ok()
+}
+
+impl Shared {
+    fn new(
+        identity: Identity,
+        settings: Settings,
+        history: History,
+        process: u64,
+    ) -> Result<Self, Error> {
+        check_program(&identity.program)?;
+        if !is_plain(&settings.announce) {
+            let rule = "an announced address has at most 255 bytes, and no blanks";
+            return Err(Error::Misuse(rule));
+        }
+        let state = State {
+            identity,
+            announce: settings.announce.clone(),
+            process,
+            start: history.starts.last().copied(),
+            history,
+            changed: None,
+            members: BTreeSet::new(),
+            upgraded: BTreeSet::new(),
+            speakers: Speakers::default(),
+            refusals: 0,
+            stop: None,
+        };
+        Ok(Self {
+            settings,
+            complaints: Complaints::default(),
+            state: Arc::new(Mutex::new(state)),
+            keeper: None,
+        })
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        // The thread stores a last change, and then gives the directory up.
+        lock(&self.state).changed = None;
+        if let Some(keeper) = self.keeper.take() {
+            let _ = keeper.join();
+        }
+    }
+}
+
+impl State {
+    /// What this node says to a peer, whose incarnation it knows if it answers a hello.
+    pub(super) fn greeting(
+        &self,
+        to: Option<NodeId>,
+        incarnation: Option<u64>,
+        application: &[u8],
+    ) -> Greeting {
+        let remembers = to.and_then(|to| self.history.sighting(to, incarnation));
+        Greeting {
+            identity: self.identity.clone(),
+            start: self.start,
+            process: Some(self.process),
+            address: self.announce.clone(),
+            to,
+            remembers: remembers.cloned(),
+            application: application.to_vec(),
+        }
+    }
+
+    /// Judges a hello or an answer.
+    pub(super) fn judge(&mut self, peer: &Greeting) -> Result<(), Closed> {
+        let own = &self.identity;
+        if peer.identity.program != own.program {
+            return Err(Refusal::Program(peer.identity.program.clone()).into());
+        }
+        self.check(peer)?;
+        let own = &self.identity;
+        if let Some(wanted) = peer.to.filter(|to| *to != own.node) {
+            let found = own.node;
+            return Err(Refusal::Address { wanted, found }.into());
+        }
+        if peer.node() == own.node {
+            return Err(Refusal::OwnId.into());
+        }
+        if let Some(seen) = &peer.remembers
+            && seen.incarnation == own.incarnation
+            && !self.history.starts.contains(&seen.start)
+        {
+            return Err(self.halt(Stop::RolledBack { peer: peer.node() }));
+        }
+        Ok(())
+    }
+
+    /// Checks what can change while a connection lasts: either end may learn its cluster.
+    pub(super) fn check(&mut self, peer: &Greeting) -> Result<(), Closed> {
+        if let Some(stop) = self.stop {
+            return Err(Closed::Stop(stop));
+        }
+        if peer.is_legacy() && self.history.is_upgraded {
+            return Err(Closed::Replaced);
+        }
+        let clusters = peer.identity.cluster.zip(self.identity.cluster);
+        let Some((theirs, ours)) = clusters.filter(|(theirs, ours)| theirs != ours) else {
+            return Ok(());
+        };
+        // A stranger that merely has a wrong address in its list has never met a node there.
+        let remembered = peer.remembers.as_ref().map(|seen| &seen.address);
+        if peer.to == Some(self.identity.node)
+            && remembered.is_some_and(|address| !address.is_empty() && *address == self.announce)
+            && self.history.settled.as_ref() != Some(&self.announce)
+        {
+            let (peer, cluster) = (peer.node(), theirs);
+            return Err(self.halt(Stop::Displaced { peer, cluster }));
+        }
+        Err(Refusal::Cluster { theirs, ours }.into())
+    }
+
+    pub(super) fn halt(&mut self, stop: Stop) -> Closed {
+        if self.stop.is_none() {
+            tracing::error!("{stop}");
+        }
+        Closed::Stop(*self.stop.get_or_insert(stop))
+    }
+
+    /// A peer has passed all checks. Its start number counts only once it has checked ours of it,
+    /// which a dialer does before it sends anything after the hello.
+    pub(super) fn meet(&mut self, peer: &Greeting, start: Option<u64>) {
+        if peer.identity.cluster.is_none() || peer.identity.cluster != self.identity.cluster {
+            return;
+        }
+        self.settle();
+        if let Some(start) = start {
+            let mut sighting = Sighting::new(peer.identity.incarnation, start);
+            sighting.address.clone_from(&peer.address);
+            let is_member = |node| self.members.contains(&node);
+            if self.history.meet(peer.node(), sighting, is_member) {
+                self.note_change();
+            }
+        }
+    }
+
+    /// Notes which protocol a node has just spoken.
+    pub(super) fn note_protocol(&mut self, peer: &Greeting) {
+        if peer.is_legacy() {
+            self.upgraded.remove(&peer.node());
+        } else if self.members.contains(&peer.node()) && self.upgraded.insert(peer.node()) {
+            self.check_upgraded();
+        }
+    }
+
+    fn check_upgraded(&mut self) {
+        let own = self.identity.node;
+        self.upgraded.retain(|node| self.members.contains(node));
+        let is_upgraded = |node: &NodeId| *node == own || self.upgraded.contains(node);
+        if !self.history.is_upgraded
+            && self.members.len() > 1
+            && self.members.contains(&own)
+            && self.members.iter().all(is_upgraded)
+        {
+            self.history.is_upgraded = true;
+            self.note_change();
+        }
+    }
+
+    fn settle(&mut self) {
+        if self.history.settled.as_ref() != Some(&self.announce) {
+            self.history.settled = Some(self.announce.clone());
+            self.note_change();
+        }
+    }
+
+    fn note_change(&self) {
+        // If one notice is waiting, the thread will see this change too.
+        let _ = self.changed.as_ref().map(|changed| changed.try_send(()));
+    }
+}

@@ -1,0 +1,96 @@
+//! What an operator or a program chooses about its connections.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Legacy;
+
+/// A connection is looked after this many times per timeout.
+pub(super) const TICKS_PER_TIMEOUT: u32 = 8;
+
+/// How peers prove who they are.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub enum Security {
+    /// They do not, so the node may listen on a loopback address only.
+    #[default]
+    Loopback,
+    /// They do not, and the operator trusts the network. The node warns outside loopback.
+    Insecure,
+    /// By mutual TLS. There is no fallback to plain connections.
+    #[cfg(feature = "tls")]
+    Tls(crate::tls::Tls),
+}
+
+/// The settings of a node's connections.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Settings {
+    /// Where peers reach this node, as `host:port`. It may differ from where the node listens.
+    pub announce: String,
+    /// How peers prove who they are.
+    pub security: Security,
+    /// A connection that is silent for this long is closed. All other timers derive from it: pings
+    /// leave every eighth of it, a failed dial is repeated within a quarter, a dial may take half,
+    /// and a handshake twice as long. The default is 2 s, and the nodes of a cluster should agree.
+    pub timeout: Duration,
+    /// A longer frame ends its connection before memory is taken for it. The default is 1 MiB.
+    pub frame_bytes_max: usize,
+    /// The handshake of the program's earlier releases, for a rolling upgrade.
+    pub legacy: Option<Arc<dyn Legacy>>,
+}
+
+impl Settings {
+    /// The defaults, for a node that peers reach at `announce`.
+    pub fn new(announce: &str) -> Self {
+        Self {
+            announce: announce.to_owned(),
+            security: Security::default(),
+            timeout: Duration::from_secs(2),
+            frame_bytes_max: 1 << 20,
+            legacy: None,
+        }
+    }
+
+    /// The longest pause between two dials. A node that has listened for a few times this long has
+    /// heard from every running peer that knows its address.
+    pub fn redial_time_max(&self) -> Duration {
+        self.tick() * 2
+    }
+
+    /// Checks that the node may listen at an address, and warns if it does so unprotected.
+    ///
+    /// # Errors
+    ///
+    /// The address is not a loopback address, and the security is [`Security::Loopback`].
+    pub fn check_listen(&self, address: SocketAddr) -> io::Result<()> {
+        match &self.security {
+            _ if address.ip().to_canonical().is_loopback() => {}
+            Security::Loopback => {
+                let why = format!(
+                    "any host that reaches {address} could act as a member; configure TLS, or \
+                     choose an insecure network explicitly"
+                );
+                return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+            }
+            Security::Insecure => {
+                tracing::warn!("peers connect to {address} without TLS, and prove nothing");
+            }
+            #[cfg(feature = "tls")]
+            Security::Tls(_) => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn tick(&self) -> Duration {
+        let tick = self.timeout / TICKS_PER_TIMEOUT;
+        tick.clamp(Duration::from_millis(1), Duration::from_secs(3600))
+    }
+
+    #[cfg(any(feature = "tcp", feature = "tokio"))]
+    pub(super) fn dial_time_max(&self) -> Duration {
+        self.tick() * (TICKS_PER_TIMEOUT / 2)
+    }
+}

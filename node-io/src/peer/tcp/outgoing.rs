@@ -1,0 +1,198 @@
+//! The connection to one peer: resolve its name, try each address, send, and begin again.
+
+use std::io::ErrorKind;
+use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::sync::mpsc::{Receiver, TryRecvError, channel};
+use std::thread;
+use std::time::Instant;
+
+use mio::net::TcpStream;
+use quorum::NodeId;
+
+use super::{Context, Socket};
+use crate::peer::{Closed, Connection, Dialer, Peers, Phase, lock, socket};
+
+enum Step {
+    Waiting,
+    /// A thread resolves the name, because that may take seconds.
+    Resolving(Receiver<Vec<SocketAddr>>),
+    Connecting(Socket, SocketAddr),
+    Connected(Socket, Box<Connection>),
+}
+
+pub(super) struct Outgoing {
+    node: NodeId,
+    dialer: Dialer,
+    step: Step,
+    /// When the step ends, unless it is `Connected`.
+    deadline: Instant,
+    /// The addresses of this attempt that are still to be tried, the next one last.
+    addresses: Vec<SocketAddr>,
+    frames: Vec<u8>,
+    /// When it was last needed.
+    pub(super) used: Instant,
+}
+
+impl Outgoing {
+    pub(super) fn new(now: Instant, peers: &Peers, node: NodeId) -> Self {
+        Self {
+            node,
+            dialer: Dialer::new(peers, Some(node)),
+            step: Step::Waiting,
+            deadline: now,
+            addresses: Vec::new(),
+            frames: Vec::new(),
+            used: now,
+        }
+    }
+
+    pub(super) fn socket(&mut self) -> Option<&mut Socket> {
+        match &mut self.step {
+            Step::Connecting(socket, _) | Step::Connected(socket, _) => Some(socket),
+            Step::Waiting | Step::Resolving(_) => None,
+        }
+    }
+
+    pub(super) fn poll_timeout(&self) -> Instant {
+        match &self.step {
+            Step::Connected(_, connection) => connection.poll_timeout(),
+            Step::Waiting | Step::Resolving(_) | Step::Connecting(..) => self.deadline,
+        }
+    }
+
+    /// The peer has dialled this node, so it is up.
+    pub(super) fn hurry(&mut self, now: Instant) {
+        if matches!(self.step, Step::Waiting) {
+            self.deadline = now;
+        }
+    }
+
+    /// Takes the queued frames, if all earlier ones have left.
+    pub(super) fn fetch(&mut self, queued: &mut Vec<u8>) {
+        if self.is_idle() {
+            std::mem::swap(&mut self.frames, queued);
+        }
+    }
+
+    fn is_idle(&self) -> bool {
+        let is_idle = |it: &Connection| it.phase() == Phase::Open && it.poll_output().is_empty();
+        matches!(&self.step, Step::Connected(_, connection) if is_idle(connection))
+    }
+
+    pub(super) fn serve(&mut self, now: Instant, context: &mut Context) {
+        let was_idle = self.is_idle();
+        if let Err(closed) = self.advance(now, context) {
+            self.fail(now, &closed, context);
+        }
+        // Frames may have been queued while it could take none.
+        context.is_unfinished |= !was_idle && self.is_idle();
+    }
+
+    fn advance(&mut self, now: Instant, context: &mut Context) -> Result<(), Closed> {
+        let unknown = Closed::Lost(ErrorKind::NotFound);
+        match &mut self.step {
+            Step::Waiting if now < self.deadline => Ok(()),
+            Step::Waiting if self.addresses.is_empty() => self.resolve(now, context),
+            Step::Waiting => self.connect(now, context),
+            Step::Resolving(result) => match result.try_recv() {
+                Ok(addresses) => {
+                    self.addresses = addresses;
+                    self.connect(now, context)
+                }
+                Err(TryRecvError::Empty) => {
+                    self.deadline = now + context.peers.settings().tick();
+                    Ok(())
+                }
+                Err(TryRecvError::Disconnected) => Err(unknown),
+            },
+            Step::Connecting(socket, _) if !socket.is_writable => match now < self.deadline {
+                true => Ok(()),
+                false => Err(Closed::Lost(ErrorKind::TimedOut)),
+            },
+            Step::Connecting(socket, _) => {
+                let connected = match socket.stream.take_error() {
+                    Ok(None) => socket.stream.peer_addr(),
+                    Ok(Some(error)) | Err(error) => Err(error),
+                };
+                match connected {
+                    Ok(_) => self.greet(now, context),
+                    Err(error) if error.kind() == ErrorKind::NotConnected => {
+                        socket.is_writable = false;
+                        Ok(())
+                    }
+                    Err(error) => Err(Closed::Lost(error.kind())),
+                }
+            }
+            Step::Connected(socket, connection) => {
+                socket.read(now, connection, context);
+                connection.poll_frames(now);
+                // The addresses are kept until the handshake has succeeded.
+                if connection.phase() == Phase::Open && !self.addresses.is_empty() {
+                    self.addresses.clear();
+                    self.dialer.handle_open();
+                    let settings = context.peers.settings();
+                    socket::bound_silence((&socket.stream).into(), connection, settings);
+                }
+                if !self.frames.is_empty() {
+                    connection.send(now, &mut self.frames);
+                }
+                connection.handle_timeout(now);
+                socket.write(now, connection);
+                connection.closed().cloned().map_or(Ok(()), Err)
+            }
+        }
+    }
+
+    fn resolve(&mut self, now: Instant, context: &mut Context) -> Result<(), Closed> {
+        let name = context.handler.address(self.node);
+        let name = name.ok_or(Closed::Lost(ErrorKind::NotFound))?;
+        if let Ok(address) = name.parse() {
+            self.addresses = vec![address];
+            return self.connect(now, context);
+        }
+        let ((found, result), sender) = (channel(), context.sender.clone());
+        let resolve = move || {
+            let mut addresses: Vec<_> = name.to_socket_addrs().into_iter().flatten().collect();
+            addresses.reverse();
+            if found.send(addresses).is_ok() {
+                sender.wake();
+            }
+        };
+        let spawned = thread::Builder::new().name("resolve".into()).spawn(resolve);
+        spawned.map_err(|error| Closed::Lost(error.kind()))?;
+        self.step = Step::Resolving(result);
+        Ok(())
+    }
+
+    fn connect(&mut self, now: Instant, context: &mut Context) -> Result<(), Closed> {
+        let remote = *self
+            .addresses
+            .last()
+            .ok_or(Closed::Lost(ErrorKind::NotFound))?;
+        let socket = TcpStream::connect(remote).and_then(|stream| Socket::new(stream, context));
+        self.step = Step::Connecting(socket.map_err(|error| Closed::Lost(error.kind()))?, remote);
+        self.deadline = now + context.peers.settings().dial_time_max();
+        Ok(())
+    }
+
+    fn greet(&mut self, now: Instant, context: &mut Context) -> Result<(), Closed> {
+        if let Step::Connecting(socket, remote) = std::mem::replace(&mut self.step, Step::Waiting) {
+            self.step = Step::Connected(socket, Box::new(self.dialer.connect(now, remote, &[])));
+        }
+        self.advance(now, context)
+    }
+
+    fn fail(&mut self, now: Instant, closed: &Closed, context: &Context) {
+        (self.step, self.deadline) = (Step::Waiting, now);
+        if *closed == Closed::Unanswered && self.dialer.fall_back() {
+            return;
+        }
+        self.addresses.pop();
+        if self.addresses.is_empty() {
+            self.deadline += self.dialer.handle_closed(closed);
+            // They would only grow old.
+            let mut queues = lock(&context.sender.0.queues);
+            queues.frames.insert(self.node, Vec::new());
+        }
+    }
+}

@@ -1,0 +1,310 @@
+//! Peer connections over TCP, as futures for tokio.
+//!
+//! A [`Link`] is kept alive by the future that waits on it, so always wait on one of its methods. They
+//! are all safe to cancel.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Instant;
+
+use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
+use tokio::net::{TcpListener, TcpStream, lookup_host};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Sleep, sleep, sleep_until, timeout};
+
+use super::handler::HANDSHAKES_MAX;
+use super::{Closed, Connection, Dialer, Greeting, Peers, Phase, Stop, socket};
+
+const HANDSHAKE_READ_BYTES: usize = 2 << 10;
+const READ_BYTES: usize = 256 << 10;
+
+/// Dials `address`, a `host:port` that is resolved now, and tries each of its addresses in turn.
+/// A peer that hangs up on today's handshake is dialled again with the legacy one.
+///
+/// # Errors
+///
+/// Why there is no connection. Pass that, and the end of a link, to [`Dialer::handle_closed`] for the
+/// time to wait.
+pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Result<Link, Closed> {
+    let peers = dialer.peers().clone();
+    let found = lookup_host(address).await;
+    let mut failure = Closed::Lost(io::ErrorKind::NotFound);
+    for remote in found.map_err(|error| Closed::Lost(error.kind()))? {
+        loop {
+            let connected = timeout(peers.settings().dial_time_max(), TcpStream::connect(remote));
+            let stream = match connected.await.map_err(io::Error::from).flatten() {
+                Ok(stream) => stream,
+                Err(error) => {
+                    failure = Closed::Lost(error.kind());
+                    break;
+                }
+            };
+            let mut link = Link::new(stream, dialer.connect(Instant::now(), remote, application));
+            match link.shake_hands().await {
+                Ok(()) => {
+                    socket::bound_silence(
+                        (&link.stream).into(),
+                        &link.connection,
+                        peers.settings(),
+                    );
+                    dialer.handle_open();
+                    return Ok(link);
+                }
+                Err(Closed::Unanswered) if dialer.fall_back() => {}
+                Err(closed @ (Closed::Stop(_) | Closed::Deferred)) => return Err(closed),
+                Err(closed) => {
+                    failure = closed;
+                    break;
+                }
+            }
+        }
+    }
+    Err(failure)
+}
+
+/// The port at which peers connect.
+#[derive(Debug)]
+pub struct Listener {
+    listener: TcpListener,
+    peers: Peers,
+    handshakes: JoinSet<Result<Link, Closed>>,
+    oldest_first: VecDeque<AbortHandle>,
+    /// After a failed `accept`.
+    pause: Option<Pin<Box<Sleep>>>,
+}
+
+impl Listener {
+    /// Takes a bound socket.
+    ///
+    /// # Errors
+    ///
+    /// The [settings](super::Settings::check_listen) do not allow its address.
+    pub fn new(peers: &Peers, listener: TcpListener) -> io::Result<Self> {
+        peers.settings().check_listen(listener.local_addr()?)?;
+        Ok(Self {
+            listener,
+            peers: peers.clone(),
+            handshakes: JoinSet::new(),
+            oldest_first: VecDeque::new(),
+            pause: None,
+        })
+    }
+
+    /// The next dialer that has passed the checks, which waits for [`Link::accept`] or
+    /// [`Link::refuse`]. At most 64 handshakes run at a time, and one more ends the oldest. It is
+    /// safe to cancel.
+    ///
+    /// # Errors
+    ///
+    /// A handshake has shown that this node has to stop.
+    pub async fn next(&mut self) -> Result<Link, Stop> {
+        poll_fn(|context| self.poll_next(context)).await
+    }
+
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Link, Stop>> {
+        while let Poll::Ready(Some(ended)) = self.handshakes.poll_join_next(context) {
+            match ended {
+                Ok(Ok(link)) => return Poll::Ready(Ok(link)),
+                Ok(Err(Closed::Stop(stop))) => return Poll::Ready(Err(stop)),
+                Ok(Err(_)) | Err(_) => {}
+            }
+        }
+        if let Some(pause) = &mut self.pause {
+            std::task::ready!(pause.as_mut().poll(context));
+            self.pause = None;
+        }
+        match std::task::ready!(self.listener.poll_accept(context)) {
+            Ok((stream, remote)) => self.begin(stream, remote),
+            Err(error) => {
+                let text = format!("cannot accept a peer's connection: {error}");
+                self.peers.complaints().report(Instant::now(), &text);
+                self.pause = Some(Box::pin(sleep(self.peers.settings().tick() / 4)));
+            }
+        }
+        // The handshakes get their turn before the next connection can push one out.
+        context.waker().wake_by_ref();
+        Poll::Pending
+    }
+
+    fn begin(&mut self, stream: TcpStream, remote: SocketAddr) {
+        self.oldest_first.retain(|task| !task.is_finished());
+        if self.oldest_first.len() >= HANDSHAKES_MAX
+            && let Some(oldest) = self.oldest_first.pop_front()
+        {
+            oldest.abort();
+        }
+        let mut link = Link::new(
+            stream,
+            Connection::incoming(Instant::now(), &self.peers, remote),
+        );
+        let handshake = async move { link.shake_hands().await.map(|()| link) };
+        self.oldest_first
+            .push_back(self.handshakes.spawn(handshake));
+    }
+}
+
+/// A connection with its socket.
+#[derive(Debug)]
+pub struct Link {
+    stream: TcpStream,
+    connection: Connection,
+    timer: Pin<Box<Sleep>>,
+    buffer: Vec<u8>,
+}
+
+impl Link {
+    fn new(stream: TcpStream, connection: Connection) -> Self {
+        // Frames are gathered before they get here. If this fails, so does the next call.
+        let _ = stream.set_nodelay(true);
+        Self {
+            stream,
+            timer: Box::pin(sleep_until(connection.poll_timeout().into())),
+            connection,
+            buffer: vec![0; HANDSHAKE_READ_BYTES],
+        }
+    }
+
+    /// What the peer has said of itself.
+    pub fn peer(&self) -> &Greeting {
+        let peer = self.connection.peer();
+        peer.expect("a link is handed out only after the peer's greeting")
+    }
+
+    /// The address of the peer's socket.
+    pub fn remote(&self) -> SocketAddr {
+        self.connection.remote()
+    }
+
+    /// Accepts a dialer, with the program's own part of the answer. [`receive`](Self::receive)
+    /// sends the answer.
+    pub fn accept(&mut self, application: &[u8]) {
+        self.connection.accept(Instant::now(), application);
+        self.buffer.resize(READ_BYTES, 0);
+    }
+
+    /// Refuses the peer and logs the reason. A dialer that was not accepted yet is told.
+    pub async fn refuse(mut self, reason: &str) {
+        self.connection.refuse(Instant::now(), reason);
+        self.idle().await;
+    }
+
+    /// Waits for one or more whole frames, each behind its length; see [`frames`](super::frames).
+    ///
+    /// # Errors
+    ///
+    /// The connection has ended.
+    pub async fn receive(&mut self) -> Result<&[u8], Closed> {
+        let len = self
+            .until(|connection, now| connection.ready_frames(now))
+            .await?;
+        Ok(self.connection.take_frames(len))
+    }
+
+    /// Takes a [queue of frames](super::push_frame), and waits until the socket has taken them.
+    ///
+    /// # Errors
+    ///
+    /// The connection has ended.
+    pub async fn send(&mut self, frames: &mut Vec<u8>) -> Result<(), Closed> {
+        self.connection.send(Instant::now(), frames);
+        let is_sent = |connection: &mut Connection, now| {
+            connection.poll_frames(now);
+            connection.poll_output().is_empty().then_some(())
+        };
+        self.until(is_sent).await
+    }
+
+    /// Keeps a dialled connection alive while there is nothing to send, and returns when it ends.
+    pub async fn idle(&mut self) -> Closed {
+        let never = |connection: &mut Connection, now| {
+            connection.poll_frames(now);
+            None::<std::convert::Infallible>
+        };
+        let Err(closed) = self.until(never).await;
+        closed
+    }
+
+    async fn shake_hands(&mut self) -> Result<(), Closed> {
+        let is_over = |it: &mut Connection, _| (it.phase() != Phase::Handshake).then_some(());
+        self.until(is_over).await
+    }
+
+    /// Drives the connection until `goal` has a result.
+    async fn until<T>(
+        &mut self,
+        mut goal: impl FnMut(&mut Connection, Instant) -> Option<T>,
+    ) -> Result<T, Closed> {
+        poll_fn(|context| {
+            loop {
+                let now = Instant::now();
+                // A link that always has work must still look after its timer and its pings.
+                if now >= self.connection.poll_timeout() {
+                    self.read(context, now);
+                    self.connection.handle_timeout(now);
+                }
+                self.write(context, now);
+                let reached = goal(&mut self.connection, now);
+                if let Some(closed) = self.connection.closed() {
+                    return Poll::Ready(Err(closed.clone()));
+                }
+                if let Some(reached) = reached {
+                    return Poll::Ready(Ok(reached));
+                }
+                if !self.read(context, now) && self.poll_timer(context, now).is_pending() {
+                    return Poll::Pending;
+                }
+            }
+        })
+        .await
+    }
+
+    fn poll_timer(&mut self, context: &mut Context<'_>, now: Instant) -> Poll<()> {
+        let deadline = self.connection.poll_timeout().into();
+        if self.timer.deadline() != deadline {
+            self.timer.as_mut().reset(deadline);
+        }
+        std::task::ready!(self.timer.as_mut().poll(context));
+        // The runtime's clock may be ahead of the system's, as when a test pauses it.
+        self.connection.handle_timeout(now.max(deadline.into_std()));
+        Poll::Ready(())
+    }
+
+    fn write(&mut self, context: &mut Context<'_>, now: Instant) {
+        while !self.connection.poll_output().is_empty() {
+            let output = self.connection.poll_output();
+            match Pin::new(&mut self.stream).poll_write(context, output) {
+                Poll::Ready(Ok(0)) => {
+                    return self.connection.handle_lost(now, io::ErrorKind::WriteZero);
+                }
+                Poll::Ready(Ok(len)) => self.connection.handle_sent(len),
+                Poll::Ready(Err(error)) => return self.connection.handle_lost(now, error.kind()),
+                Poll::Pending => return,
+            }
+        }
+    }
+
+    /// Says whether anything has happened.
+    fn read(&mut self, context: &mut Context<'_>, now: Instant) -> bool {
+        if self.connection.phase() == Phase::Asked {
+            return false;
+        }
+        let mut buffer = ReadBuf::new(&mut self.buffer);
+        match Pin::new(&mut self.stream).poll_read(context, &mut buffer) {
+            Poll::Ready(Ok(())) if buffer.filled().is_empty() => {
+                // Whole frames that arrived before the end are delivered first.
+                if self.connection.ready_frames(now).is_none() {
+                    self.connection
+                        .handle_lost(now, io::ErrorKind::UnexpectedEof);
+                }
+            }
+            Poll::Ready(Ok(())) => self.connection.handle_input(now, buffer.filled()),
+            Poll::Ready(Err(error)) => self.connection.handle_lost(now, error.kind()),
+            Poll::Pending => return false,
+        }
+        true
+    }
+}

@@ -1,0 +1,157 @@
+//! Peer connections over UDP: the same handshake and checks as over TCP, and one frame per datagram.
+//!
+//! ```text
+//! datagram: sender's id u64 | ff "nio" | kind u8 | session u64 | bytes of the connection
+//! legacy:   sender's id u64 | frame
+//! ```
+//!
+//! A dialer draws a session number and repeats its hello until it is answered. Each frame travels
+//! with a ping, which makes 54 bytes beside the frame. Frames may be lost, duplicated and reordered.
+//! There is no TLS. If the settings have a [legacy](super::Legacy) handshake, its methods are not used:
+//! a node that does not answer the hello is sent legacy datagrams.
+
+mod sessions;
+
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
+use std::sync::{Arc, Mutex};
+use std::thread::{self, JoinHandle};
+use std::time::Instant;
+
+use quorum::NodeId;
+
+use super::{Handler, Peers, Security, frames, lock};
+use sessions::{Arrived, Sessions};
+
+/// A running transport. Dropping it joins its thread and closes its socket.
+#[derive(Debug)]
+pub struct Transport {
+    sender: Sender,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// Sends frames from any thread.
+#[derive(Clone, Debug)]
+pub struct Sender(Arc<Mutex<Option<Sessions>>>);
+
+impl Transport {
+    /// Starts the thread on a bound socket. `handler` is given the sender, so that it can answer.
+    /// Names are resolved on that thread, and each attempt takes the next of their addresses.
+    ///
+    /// # Errors
+    ///
+    /// The settings ask for TLS or [do not allow](super::Settings::check_listen) the socket's
+    /// address, or the system gives no thread.
+    pub fn start<H: Handler>(
+        peers: &Peers,
+        socket: UdpSocket,
+        handler: impl FnOnce(Sender) -> H,
+    ) -> io::Result<Self> {
+        if !matches!(
+            peers.settings().security,
+            Security::Loopback | Security::Insecure
+        ) {
+            let why = "TLS needs TCP; use that transport";
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+        }
+        peers.settings().check_listen(socket.local_addr()?)?;
+        socket.set_read_timeout(Some(peers.settings().tick() / 4))?;
+        let socket = Arc::new(socket);
+        let sessions = Sessions::new(peers, Arc::clone(&socket), crate::random()?);
+        let sender = Sender(Arc::new(Mutex::new(Some(sessions))));
+        let (mut handler, shared, peers) = (handler(sender.clone()), sender.clone(), peers.clone());
+        let run = move || run(&peers, &socket, &shared, &mut handler).unwrap_or(());
+        let thread = Some(thread::Builder::new().name("udp".into()).spawn(run)?);
+        Ok(Self { sender, thread })
+    }
+
+    /// Where frames are sent.
+    pub fn sender(&self) -> &Sender {
+        &self.sender
+    }
+}
+
+impl Drop for Transport {
+    fn drop(&mut self) {
+        if let Some(sessions) = lock(&self.sender.0).take() {
+            sessions.close();
+        }
+        if let Some(thread) = self.thread.take() {
+            // If it has panicked, that was reported where it happened.
+            let _ = thread.join();
+        }
+    }
+}
+
+impl Sender {
+    /// Sends a frame, which has to fit into a datagram. Up to 16 frames wait for a handshake.
+    pub fn send(&self, to: NodeId, frame: &[u8]) {
+        self.with(|sessions| sessions.send(Instant::now(), to, frame));
+    }
+
+    /// `None` once the transport is dropped.
+    fn with<T>(&self, act: impl FnOnce(&mut Sessions) -> T) -> Option<T> {
+        lock(&self.0).as_mut().map(act)
+    }
+}
+
+/// Makes the thread return from its wait. If the datagram is lost, the wait times out.
+fn wake(socket: &UdpSocket) {
+    if let Ok(mut own) = socket.local_addr() {
+        if own.ip().is_unspecified() {
+            own.set_ip(match own {
+                SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+                SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+            });
+        }
+        let _ = socket.send_to(&[], own);
+    }
+}
+
+/// The handler is called without the lock, so that it can send.
+fn run(
+    peers: &Peers,
+    socket: &UdpSocket,
+    shared: &Sender,
+    handler: &mut dyn Handler,
+) -> Option<()> {
+    let (mut buffer, mut arrived) = (vec![0; 1 << 16], Vec::new());
+    let is_ipv4 = socket.local_addr().ok()?.is_ipv4();
+    loop {
+        for node in shared.with(|sessions| sessions.handle_timeout(Instant::now()))? {
+            let found = handler
+                .address(node)
+                .and_then(|name| name.to_socket_addrs().ok());
+            let usable = found
+                .into_iter()
+                .flatten()
+                .filter(|it| it.is_ipv4() || !is_ipv4);
+            let addresses: Vec<SocketAddr> = usable.collect();
+            shared.with(|sessions| sessions.dial(Instant::now(), node, &addresses))?;
+        }
+        if let Some(stop) = peers.stop() {
+            handler.handle_stop(stop);
+            return None;
+        }
+        // An error is a timeout, or the echo of a datagram that could not be delivered.
+        let Ok((len, remote)) = socket.recv_from(&mut buffer) else {
+            continue;
+        };
+        let (now, datagram) = (Instant::now(), &buffer[..len]);
+        match shared
+            .with(|sessions| sessions.handle_datagram(now, remote, datagram, &mut arrived))?
+        {
+            Arrived::Nothing => {}
+            Arrived::Hello(session, peer) => {
+                let verdict = handler.handle_hello(&peer, remote);
+                shared.with(|sessions| sessions.answer(now, session, verdict))?;
+            }
+            Arrived::Frames(from) => frames(&arrived).for_each(|it| handler.handle_frame(from, it)),
+            Arrived::Legacy(peer, frame) => {
+                if handler.handle_hello(&peer, remote).is_ok() {
+                    handler.handle_frame(peer.node(), frame);
+                }
+            }
+        }
+    }
+}
