@@ -15,7 +15,8 @@
 //! next start, the exception no longer covers that batch.
 //!
 //! An older copy of the whole directory is a valid journal, and only peers can notice it. After a
-//! crash, the same holds for an older copy of the newest segment.
+//! crash, the same holds for an older copy of the newest segment, and for a manifest from before a
+//! drop or a replacement that no batch has followed.
 //!
 //! ```
 //! use node_io::journal::{Batch, Options};
@@ -71,6 +72,8 @@ pub struct Journal<D = Folder> {
     /// Where the next batch belongs, and the name of that segment.
     end: Position,
     name: String,
+    /// The number of the first batch, as the newest batch has recorded it.
+    recorded_oldest: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -126,6 +129,7 @@ impl<D: Directory> Journal<D> {
             segments: Vec::new(),
             end: START,
             name: String::new(),
+            recorded_oldest: 0,
         }
     }
 
@@ -187,6 +191,7 @@ impl<D: Directory> Journal<D> {
         self.manifest = Manifest::load(&mut self.directory)?;
         let scan = recovery::scan(&mut self.directory, &self.manifest, &mut each)?;
         let found = scan.report(&self.manifest);
+        self.recorded_oldest = scan.last.map_or(0, |last| last.oldest);
         (self.segments, self.end) = (scan.segments, scan.end);
         self.name = segments::name(self.end.generation);
         // The names that a killed process gave may be in the system's cache only.
@@ -295,6 +300,13 @@ impl<D: Directory> Journal<D> {
             return Err(Error::Misuse("the journal is still being created"));
         }
         self.check_open()?;
+        // Without a batch after the last drop, an older copy of the manifest could undo the drop.
+        if self.recorded_oldest < self.manifest.first.sequence {
+            match self.append(&mut Batch::new()) {
+                Err(error) if !error.is_full() => return Err(error),
+                Ok(_) | Err(_) => {}
+            }
+        }
         self.manifest.is_closed = true;
         self.store_manifest()?;
         self.state = State::Closed;
@@ -322,7 +334,7 @@ impl<D: Directory> Journal<D> {
     /// The draft of the manifest is durable before any segment, and marks them as incomplete.
     fn begin_draft(&mut self) -> Result<(), Error> {
         (self.manifest.salt, self.manifest.first) = (crate::random()?, START);
-        (self.segments, self.end) = (Vec::new(), START);
+        (self.segments, self.end, self.recorded_oldest) = (Vec::new(), START, 0);
         self.manifest.is_closed = false;
         self.manifest.draft(&mut self.directory)?;
         self.directory.sync_names().map_err(Error::io(DRAFT))?;
@@ -383,6 +395,7 @@ impl<D: Directory> Journal<D> {
         let position = self.end;
         self.write_at(position, batch, effect)?;
         batch.clear();
+        self.recorded_oldest = self.manifest.first.sequence;
         self.end.sequence += 1;
         self.end.offset += bytes;
         Ok(position)
@@ -424,7 +437,8 @@ impl<D: Directory> Journal<D> {
 
     /// Stores the last batch once more, under the same number. A sync would not do: after a failed
     /// sync, Linux shows data that it will never write. A copy leaves the original whole, which may
-    /// have been acknowledged. Only a full disk forces a write in place.
+    /// have been acknowledged. Only a full disk forces a write in place. If a power cut tears that
+    /// write, the batch is lost as the last one after a crash.
     fn repeat(&mut self, last: Header) -> Result<(), Error> {
         let mut batch = self.read(last.position)?;
         self.end.sequence -= 1;
@@ -452,7 +466,13 @@ impl<D: Directory> Journal<D> {
     fn tidy(&mut self) {
         let first = self.manifest.first.generation;
         segments::trim_spares(&mut self.directory, first, self.options.spare_bytes);
-        let restored = segments::restore_reserve(&mut self.directory, self.options.reserve_bytes);
+        let reserve_bytes = self.options.reserve_bytes;
+        let mut restored = segments::restore_reserve(&mut self.directory, reserve_bytes);
+        if restored.as_ref().is_err_and(Error::is_full) {
+            // Appends would use up the spares, and leave no room for the next compaction.
+            segments::trim_spares(&mut self.directory, first, 0);
+            restored = segments::restore_reserve(&mut self.directory, reserve_bytes);
+        }
         if let Err(error) = restored {
             tracing::warn!("the journal has no reserve: {error}");
         }

@@ -13,6 +13,8 @@ pub mod bytes;
 pub mod driver_letters;
 #[cfg(feature = "fault-table")]
 pub mod fault_table;
+#[cfg(feature = "journal-histories")]
+pub mod journal_histories;
 #[cfg(feature = "network")]
 pub mod network;
 #[cfg(feature = "pbft-keys")]

@@ -1,0 +1,10 @@
+//! All tests of node-io, as one program.
+
+mod files;
+mod folder;
+mod journal;
+mod journal_damage;
+mod journal_faults;
+mod seeds;
+mod snapshot;
+mod specimens;

@@ -1,0 +1,297 @@
+//! Single rules of the journal.
+
+use harness::journal_histories::{Damage, small_options, warnings};
+use node_io::journal::{BLOCK_BYTES, Batch, Options, Position, Recovery};
+use node_io::testing::{Fault, SimulatedDirectory};
+use node_io::{Directory, Error, Journal};
+
+const BLOCK: usize = BLOCK_BYTES as usize;
+const FIRST: &str = "segment-0000000001";
+/// The headers of a batch and of its first record.
+const OVERHEAD: usize = 44;
+
+type Simulated = Journal<SimulatedDirectory>;
+
+fn batch(bytes: &[u8]) -> Batch {
+    let mut batch = Batch::new();
+    batch.push(0, &[bytes]);
+    batch
+}
+
+fn append(journal: &mut Simulated, bytes: &[u8]) -> Position {
+    journal.append(&mut batch(bytes)).unwrap()
+}
+
+fn open(directory: &SimulatedDirectory) -> Result<(Simulated, Recovery, Vec<Vec<u8>>), Error> {
+    let mut records = Vec::new();
+    let (journal, found) = Journal::open(directory.clone(), small_options(), |_, record| {
+        records.push(record.bytes.to_vec());
+    })?;
+    Ok((journal, found, records))
+}
+
+fn with(records: &[&[u8]]) -> (SimulatedDirectory, Simulated) {
+    let directory = SimulatedDirectory::new();
+    let (mut journal, found, _) = open(&directory).unwrap();
+    assert_eq!(found, Recovery::Created);
+    for record in records {
+        append(&mut journal, record);
+    }
+    (directory, journal)
+}
+
+fn block(directory: &SimulatedDirectory, index: usize) -> Vec<u8> {
+    directory.files()[FIRST][index * BLOCK..][..BLOCK].to_vec()
+}
+
+#[test]
+fn a_small_append_is_one_write_of_one_block_and_one_sync() {
+    let (mut directory, mut journal) = with(&[]);
+    for (len, blocks) in [(1, 1), (BLOCK - OVERHEAD, 1), (BLOCK - OVERHEAD + 1, 2)] {
+        let (operations, bytes) = (directory.operations(), journal.bytes());
+        let mut expected = directory.files();
+        append(&mut journal, &vec![7; len]);
+        assert_eq!(directory.operations(), operations + 2);
+        assert_eq!(journal.bytes(), bytes + blocks * BLOCK_BYTES);
+        // Nothing else has changed, not even a length, and all of it is durable.
+        directory.power_cycle(0);
+        let start = BLOCK_BYTES + bytes;
+        let written = &mut expected.get_mut(FIRST).unwrap()[start as usize..];
+        let written = &mut written[..blocks as usize * BLOCK];
+        directory.read(FIRST, start, written).unwrap();
+        assert_eq!(written[OVERHEAD..][..len], vec![7; len]);
+        assert!(directory.files() == expected);
+    }
+}
+
+#[test]
+fn records_that_imitate_headers_are_not_taken_for_batches() {
+    let (directory, mut journal) = with(&[b"a"]);
+    // A later batch of this very journal from another offset, and one of another journal from the
+    // same offset.
+    let (mut twin, twin_directory) = (journal.clone(), directory.fork());
+    *twin.directory() = twin_directory.clone();
+    for _ in 0..4 {
+        append(&mut twin, b"imitation");
+    }
+    let (other, _) = with(&[b"a", b"b", b"c", b"imitation"]);
+    let filler = vec![1; BLOCK - OVERHEAD];
+    let record = [filler, block(&twin_directory, 5), block(&other, 4)].concat();
+    append(&mut journal, &record);
+    assert!(block(&directory, 3).starts_with(b"btch") && block(&directory, 4).starts_with(b"btch"));
+    assert!(open(&directory.fork()).unwrap().2 == [b"a".to_vec(), record]);
+    // Without its own header, the scan looks at each block of the record.
+    Damage::Zero(2).inflict(&directory, FIRST);
+    let (_, found, records) = open(&directory).unwrap();
+    assert_eq!((found, records), (Recovery::Crashed, vec![b"a".to_vec()]));
+}
+
+#[test]
+fn damage_is_reported_with_its_file_and_offset() {
+    let (directory, _) = with(&[b"a", b"b", b"c"]);
+    Damage::Zero(2).inflict(&directory, FIRST);
+    let text = open(&directory).unwrap_err().to_string();
+    assert!(text.starts_with("segment-0000000001 is damaged at byte 8192"));
+    assert!(text.contains("join again with an empty directory"));
+}
+
+#[test]
+fn a_torn_batch_was_reported_again_at_every_start() {
+    let (directory, _) = with(&[b"a", &[7; 5000]]);
+    Damage::Zero(3).inflict(&directory, FIRST);
+    let (opened, lines) = warnings(|| open(&directory).unwrap());
+    let line = "dropped the journal's incomplete last batch, at byte 8192 of segment-0000000001";
+    assert_eq!((opened.1, lines), (Recovery::Torn, vec![line.to_owned()]));
+    // This time the batch before the torn one is known to be durable, so no copy overwrites it.
+    let mut journal = opened.0;
+    append(&mut journal, &[7; 5000]);
+    Damage::Zero(4).inflict(&directory, FIRST);
+    let (mut journal, found, _) = open(&directory).unwrap();
+    assert_eq!(found, Recovery::Torn);
+    journal.close().unwrap();
+    directory.power_cycle(0);
+    let (opened, lines) = warnings(|| open(&directory).unwrap());
+    assert_eq!((opened.1, lines), (Recovery::Closed, Vec::new()));
+}
+
+#[test]
+fn an_older_manifest_brought_dropped_records_back() {
+    for closes in [false, true] {
+        let (directory, mut journal) = with(&[b"dropped"]);
+        let older = directory.files().remove("journal").unwrap();
+        let kept = append(&mut journal, b"kept");
+        journal.drop_before(kept).unwrap();
+        match closes {
+            true => journal.close().unwrap(),
+            false => drop(append(&mut journal, b"later")),
+        }
+        directory.put("journal", &older);
+        let text = open(&directory).unwrap_err().to_string();
+        assert!(text.contains("older than the segments"), "{text}");
+    }
+}
+
+#[test]
+fn an_older_manifest_called_a_crashed_journal_closed() {
+    let (directory, mut journal) = with(&[b"a"]);
+    journal.close().unwrap();
+    let older = directory.files().remove("journal").unwrap();
+    append(&mut open(&directory).unwrap().0, b"b");
+    directory.put("journal", &older);
+    assert_eq!(open(&directory).unwrap().1, Recovery::Crashed);
+}
+
+#[test]
+fn two_different_batches_with_one_number_are_refused() {
+    let (directory, journal) = with(&[]);
+    // Two copies of a directory go different ways, and a restore mixes their blocks.
+    let [one, two] = [b"a", b"b"].map(|record| {
+        let (mut journal, copy) = (journal.clone(), directory.fork());
+        *journal.directory() = copy.clone();
+        append(&mut journal, record);
+        copy
+    });
+    open(&two.clone()).unwrap();
+    let mut segment = one.files().remove(FIRST).unwrap();
+    segment[2 * BLOCK..][..BLOCK].copy_from_slice(&block(&two, 2));
+    one.put(FIRST, &segment);
+    let text = open(&one).unwrap_err().to_string();
+    assert!(text.contains("two different batches"), "{text}");
+}
+
+#[test]
+fn either_copy_of_the_manifest_is_enough() {
+    for copy in [1, 2] {
+        let (directory, mut journal) = with(&[b"a"]);
+        journal.replace(&mut batch(b"b")).unwrap();
+        Damage::Zero(copy).inflict(&directory, "journal");
+        assert_eq!(open(&directory).unwrap().2, [b"b"]);
+    }
+}
+
+#[test]
+fn a_damaged_batch_cannot_be_read_or_become_the_first() {
+    let (directory, mut journal) = with(&[b"a"]);
+    let position = append(&mut journal, b"b");
+    Damage::Flip((2 * BLOCK + OVERHEAD) * 8).inflict(&directory, FIRST);
+    assert!(matches!(journal.read(position), Err(Error::Damaged { .. })));
+    let dropped = journal.drop_before(position);
+    assert!(matches!(dropped, Err(Error::Damaged { .. })));
+    assert_eq!(open(&directory).unwrap().2, [b"a"]);
+}
+
+#[test]
+fn a_clone_took_a_dropped_batch_for_damage() {
+    let (_, mut journal) = with(&[]);
+    let mut clone = journal.clone();
+    let positions: Vec<_> = (0..8).map(|it| append(&mut journal, &[it])).collect();
+    journal.drop_before(positions[7]).unwrap();
+    journal.release_space();
+    assert!(matches!(clone.read(positions[0]), Err(Error::Misuse(_))));
+    let read = clone.read(positions[7]).unwrap();
+    assert_eq!(read.records().next().unwrap().bytes, [7]);
+}
+
+#[test]
+fn misuse_changes_nothing() {
+    let (directory, mut journal) = with(&[b"a"]);
+    let foreign = append(&mut with(&[b"a", b"b"]).1, b"c");
+    let files = directory.files();
+    let mut closed = Journal::new(directory.clone(), small_options());
+    for result in [
+        journal.drop_before(foreign),
+        journal.create(|_| Ok(())),
+        closed.append(&mut batch(b"b")).map(drop),
+        closed.close(),
+    ] {
+        assert!(matches!(result, Err(Error::Misuse(_))), "{result:?}");
+    }
+    assert!(directory.files() == files);
+}
+
+#[test]
+fn a_failed_migration_leaves_the_old_journal() {
+    let directory = SimulatedDirectory::new();
+    directory.put("journal", b"old");
+    assert!(matches!(open(&directory), Err(Error::Damaged { .. })));
+    let mut journal = Journal::new(directory.clone(), small_options());
+    let gives_up = journal.create(|journal| {
+        append(journal, b"half");
+        journal.close()
+    });
+    assert!(matches!(gives_up, Err(Error::Misuse(_))));
+    // Nor does it help to ignore a failed write.
+    let ignores = journal.create(|journal| {
+        directory.inject(1, Fault::Error);
+        journal.append(&mut batch(b"half")).unwrap_err();
+        Ok(())
+    });
+    assert!(matches!(ignores, Err(Error::Failed(_))));
+    assert!(!journal.exists().unwrap());
+    assert_eq!(directory.files()["journal"], b"old");
+}
+
+#[test]
+fn a_newer_format_is_refused_and_left_as_it_is() {
+    let (directory, _) = with(&[b"a"]);
+    directory.put("journal", b"node-io journal 2\nof another layout");
+    let files = directory.files();
+    let error = open(&directory).unwrap_err();
+    assert!(matches!(error, Error::NewerFormat { version: 2, .. }));
+    assert!(directory.files() == files);
+}
+
+#[test]
+fn the_reserve_comes_back_when_there_is_room() {
+    let (directory, mut journal) = with(&[b"a"]);
+    assert!(journal.release_space() && !journal.release_space());
+    let files = directory.files();
+    directory.set_capacity(Some(0));
+    assert_eq!(warnings(|| journal.restore_reserve()), (false, Vec::new()));
+    assert!(directory.files() == files);
+    directory.set_capacity(None);
+    assert!(journal.restore_reserve() && journal.release_space());
+}
+
+#[test]
+fn spare_segments_kept_the_reserve_from_coming_back() {
+    let (directory, mut journal) = with(&[&b"a"[..]; 5]);
+    journal.release_space();
+    let kept = append(&mut journal, b"b");
+    directory.set_capacity(Some(15 * BLOCK_BYTES));
+    journal.drop_before(kept).unwrap();
+    assert!(directory.files().contains_key("reserve"));
+}
+
+#[test]
+fn compaction_bounds_the_space_on_disk() {
+    let (directory, mut journal) = with(&[]);
+    for round in 1..300 {
+        let position = append(&mut journal, &vec![1; round * 50]);
+        if round % 20 == 0 {
+            journal.drop_before(position).unwrap();
+            let options = small_options();
+            let kept = options.segment_bytes + options.spare_bytes + options.reserve_bytes;
+            let used: usize = directory.files().values().map(Vec::len).sum();
+            assert!(used as u64 <= kept + 3 * BLOCK_BYTES, "{used}");
+            assert_eq!(
+                journal.bytes(),
+                (round * 50 + OVERHEAD).next_multiple_of(BLOCK) as u64
+            );
+        }
+    }
+}
+
+#[test]
+fn batches_of_any_size_come_back_with_the_default_options() {
+    let directory = SimulatedDirectory::new();
+    let sizes = [100, 255 << 10, 256 << 10, 100, 130 << 10, 9 << 20, 0, 100];
+    let records =
+        sizes.map(|len| crate::seeds::noise(len as u64, len.min(999)).repeat(len / 999 + 1));
+    let (mut journal, _) = Journal::open(directory.clone(), Options::new(), |_, _| {}).unwrap();
+    for record in &records {
+        append(&mut journal, record);
+    }
+    // The options may differ from one start to the next.
+    assert!(open(&directory).unwrap().2 == records);
+}

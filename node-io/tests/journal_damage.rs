@@ -1,0 +1,90 @@
+//! The journal beside its model, with each block and each file damaged in turn.
+
+use std::collections::BTreeSet;
+
+use harness::journal_histories::{Counters, Damage, Step, World, small_options};
+
+use crate::seeds::{each_seed, history};
+
+/// Damages every block of every file, every few steps of some histories.
+fn damage_every_block(stop: &Step) -> Counters {
+    let counters = Counters::default();
+    each_seed(6, |seed| {
+        let (mut world, steps) = history(seed, 48, Step::healthy, &counters);
+        for (turn, steps) in steps.chunks(8).enumerate() {
+            world.run(steps);
+            let mut stopped = world.fork();
+            stopped.run(std::slice::from_ref(stop));
+            for (name, bytes) in stopped.directory.files() {
+                for damage in Damage::all(bytes.len(), seed as usize * 48 + turn) {
+                    stopped.check_damage(&name, &damage);
+                }
+            }
+        }
+    });
+    counters.assert_reached(&["refused", "harmless", "recycled", "dropped", "replaced"]);
+    counters
+}
+
+/// Replaces every file with each of its earlier states, after each step of some histories.
+fn restore_older_copies(stop: &Step) -> Counters {
+    let counters = Counters::default();
+    each_seed(12, |seed| {
+        let (mut world, steps) = history(seed, 40, Step::healthy, &counters);
+        let mut older = BTreeSet::new();
+        world.run(&[Step::Start]);
+        for step in steps {
+            older.extend(world.directory.files());
+            world.run(&[step]);
+            let mut stopped = world.fork();
+            stopped.run(std::slice::from_ref(stop));
+            let files = stopped.directory.files();
+            older.retain(|(name, _)| files.contains_key(name));
+            for (name, bytes) in &older {
+                stopped.check_damage(name, &Damage::Older(bytes.clone()));
+            }
+        }
+    });
+    counters.assert_reached(&["refused", "harmless"]);
+    counters
+}
+
+#[test]
+fn damage_to_any_block_of_a_closed_journal_is_refused_or_harmless() {
+    damage_every_block(&Step::Close);
+}
+
+#[test]
+fn damage_to_any_block_after_a_crash_costs_at_most_the_last_batch() {
+    let lost = ["last batch lost as torn", "last batch lost without a trace"];
+    damage_every_block(&Step::Kill).assert_reached(&lost);
+}
+
+#[test]
+fn an_older_copy_of_any_file_of_a_closed_journal_is_refused_or_harmless() {
+    restore_older_copies(&Step::Close);
+}
+
+#[test]
+fn an_older_copy_of_any_file_after_a_crash_costs_only_what_is_documented() {
+    let limits = [
+        "newest segment rolled back",
+        "drop undone by an older manifest",
+    ];
+    restore_older_copies(&Step::Kill).assert_reached(&limits);
+}
+
+#[test]
+fn every_bit_of_the_manifest_and_of_a_batch_is_checked() {
+    let counters = Counters::default();
+    let mut world = World::new(small_options(), Vec::new(), &counters);
+    let append = Step::Append(vec![(1, 3), (2, 5)]);
+    world.run(&[append.clone(), append, Step::DropBefore(1), Step::Close]);
+    let first = "segment-0000000001";
+    for (name, block) in [("journal", 0), ("journal", 1), ("journal", 2), (first, 2)] {
+        for bit in 0..80 * 8 {
+            world.check_damage(name, &Damage::Flip(block * 4096 * 8 + bit));
+        }
+    }
+    counters.assert_reached(&["refused", "harmless"]);
+}
