@@ -41,6 +41,7 @@ pub struct Folder {
     /// The file that was written last, and those that are not synced yet.
     files: BTreeMap<String, Open>,
     lock: Option<Arc<Lock>>,
+    is_private: bool,
 }
 
 #[derive(Debug)]
@@ -102,7 +103,16 @@ impl Folder {
             path,
             files: BTreeMap::new(),
             lock: None,
+            is_private: false,
         }
+    }
+
+    /// Lets only their owner use the files that this folder and its later clones write, for
+    /// secrets. On Unix their mode is 0600 from the first byte; elsewhere this changes nothing.
+    #[must_use]
+    pub fn private(mut self) -> Self {
+        self.is_private = true;
+        self
     }
 
     /// Where the directory is.
@@ -116,7 +126,10 @@ impl Folder {
             self.files.retain(|_, open| !open.is_synced);
             let mut options = File::options();
             let options = options.read(true).write(true).create(true).truncate(false);
-            let file = options.open(self.path.join(name))?;
+            let file = match self.is_private {
+                true => open_private(options, &self.path.join(name))?,
+                false => options.open(self.path.join(name))?,
+            };
             let is_synced = false;
             self.files.insert(name.to_owned(), Open { file, is_synced });
         }
@@ -131,6 +144,7 @@ impl Clone for Folder {
             path: self.path.clone(),
             files: BTreeMap::new(),
             lock: self.lock.clone(),
+            is_private: self.is_private,
         }
     }
 }
@@ -150,6 +164,20 @@ fn sync_names(path: &Path) -> Result<()> {
         File::open(if is_here { Path::new(".") } else { path })?.sync_all()?;
     }
     Ok(())
+}
+
+#[cfg(unix)]
+fn open_private(options: &mut fs::OpenOptions, path: &Path) -> Result<File> {
+    use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+    let file = options.mode(0o600).open(path)?;
+    // A crash may have left the file, with another mode.
+    file.set_permissions(fs::Permissions::from_mode(0o600))?;
+    Ok(file)
+}
+
+#[cfg(not(unix))]
+fn open_private(options: &mut fs::OpenOptions, path: &Path) -> Result<File> {
+    options.open(path)
 }
 
 #[cfg(unix)]

@@ -178,7 +178,8 @@ impl<D: Directory> Journal<D> {
     }
 
     /// Opens an existing journal, and gives each record to `each`, the oldest first. If this
-    /// fails, discard what `each` was given. It needs no free space.
+    /// fails, discard what `each` was given. It needs no free space, unless it has to finish an
+    /// interrupted [`create`](Self::create).
     ///
     /// # Errors
     ///
@@ -194,7 +195,11 @@ impl<D: Directory> Journal<D> {
         self.recorded_oldest = scan.last.map_or(0, |last| last.oldest);
         (self.segments, self.end) = (scan.segments, scan.end);
         self.name = segments::name(self.end.generation);
-        // The names that a killed process gave may be in the system's cache only.
+        if self.manifest.revision == 0 {
+            // Its creation was interrupted, perhaps by a failed sync that no later one makes up for.
+            self.manifest.publish(&mut self.directory)?;
+        }
+        // The names that a killed process gave its other files may be in the system's cache only.
         self.directory.sync_names().map_err(Error::io(FILE))?;
         scan.torn.iter().try_for_each(|torn| self.erase(*torn))?;
         self.manifest.is_closed = false;
@@ -335,24 +340,20 @@ impl<D: Directory> Journal<D> {
     fn begin_draft(&mut self) -> Result<(), Error> {
         (self.manifest.salt, self.manifest.first) = (crate::random()?, START);
         (self.segments, self.end, self.recorded_oldest) = (Vec::new(), START, 0);
-        self.manifest.is_closed = false;
-        self.manifest.draft(&mut self.directory)?;
-        self.directory.sync_names().map_err(Error::io(DRAFT))?;
-        for name in segments::generations(&mut self.directory)?
-            .into_iter()
-            .map(segments::name)
-        {
-            self.directory.remove(&name).map_err(Error::io(&name))?;
+        (self.manifest.revision, self.manifest.is_closed) = (0, false);
+        for generation in segments::generations(&mut self.directory)? {
+            segments::remove(&mut self.directory, generation)?;
         }
+        file::replace(&mut self.directory, DRAFT, &[])?;
         self.state = State::Draft;
         self.add_segment(START.generation, BLOCK_BYTES)
     }
 
     fn publish_draft(&mut self) -> Result<(), Error> {
         self.store_manifest()?;
-        self.manifest.draft(&mut self.directory)?;
-        file::publish(&mut self.directory, DRAFT, FILE)?;
+        self.manifest.publish(&mut self.directory)?;
         self.state = State::Open;
+        self.store_manifest()?;
         self.tidy();
         Ok(())
     }
@@ -375,7 +376,7 @@ impl<D: Directory> Journal<D> {
         let wanted = grown.min(self.options.segment_bytes);
         let sizes = (BLOCK_BYTES + bytes, wanted.next_multiple_of(BLOCK_BYTES));
         let generations = (self.manifest.first.generation, generation);
-        // After an error the segment may exist. It is empty, so recovery passes over it.
+        // After an error the segment may exist. The manifest does not know it, so it is not used.
         let len = segments::prepare(&mut self.directory, generations, sizes)?;
         self.segments.push(len);
         (self.end.generation, self.end.offset) = (generation, BLOCK_BYTES);

@@ -37,6 +37,8 @@ pub enum Fault {
     /// Only this operation fails. As on Linux, a failed sync leaves its data visible, and no later
     /// sync stores it.
     Error,
+    /// As [`Error`](Self::Error), and a failed sync of the names treats them in the same way.
+    ErrorLosingNames,
 }
 
 #[derive(Clone, Default, Debug)]
@@ -258,7 +260,7 @@ impl Directory for SimulatedDirectory {
         let mut state = self.powered()?;
         let (fault, id) = (state.begin(), state.find(name)?);
         let file = state.files.entry(id).or_default();
-        if fault == Some(Fault::Error) {
+        if matches!(fault, Some(Fault::Error | Fault::ErrorLosingNames)) {
             file.dirty_blocks.clear();
         }
         if fault.is_some() {
@@ -291,10 +293,16 @@ impl Directory for SimulatedDirectory {
 
     fn sync_names(&mut self) -> Result<()> {
         let state = &mut *self.powered()?;
-        state.begin().map_or(Ok(()), |_| Err(injected()))?;
-        state.unsynced_names.clear();
-        state.durable_names = state.names.clone();
-        let named: BTreeSet<usize> = state.names.values().copied().collect();
+        let fault = state.begin();
+        if fault == Some(Fault::ErrorLosingNames) {
+            state.unsynced_names.clear();
+        }
+        fault.map_or(Ok(()), |_| Err(injected()))?;
+        for change in std::mem::take(&mut state.unsynced_names) {
+            apply(&mut state.durable_names, change);
+        }
+        let names = state.names.values().chain(state.durable_names.values());
+        let named: BTreeSet<usize> = names.copied().collect();
         state.files.retain(|id, _| named.contains(id));
         Ok(())
     }

@@ -51,6 +51,25 @@ fn an_unlocked_folder_creates_nothing_and_excludes_no_process() {
 }
 
 #[test]
+#[cfg(unix)]
+fn only_the_owner_can_read_the_files_of_a_private_folder() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let root = tempfile::tempdir().unwrap();
+    let mut folder = Folder::open(root.path()).unwrap().private().clone();
+    let left = root.path().join("old.tmp");
+    fs::write(&left, "left by a crash").unwrap();
+    fs::set_permissions(left, fs::Permissions::from_mode(0o666)).unwrap();
+    for name in ["new", "old"] {
+        file::store(&mut folder, name, b"secret").unwrap();
+        let mode = fs::metadata(root.path().join(name))
+            .unwrap()
+            .permissions()
+            .mode();
+        assert_eq!(mode & 0o777, 0o600);
+    }
+}
+
+#[test]
 fn a_file_that_a_clone_has_renamed_is_not_written_again() {
     let root = tempfile::tempdir().unwrap();
     let mut folder = Folder::open(root.path()).unwrap();

@@ -125,7 +125,7 @@ fn a_second_power_cut_at_any_operation_of_the_recovery_loses_nothing() {
 
 #[test]
 fn after_a_failed_operation_a_power_cut_loses_nothing_that_a_restart_has_shown() {
-    let counters = interrupt_histories((6, 50), Fault::Error, |mut world, seed| {
+    let counters = interrupt_histories((6, 50), Fault::ErrorLosingNames, |mut world, seed| {
         survives(world.fork(), Step::Kill, seed);
         // The model knows whether the journal must be dead now, or must go on working.
         for step in [
@@ -177,6 +177,37 @@ fn a_failed_sync_of_a_torn_manifest_copy_made_the_next_start_overwrite_the_whole
         });
     });
     counters.assert_reached(&["failed journal", "found closed"]);
+}
+
+#[test]
+fn a_start_trusted_names_whose_sync_had_failed() {
+    let counters = Counters::default();
+    for migrated in [0, 12] {
+        let world = World::new(small_options(), vec![vec![(0, 1)]; migrated], &counters);
+        let go_on = |mut world: World, seed| {
+            world.run(&[Step::Kill, Step::Start]);
+            world.run(&vec![small(); 12]);
+            world.run(&[Step::PowerCut(seed), Step::Start]);
+        };
+        interrupt(
+            &world,
+            &Step::Start,
+            Fault::ErrorLosingNames,
+            |mut world, _| {
+                world.apply(&Step::Kill);
+                go_on(world.fork(), 0);
+                interrupt(&world, &Step::Start, Fault::PowerCut, |mut world, at| {
+                    world.run(&[Step::PowerCut(at), Step::Start]);
+                });
+            },
+        );
+        let mut world = world.fork();
+        for _ in 0..6 {
+            interrupt(&world, &small(), Fault::ErrorLosingNames, go_on);
+            world.run(&[small()]);
+        }
+    }
+    counters.assert_reached(&BOTH_OUTCOMES);
 }
 
 #[test]

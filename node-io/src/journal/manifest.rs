@@ -20,7 +20,8 @@ const WORDS: usize = 9;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Manifest {
-    /// Counts the writes of copies. The copy with the higher one holds.
+    /// Counts the writes of copies. The copy with the higher one holds. It is zero until the name
+    /// of the file is known to be durable.
     pub(super) revision: u64,
     pub(super) salt: u64,
     /// The oldest batch that was not dropped.
@@ -106,12 +107,16 @@ impl Manifest {
         }
     }
 
-    /// Writes the whole file under the name of a draft.
-    pub(super) fn draft(&self, directory: &mut dyn Directory) -> Result<(), Error> {
+    /// Writes the whole file as the draft, and gives that its final name. After an error the draft
+    /// stays, because it may be all that marks the segments as incomplete.
+    pub(super) fn publish(&self, directory: &mut dyn Directory) -> Result<(), Error> {
         let mut bytes = file::header(FILE).into_bytes();
         bytes.resize(BLOCK, 0);
         bytes.extend(self.encode().repeat(2));
-        directory.write(DRAFT, 0, &bytes).map_err(Error::io(DRAFT))
+        directory
+            .write(DRAFT, 0, &bytes)
+            .map_err(Error::io(DRAFT))?;
+        file::publish(directory, DRAFT, FILE)
     }
 
     pub(super) fn update(&mut self, directory: &mut dyn Directory) -> std::io::Result<()> {

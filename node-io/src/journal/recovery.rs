@@ -123,8 +123,9 @@ pub(super) fn scan(
     each: &mut dyn FnMut(Position, Record<'_>),
 ) -> Result<Scan, Error> {
     let Manifest { first, last, .. } = *manifest;
-    let newest = segments::generations(directory)?.last().copied();
-    let newest = newest.unwrap_or(0).max(last.0);
+    // These are left from failed attempts and hold no batch, unless the manifest is an older copy.
+    let mut unknown = segments::generations(directory)?;
+    unknown.retain(|generation| *generation > last.0);
     let mut scan = Scan {
         segments: Vec::new(),
         end: first,
@@ -132,7 +133,7 @@ pub(super) fn scan(
         torn: Vec::new(),
     };
     let mut window = Window::new(READ_BYTES);
-    for generation in first.generation..=newest {
+    for generation in (first.generation..=last.0).chain(unknown) {
         window.open(directory, generation)?;
         let mut offset = match generation == first.generation {
             true => first.offset,
@@ -141,11 +142,18 @@ pub(super) fn scan(
         if window.len < offset || (generation == last.0 && window.len < last.1) {
             return Err(Error::damaged(&window.name, window.len, "it is cut off"));
         }
-        scan.segments.push(window.len);
+        let expected = first.generation + scan.segments.len() as u64;
+        if generation == expected {
+            scan.segments.push(window.len);
+        }
         while offset < window.len {
             let header = window.header(directory, manifest.salt, (generation, offset))?;
             let mut step = BLOCK_BYTES;
             if let Some(header) = header {
+                if generation != expected {
+                    let name = segments::name(expected);
+                    return Err(Error::damaged(&name, 0, "it is missing"));
+                }
                 let records = window.records(directory, &header)?;
                 if scan.take(first, header, records, each)? {
                     step = batch::stored_bytes(header.len);
@@ -157,9 +165,11 @@ pub(super) fn scan(
     if scan.end.sequence < manifest.durable {
         return Err(scan.gap("a batch that was durable is wrong or missing"));
     }
-    if scan.end.generation < newest {
-        (scan.end.generation, scan.end.offset) = (newest, BLOCK_BYTES);
+    if scan.end.generation < last.0 {
+        (scan.end.generation, scan.end.offset) = (last.0, BLOCK_BYTES);
     }
+    let used = scan.end.generation - first.generation + 1;
+    scan.segments.truncate(used as usize);
     Ok(scan)
 }
 

@@ -28,6 +28,15 @@ pub(super) fn generations(directory: &mut dyn Directory) -> Result<Vec<u64>, Err
     Ok(generations)
 }
 
+/// Removes a segment if it exists.
+pub(super) fn remove(directory: &mut dyn Directory, generation: u64) -> Result<(), Error> {
+    let name = name(generation);
+    match directory.len(&name).map_err(Error::io(&name))? {
+        Some(_) => directory.remove(&name).map_err(Error::io(&name)),
+        None => Ok(()),
+    }
+}
+
 /// The names and lengths of the spares, the longest first.
 fn spares(directory: &mut dyn Directory, first: u64) -> Result<Vec<(String, u64)>, Error> {
     let mut spares = Vec::new();
@@ -50,6 +59,8 @@ pub(super) fn prepare(
     (first, generation): (u64, u64),
     (needed, wanted): (u64, u64),
 ) -> Result<u64, Error> {
+    // An earlier attempt may have left one, whose name is perhaps not durable.
+    remove(directory, generation)?;
     let name = name(generation);
     if let Some((spare, len)) = spares(directory, first)?.first()
         && *len >= needed

@@ -267,7 +267,11 @@ impl World {
 
     fn recover(&mut self, journal: &mut Journal<SimulatedDirectory>) -> Result<(), Error> {
         let (found, positions, shown) = recover(journal).inspect_err(|error| {
-            assert!(!error.is_full(), "a start needs no free space");
+            let is_created = self.acknowledged.is_some();
+            assert!(
+                !is_created || !error.is_full(),
+                "a start needs no free space"
+            );
             // On a full disk the last batch is rewritten in place, where a power cut can tear it.
             if self.is_limited && self.exposed > 0 {
                 let mut batches = self.batches();

@@ -73,7 +73,8 @@ impl Step {
     pub fn any(bytes: &mut Bytes<'_>) -> Self {
         match bytes.below(24) {
             0..=13 => Self::healthy(bytes),
-            14..=16 => Self::Inject(bytes.below(8) as u64, Fault::Error),
+            14 | 15 => Self::Inject(bytes.below(8) as u64, Fault::Error),
+            16 => Self::Inject(bytes.below(16) as u64, Fault::ErrorLosingNames),
             17 | 18 => Self::Inject(bytes.below(16) as u64, Fault::PowerCut),
             19 | 20 => Self::Kill,
             21 | 22 => Self::PowerCut(bytes.u16().into()),
