@@ -5,6 +5,7 @@ mod backup;
 mod bad_input;
 mod clients;
 mod commands;
+mod disk;
 mod group;
 mod membership;
 mod metrics;

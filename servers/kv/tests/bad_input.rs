@@ -49,19 +49,18 @@ fn directories_that_cannot_be_served_are_refused_with_the_reason() {
     );
     node.end();
 
-    let journal = node.directory.join("kv.redb");
+    let name = "segment-0000000001";
+    let journal = node.directory.join(name);
     let whole = fs::read(&journal).unwrap();
     fs::write(&journal, &whole[..whole.len() / 2]).unwrap();
-    check(&serve(&node), "is damaged, cut short, or no journal");
+    check(&serve(&node), &format!("{name} is damaged at byte "));
     fs::write(&journal, []).unwrap();
-    check(&serve(&node), "its contents were cut off");
+    check(&serve(&node), "it is cut off");
+    // It is in the last batch, which a node that has ended cleanly does not take for a torn one.
     let mut damaged = whole.clone();
-    let ones = damaged
-        .windows(1000)
-        .position(|bytes| bytes == [b'1'; 1000]);
-    damaged[ones.unwrap()] ^= 1;
+    damaged[whole.iter().rposition(|byte| *byte != 0).unwrap()] ^= 1;
     fs::write(&journal, &damaged).unwrap();
-    check(&serve(&node), "is damaged, cut short, or no journal");
+    check(&serve(&node), "a batch that was durable is wrong");
 
     // Nothing of that has changed the directory for good.
     fs::write(&journal, &whole).unwrap();

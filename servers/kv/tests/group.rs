@@ -233,12 +233,36 @@ fn a_removed_node_is_forgotten_and_may_come_back_as_a_new_one(protocol: &str) {
     wait_for_value(&nodes[gone], "two", "agree");
 }
 
+/// A value that no file of a [`limited`] program has room for.
+const TOO_LARGE_BYTES: usize = 600_000;
+
 /// The program, with a limit on the size of files that stands in for the end of the disk.
-fn limited() -> Command {
+pub(crate) fn limited() -> Command {
     let mut limited = Command::new("sh");
-    let script = "trap '' XFSZ; ulimit -S -f 6000; exec \"$0\" \"$@\"";
+    let script = "trap '' XFSZ; ulimit -S -f 1000; exec \"$0\" \"$@\"";
     limited.args(["-c", script, env!("CARGO_BIN_EXE_kv")]);
     limited
+}
+
+/// Lifts the limit of a [`limited`] program, and waits until it has noticed.
+pub(crate) fn make_room(node: &Node) {
+    let process = node.process.as_ref().unwrap().id().to_string();
+    let raised = Command::new("prlimit")
+        .args(["--pid", &process, "--fsize=unlimited:"])
+        .status();
+    assert!(raised.unwrap().success());
+    wait_for("room", || {
+        (node.field("aof_last_write_status")? == "ok").then_some(())
+    });
+}
+
+/// Whether [`make_room`] works here.
+pub(crate) fn has_prlimit() -> bool {
+    let is_here = Command::new("prlimit").arg("--version").output().is_ok();
+    if !is_here {
+        eprintln!("skipped: there is no prlimit (util-linux)");
+    }
+    is_here
 }
 
 fn a_leader_whose_disk_is_full_hands_over(protocol: &str) {
@@ -255,7 +279,7 @@ fn a_leader_whose_disk_is_full_hands_over(protocol: &str) {
         }
         (now == full).then_some(())
     });
-    let (mut client, value) = (nodes[full].connect(), "v".repeat(100_000));
+    let (mut client, value) = (nodes[full].connect(), "v".repeat(TOO_LARGE_BYTES));
     let answer = wait_for("the end of the disk", || {
         let answer = client.call(&["SET", "key", &value]);
         (answer != "+OK").then_some(answer)
@@ -278,9 +302,7 @@ fn a_leader_whose_disk_is_full_hands_over(protocol: &str) {
 }
 
 fn a_full_disk_stops_acknowledgements_until_there_is_room(protocol: &str) {
-    let is_here = |tool: &str| Command::new(tool).arg("--version").output().is_ok();
-    if !is_here("prlimit") {
-        eprintln!("skipped: there is no prlimit (util-linux)");
+    if !has_prlimit() {
         return;
     }
     let root = tempfile::tempdir().unwrap();
@@ -289,36 +311,24 @@ fn a_full_disk_stops_acknowledgements_until_there_is_room(protocol: &str) {
     node.start_as(limited(), &[]);
     let mut client = node.connect();
     wait_for("a leader", || node.leads().then_some(()));
-    let value = "v".repeat(100_000);
-    let mut done = 0;
-    let mut second = node.connect();
+    assert_eq!(client.call(&["SET", "early", "fits"]), "+OK");
     // The write that meets the end of the disk is not answered: it may still take place.
-    let refused = wait_for("the end of the disk", || {
-        if node.field("aof_last_write_status").as_deref() == Some("err") {
-            return Some(second.call(&["SET", "refused", "x"]));
-        }
-        client.push(&["SET", &format!("key{done}"), &value]);
-        done += 1;
-        None
+    client.push(&["SET", "large", &"v".repeat(TOO_LARGE_BYTES)]);
+    let complaint = "cannot store writes, nothing is acknowledged: the disk is full";
+    wait_for("the end of the disk", || {
+        node.log().contains(complaint).then_some(())
     });
+    assert_eq!(node.field("aof_last_write_status").as_deref(), Some("err"));
+    let refused = node.connect().call(&["SET", "refused", "x"]);
     assert!(
         refused.starts_with("-MISCONF this node cannot store writes"),
         "{refused}"
     );
-    assert!(
-        node.log()
-            .contains("cannot store writes, nothing is acknowledged")
-    );
+    assert!(refused.contains("free some space"), "{refused}");
 
-    let process = node.process.as_ref().unwrap().id().to_string();
-    let raised = Command::new("prlimit")
-        .args(["--pid", &process, "--fsize=unlimited:"])
-        .status();
-    assert!(raised.unwrap().success());
+    make_room(&node);
     // What was waiting is answered in the end, and nothing is lost.
-    for _ in 0..done {
-        assert_eq!(client.answer(), "+OK");
-    }
+    assert_eq!(client.answer(), "+OK");
     assert_eq!(client.call(&["SET", "there", "is room"]), "+OK");
     assert_eq!(node.field("aof_last_write_status").as_deref(), Some("ok"));
     node.kill();
@@ -327,7 +337,7 @@ fn a_full_disk_stops_acknowledgements_until_there_is_room(protocol: &str) {
     let mut client = node.connect();
     assert_eq!(client.call(&["GET", "there"]), "is room");
     assert_eq!(client.call(&["GET", "refused"]), "null");
-    assert_eq!(client.call(&["DBSIZE"]), format!(":{}", done + 1));
+    assert_eq!(client.call(&["DBSIZE"]), ":3");
 }
 
 #[test]

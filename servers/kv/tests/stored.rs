@@ -112,7 +112,7 @@ fn write(client: &mut Client, numbers: core::ops::Range<usize>) {
     }
 }
 
-fn has_snapshot(node: &Node) -> bool {
+pub(crate) fn has_snapshot(node: &Node) -> bool {
     let mut entries = fs::read_dir(&node.directory).unwrap().flatten();
     entries.any(|entry| entry.path().extension().is_some_and(|word| word == "map"))
 }

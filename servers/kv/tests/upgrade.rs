@@ -1,20 +1,24 @@
 //! Groups in which some nodes run an earlier release: they agree, in whatever order nodes are replaced, and nothing enters
-//! the log that one of them cannot read.
+//! the log that one of them cannot read. An earlier release refuses a migrated directory, so a node
+//! goes back to it by joining again.
 //!
 //! `cargo xtask upgrade` builds each release and runs the ignored tests once for each.
 
 mod writer;
 
+use std::collections::BTreeMap;
+use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::thread::{sleep, spawn};
 use std::time::Duration;
 
 use self::writer::Writer;
 use crate::support::{
-    Client, Node, PROGRAM, ask_leader, for_both, form_group, free_addresses, leader, signal, trio,
+    Client, Node, PROGRAM, ask_leader, for_both, form_group, free_addresses, leader, signal,
     wait_for,
 };
 
@@ -28,7 +32,7 @@ for_both! {
 /// Where the earlier release is, and in which orders to replace nodes: digits, one word for each order.
 const RELEASED: &str = "KV_RELEASED";
 const ORDERS: &str = "UPGRADE_ORDERS";
-/// Each node is replaced once there and once back.
+/// The first two nodes are upgraded and go back, and then all three are upgraded.
 const ORDER: &str = "231";
 
 /// Which program a node runs.
@@ -220,8 +224,8 @@ fn version_read_by(node: &Node) -> u8 {
     field(node, "reads").map_or(1, |version| version.parse().unwrap())
 }
 
-/// Replaces a node, and meanwhile lets the others compact their logs beyond the end of its own.
-fn replace_with_snapshot(program: Program, nodes: &mut [Node], index: usize) {
+/// Upgrades a node, and meanwhile lets the others compact their logs beyond the end of its own.
+fn upgrade_with_snapshot(nodes: &mut [Node], index: usize) {
     let count = |node: &Node| node.log().matches("receiving a snapshot").count();
     let before = count(&nodes[index]);
     nodes[index].end();
@@ -231,10 +235,58 @@ fn replace_with_snapshot(program: Program, nodes: &mut [Node], index: usize) {
         assert_eq!(ask_leader(nodes, &["SET", "padding", &padding]), "+OK");
     }
     ask_leader(nodes, &["DEL", "padding"]);
-    nodes[index].program = program.path();
+    nodes[index].program = Program::Today.path();
     nodes[index].start();
     wait_for("a snapshot from the other release", || {
         (count(&nodes[index]) > before).then_some(())
+    });
+}
+
+/// Checks that the earlier release refuses the directory of a stopped node, and changes nothing.
+fn check_refusal(node: &Node) {
+    let files = || -> BTreeMap<PathBuf, Vec<u8>> {
+        let paths = fs::read_dir(&node.directory).unwrap();
+        let paths = paths.map(|entry| entry.unwrap().path());
+        paths
+            .map(|path| (path.clone(), fs::read(path).unwrap()))
+            .collect()
+    };
+    let before = files();
+    let directory = node.directory.to_str().unwrap();
+    let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
+    for words in [
+        words(&["serve", "--exit-with-stdin", "--dir", directory]),
+        words(&["recover", "--accept-data-loss", "--dir", directory]),
+        node.words("init", &[]),
+    ] {
+        let output = Command::new(Program::Released.path()).args(&words).output();
+        let output = output.unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{words:?}: {said}");
+        let is_explained = said.contains("no journal of this program")
+            || said.contains("has the data of a node already");
+        assert!(is_explained, "{words:?}: {said}");
+        assert!(files() == before, "{words:?} has changed the directory");
+    }
+}
+
+/// Takes an upgraded node back: it is removed, and joins again with the earlier release.
+fn roll_back(nodes: &mut [Node], index: usize) {
+    nodes[index].end();
+    check_refusal(&nodes[index]);
+    let id = nodes[index].id.to_string();
+    let status = |nodes: &[Node]| Some(nodes[leader(nodes)?].connect().call(&["RAFT.STATUS"]));
+    wait_for("its removal", || {
+        let mut leading = nodes[leader(nodes)?].connect();
+        let answer = leading.call(&["RAFT.NODE", "REMOVE", &id]);
+        (answer == "+OK" || answer.ends_with("is no member")).then_some(())
+    });
+    fs::remove_dir_all(&nodes[index].directory).unwrap();
+    nodes[index].program = Program::Released.path();
+    nodes[index].join(&nodes[wait_for("a leader", || leader(nodes))]);
+    nodes[index].start();
+    wait_for("its vote", || {
+        (status(nodes)?.matches(" Voter ").count() == nodes.len()).then_some(())
     });
 }
 
@@ -272,31 +324,37 @@ fn change_members(nodes: &[Node], index: usize) {
 }
 
 fn nodes_are_replaced_one_after_the_other_while_writes_go_on(protocol: &str) {
+    let orders = std::env::var(ORDERS).unwrap_or_else(|_| ORDER.into());
+    for order in orders.split_whitespace() {
+        let order: Vec<usize> = order.bytes().map(|it| usize::from(it - b'1')).collect();
+        replace_in_order(protocol, &order);
+    }
+}
+
+fn replace_in_order(protocol: &str, order: &[usize]) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = released_trio(protocol, root.path());
     let version = version_read_by(&nodes[0]);
     let writer = Writer::start(&nodes, version);
     writer.go_on();
-    let orders = std::env::var(ORDERS).unwrap_or_else(|_| ORDER.into());
-    for order in orders.split_whitespace() {
-        for program in [Program::Today, Program::Released] {
-            for (step, digit) in order.bytes().enumerate() {
-                let index = usize::from(digit - b'1');
+    // The way back is open until the last node has run this release.
+    let early = &order[..order.len() - 1];
+    for (program, order) in [
+        (Program::Today, early),
+        (Program::Released, early),
+        (Program::Today, order),
+    ] {
+        for (step, index) in order.iter().copied().enumerate() {
+            match (program, step) {
                 // Only at the first step is the leader sure to run the other release.
-                match step {
-                    0 => replace_with_snapshot(program, &mut nodes, index),
-                    _ => program.replace(&mut nodes[index]),
-                }
-                writer.go_on();
-                wait_until_level(&nodes, index);
-                change_members(&nodes, index);
+                (Program::Today, 0) => upgrade_with_snapshot(&mut nodes, index),
+                (Program::Today, _) => program.replace(&mut nodes[index]),
+                (Program::Released, _) => roll_back(&mut nodes, index),
             }
+            writer.go_on();
+            wait_until_level(&nodes, index);
+            change_members(&nodes, index);
         }
-    }
-    // Whoever goes on with today's release does so from what the earlier one left.
-    for index in 0..nodes.len() {
-        Program::Today.replace(&mut nodes[index]);
-        wait_until_level(&nodes, index);
     }
     let count = writer.end(&nodes);
     for node in &nodes {
@@ -374,7 +432,20 @@ fn nothing_is_written_that_a_member_cannot_read(protocol: &str) {
 
 fn a_member_that_went_back_too_late_is_sent_nothing_by_those_that_restart(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = released_trio(protocol, root.path());
+    // Only a copy from before the upgrade lets node 3 go back without joining again.
+    nodes[2].end();
+    let copy = root.path().join("copy");
+    let copied = Command::new("cp")
+        .arg("-a")
+        .args([&nodes[2].directory, &copy])
+        .status();
+    assert!(copied.unwrap().success());
+    nodes[2].start();
+    for index in 0..3 {
+        Program::Today.replace(&mut nodes[index]);
+        wait_until_level(&nodes, index);
+    }
     wait_for("another leader than node 3", || {
         let leading = leader(&nodes)?;
         if leading == 2 {

@@ -3,7 +3,7 @@
 //! A majority that is lost for good takes the group with it. What one survivor holds can found another:
 //! [`raft_core::Raft::recover`] says what that may lose and what it may bring back. Here it is offline, on
 //! the data directory of a node that is not running, and takes the place of everything in the journal in one
-//! transaction: a crash leaves the old node or the new one.
+//! step: a crash leaves the old node or the new one.
 
 use core::fmt::Write;
 use std::path::Path;
@@ -13,10 +13,10 @@ use clocks::Instant;
 use raft_core::error::RecoverError;
 use raft_core::{Raft, Survivor};
 
-use crate::io::settings::seed;
-use crate::io::storage::{Journal, Snapshots};
+use crate::io::settings::{Changes, seed};
+use crate::io::storage::{self, Failure};
 use crate::replicate::engine::machine::Machine;
-use crate::replicate::setup::{self, Stored, first_record};
+use crate::replicate::setup::{self, first_record};
 
 /// Whether the operator takes what it costs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,11 +34,8 @@ pub enum Consent {
 /// disk failed while the new group was written, and the directory holds the old node or the new one.
 pub fn recover(directory: &Path, window_len: usize, consent: Consent) -> anyhow::Result<String> {
     let shown = directory.display();
-    let Stored {
-        settings,
-        recovered,
-        mut journal,
-    } = setup::read(directory, window_len)?;
+    let mut node = setup::locate(directory, &Changes::default())?;
+    let recovered = node.replay_raft(window_len)?;
     let survivor = recovered.survivor();
     let survivor = survivor.with_context(|| format!("{shown} cannot be recovered"))?;
     let mut report = describe(&survivor);
@@ -53,16 +50,20 @@ pub fn recover(directory: &Path, window_len: usize, consent: Consent) -> anyhow:
     let applied = snapshot.last.index;
     if applied.value() > 0 {
         // The state up to there is nowhere else.
-        let saved = Snapshots::new(directory.to_owned()).load(&snapshot);
+        let saved = node.directory.snapshots().load(&snapshot);
         saved.with_context(|| format!("the snapshot in {shown} cannot be used"))?;
     }
-    let config = settings.config(None)?;
+    let config = node.settings.config(None)?;
     let raft: Result<Machine, RecoverError> =
         Raft::recover(config, recovered, applied, seed(), Instant::ZERO);
     let raft = raft.with_context(|| format!("{shown} cannot be recovered"))?;
     let group = raft.group();
-    let mut record = first_record(raft)?;
-    store(&mut journal, &mut record, &shown.to_string())?;
+    let identity = storage::identity(group, raft.identity());
+    let record = first_record(raft)?;
+    let former = storage::identity(survivor.group, survivor.identity);
+    let mut journal = node.directory.into_journal(former)?;
+    let stored = journal.begin_group(identity, &record);
+    stored.map_err(|failure| unknown_outcome(failure, &shown.to_string()))?;
     writeln!(
         report,
         "this node is now the only one of group {group}: run it with `kv serve --dir {shown}`, and let the \
@@ -71,13 +72,11 @@ pub fn recover(directory: &Path, window_len: usize, consent: Consent) -> anyhow:
     Ok(report)
 }
 
-fn store(journal: &mut Journal, record: &mut [u8], shown: &str) -> anyhow::Result<()> {
-    journal.append(record, true).map_err(|failure| {
-        anyhow!(failure.text).context(format!(
-            "cannot write to {shown}, and whether the new group is stored there is not known: run `kv recover` \
-             without --accept-data-loss and look before another survivor is chosen"
-        ))
-    })
+fn unknown_outcome(failure: Failure, shown: &str) -> anyhow::Error {
+    anyhow!(failure.text).context(format!(
+        "cannot write to {shown}, and whether the new group is stored there is not known: run `kv recover` \
+         without --accept-data-loss and look before another survivor is chosen"
+    ))
 }
 
 fn describe(survivor: &Survivor) -> String {
@@ -103,17 +102,11 @@ fn describe(survivor: &Survivor) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::storage::start_record;
 
     #[test]
     fn a_failed_write_says_that_the_outcome_is_unknown_and_what_to_do() {
-        let root = tempfile::tempdir().unwrap();
-        let mut record = Vec::new();
-        start_record(&mut record);
-        Journal::create(root.path(), b"settings", &mut record).unwrap();
-        let (mut journal, _) = Journal::open(root.path(), |_| Ok(())).unwrap();
-        journal.fill_disk(true);
-        let error = store(&mut journal, &mut record, "n1").unwrap_err();
+        let failed = node_io::Error::Failed(Some(std::io::ErrorKind::StorageFull.into()));
+        let error = unknown_outcome(failed.into(), "n1");
         let said = format!("{error:#}");
         for part in [
             "to n1",
@@ -122,7 +115,5 @@ mod tests {
         ] {
             assert!(said.contains(part), "{said}");
         }
-        journal.fill_disk(false);
-        store(&mut journal, &mut record, "n1").unwrap();
     }
 }

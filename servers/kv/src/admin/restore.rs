@@ -7,14 +7,14 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow};
 use clocks::Instant;
-use raft_core::{EntryId, LogIndex, Raft, Snapshot, Term};
+use raft_core::{EntryId, LogIndex, Raft, Term};
 
 use crate::base::protocol::Protocol;
 use crate::io::settings::{Settings, seed};
-use crate::io::storage::{Journal, Snapshots};
+use crate::io::storage::NewDirectory;
 use crate::replicate::engine::machine::Machine;
 use crate::replicate::paxos;
-use crate::replicate::setup::{self, first_record};
+use crate::replicate::setup;
 use crate::state::archive;
 use crate::state::operation::{Change, Operation};
 use crate::state::store::Store;
@@ -32,17 +32,12 @@ pub fn restore(
     let (origin, mut store) = archive::read(from)?;
     forget_members(&mut store);
     let keys = store.len();
-    let made = setup::make_directory(directory)?;
-    let snapshots = Snapshots::new(directory.to_owned());
+    let made = NewDirectory::open(directory)?;
     let restored = match protocol {
-        Protocol::Raft => found_by_raft(directory, settings, &mut store, &snapshots),
-        Protocol::Paxos => found_by_paxos(directory, settings, &mut store, &snapshots),
+        Protocol::Raft => found_by_raft(&made, settings, &mut store),
+        Protocol::Paxos => found_by_paxos(&made, settings, &mut store),
     };
-    let restored = restored.and_then(|()| settings.note_announced(directory));
-    restored.inspect_err(|_| {
-        snapshots.clean_up(&Snapshot::default());
-        made.undo();
-    })?;
+    restored.inspect_err(|_| made.undo())?;
     let (shown, group, last) = (
         directory.display(),
         origin.group,
@@ -66,10 +61,9 @@ fn forget_members(store: &mut Store) {
 }
 
 fn found_by_raft(
-    directory: &Path,
+    directory: &NewDirectory,
     settings: &Settings,
     store: &mut Store,
-    snapshots: &Snapshots,
 ) -> anyhow::Result<()> {
     let window = vec![0; setup::SMALL_WINDOW_BYTES];
     let mut now = Instant::ZERO;
@@ -87,19 +81,18 @@ fn found_by_raft(
     while raft.poll_committed().is_some() {}
     let last = raft.entry(raft.delivered()).map(|entry| entry.id);
     let last = last.ok_or_else(|| anyhow!("a founder has no entry"))?;
-    let saved = snapshots.save(&store.freeze(), last)?;
+    let saved = directory.snapshots().save(&store.freeze(), last)?;
     raft.compact(last.index, saved.size, saved.checksum)?;
-    Journal::create(directory, &settings.encode(), &mut first_record(raft)?)
+    setup::create(directory, settings, raft)
 }
 
 fn found_by_paxos(
-    directory: &Path,
+    directory: &NewDirectory,
     settings: &Settings,
     store: &mut Store,
-    snapshots: &Snapshots,
 ) -> anyhow::Result<()> {
     // As if the first slot had been decided.
     let last = EntryId::new(LogIndex::new(1), Term::new(0));
-    let saved = snapshots.save(&store.freeze(), last)?;
+    let saved = directory.snapshots().save(&store.freeze(), last)?;
     paxos::setup::found(directory, settings, seed(), saved)
 }

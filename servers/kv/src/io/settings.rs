@@ -1,25 +1,20 @@
 //! What a node is made with: its id, where it listens, and where others reach it.
 //!
-//! The journal keeps what every release reads: the id and two addresses to listen at. What came later stands in a text
-//! beside it: where the node was moved to, and the names or addresses that it announces, if others do not reach it
-//! where it listens.
+//! They are stored as two lines. The first has what the node was created with: its id, two addresses
+//! to listen at, and for Paxos its group and incarnation. The second is empty unless the node was
+//! moved, or announces other addresses than those at which it listens.
 
 use core::net::SocketAddr;
 use std::hash::{BuildHasher, RandomState};
-use std::path::Path;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::bail;
 use quorum::NodeId;
 use raft_core::Config;
 
 use crate::base::endpoint::Endpoint;
 use crate::base::protection::Protection;
 use crate::base::watch;
-use crate::io::storage::notes;
 use crate::io::transport::FRAME_BYTES_MAX;
-
-/// The file in the data directory.
-pub(crate) const FILE_NAME: &str = "addresses";
 
 /// By what the group of a node agrees, and what such a node was made with besides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,21 +107,29 @@ impl Settings {
         Ok(())
     }
 
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self, kind: Kind) -> Vec<u8> {
         let (id, listen, peer_listen) = (self.id, self.listen, self.peer_listen);
-        format!("{id} {listen} {peer_listen}").into_bytes()
-    }
-
-    /// The same for a member of a group that agrees by Paxos: of which group, and which life of its id.
-    pub(crate) fn encode_for_paxos(&self, group: u64, life: u32) -> Vec<u8> {
-        let mut words = self.encode();
-        words.extend_from_slice(format!(" paxos {group} {life}").as_bytes());
-        words
+        let mut text = format!("{id} {listen} {peer_listen}");
+        if let Kind::Paxos { group, life } = kind {
+            text += &format!(" paxos {group} {life}");
+        }
+        text.push('\n');
+        if self.is_moved || self.announce.is_some() || self.peer_announce.is_some() {
+            let word = |endpoint: &Option<Endpoint>| match endpoint {
+                Some(endpoint) => endpoint.to_string(),
+                None => "-".to_owned(),
+            };
+            let (client, peer) = (word(&self.announce), word(&self.peer_announce));
+            text += &format!("{listen} {peer_listen} {client} {peer}\n");
+        }
+        text.into_bytes()
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<(Self, Kind)> {
-        let mut words = core::str::from_utf8(bytes).ok()?.split(' ');
-        let settings = Self {
+        let text = core::str::from_utf8(bytes).ok()?;
+        let (first, addresses) = text.split_once('\n').unwrap_or((text, ""));
+        let mut words = first.split(' ');
+        let mut settings = Self {
             id: words.next()?.parse().ok()?,
             listen: words.next()?.parse().ok()?,
             peer_listen: words.next()?.parse().ok()?,
@@ -142,20 +145,11 @@ impl Settings {
             },
             Some(_) => return None,
         };
-        words.next().is_none().then_some((settings, kind))
-    }
-
-    /// What stands beside the journal in this directory, if anything does, counts.
-    pub(crate) fn amend(&mut self, directory: &Path) -> anyhow::Result<()> {
-        let shown = directory.join(FILE_NAME);
-        let text = notes::read(directory, FILE_NAME);
-        let text = text.with_context(|| format!("cannot read {}", shown.display()))?;
-        if !text.is_empty() {
-            let read = self.read(text.trim_end());
-            read.ok_or_else(|| anyhow!("{} makes no sense", shown.display()))?;
-            self.is_moved = true;
+        if !addresses.is_empty() {
+            settings.read(addresses.trim_end())?;
+            settings.is_moved = true;
         }
-        Ok(())
+        words.next().is_none().then_some((settings, kind))
     }
 
     fn read(&mut self, text: &str) -> Option<()> {
@@ -169,34 +163,6 @@ impl Settings {
             };
         }
         words.next().is_none().then_some(())
-    }
-
-    /// Notes in this directory what the journal does not say, or what has changed since it was made.
-    ///
-    /// # Errors
-    /// What the file system says.
-    pub(crate) fn note(&self, directory: &Path) -> anyhow::Result<()> {
-        let word = |endpoint: &Option<Endpoint>| match endpoint {
-            Some(endpoint) => endpoint.to_string(),
-            None => "-".to_owned(),
-        };
-        let (listen, peer_listen) = (self.listen, self.peer_listen);
-        let (client, peer) = (word(&self.announce), word(&self.peer_announce));
-        let text = format!("{listen} {peer_listen} {client} {peer}\n");
-        let shown = directory.join(FILE_NAME);
-        let written = notes::write(directory, FILE_NAME, &text);
-        written.with_context(|| format!("cannot write {}", shown.display()))
-    }
-
-    /// Notes it if the journal does not say all of it.
-    ///
-    /// # Errors
-    /// What the file system says.
-    pub(crate) fn note_announced(&self, directory: &Path) -> anyhow::Result<()> {
-        match (&self.announce, &self.peer_announce) {
-            (None, None) => Ok(()),
-            _ => self.note(directory),
-        }
     }
 
     /// The same with some changes.
@@ -243,21 +209,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_stand_beside_what_every_release_reads_and_count() {
-        let root = tempfile::tempdir().unwrap();
-        let settings = |text: &str| Settings::decode(text.as_bytes()).unwrap().0;
-        let made = settings("1 127.0.0.1:1 127.0.0.1:2");
-        let mut read = made.clone();
-        read.amend(root.path()).unwrap();
-        assert_eq!(read, made);
+    fn changed_addresses_are_stored_and_count() {
+        let (made, kind) = Settings::decode(b"1 127.0.0.1:1 127.0.0.1:2 paxos 8 9").unwrap();
+        assert_eq!(kind, Kind::Paxos { group: 8, life: 9 });
+        let stored = |settings: &Settings| Settings::decode(&settings.encode(kind)).unwrap();
+        assert_eq!(stored(&made), (made.clone(), kind));
         let changes = Changes {
             listen: Some("0.0.0.0:7".parse().unwrap()),
             announce: Some("n1.example:70".parse().unwrap()),
             ..Changes::default()
         };
         let moved = made.with(&changes);
-        moved.note(root.path()).unwrap();
-        read.amend(root.path()).unwrap();
+        let (read, _) = stored(&moved);
         assert!(read.is_moved);
         assert_eq!(
             read,
@@ -270,8 +233,8 @@ mod tests {
             (read.client(), read.peer()),
             ("n1.example:70".into(), "127.0.0.1:2".into())
         );
-        notes::write(root.path(), FILE_NAME, "127.0.0.1:1 127.0.0.1:2 -").unwrap();
-        assert!(read.amend(root.path()).is_err());
+        let short = b"1 127.0.0.1:1 127.0.0.1:2\n127.0.0.1:1 127.0.0.1:2 -";
+        assert_eq!(Settings::decode(short), None);
     }
 
     #[test]

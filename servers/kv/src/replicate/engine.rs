@@ -44,7 +44,7 @@ use tracing::{debug, info, warn};
 use crate::base::complaints::Complaints;
 use crate::base::watch::Watch;
 use crate::io::settings::Settings;
-use crate::io::storage::{Done, Job, Storage, Trouble, start_record};
+use crate::io::storage::{Done, Job, Storage, Trouble};
 use crate::io::transport::{FRAME_BYTES_MAX, Links};
 use crate::replicate::metrics::Metrics;
 use crate::replicate::replica::Replica as _;
@@ -222,7 +222,10 @@ impl Engine {
                     (Some(ticket), true) => {
                         self.raft.handle_persisted(now, ticket)?;
                         self.checkpoint.persisted();
-                        self.has_given_way = false;
+                        match self.storage.is_on_reserve() {
+                            true => self.give_way(),
+                            false => self.has_given_way = false,
+                        }
                     }
                     (Some(ticket), false) => {
                         self.raft.handle_persist_failed(now, ticket)?;
@@ -371,7 +374,7 @@ impl Engine {
             return;
         };
         let mut record = core::mem::take(&mut self.spare_record);
-        start_record(&mut record);
+        record.clear();
         let mut scratch = [0; raft_core::RECORD_HEADER_BYTES_MAX];
         for part in write.record(&mut scratch) {
             record.extend_from_slice(part);

@@ -2,21 +2,19 @@
 
 mod admission;
 
-use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, anyhow, bail};
 use clocks::Instant;
+use node_io::{Folder, Identity};
 use raft_core::error::RestoreError;
 use raft_core::{GroupId, RECORD_HEADER_BYTES_MAX, Raft, Recovered, Snapshot};
 
 use crate::base::endpoint::Endpoint;
-use crate::base::protection::Protection;
 use crate::base::protocol::Protocol;
 use crate::io::access::Access;
-use crate::io::settings::{self, Changes, Kind, Settings, fit_for_leases, seed};
-use crate::io::storage::{self, FILE_NAME, Journal, Snapshots, start_record};
+use crate::io::settings::{Changes, Kind, Settings, fit_for_leases, seed};
+use crate::io::storage::{self, DataDirectory, Journal, NewDirectory, Snapshots};
 use crate::replicate::engine::machine::{MEMBERS_MAX, Machine};
 use crate::replicate::paxos;
 use crate::state::store::Store;
@@ -30,17 +28,18 @@ pub(crate) const SMALL_WINDOW_BYTES: usize = 64 * 1024;
 /// # Errors
 /// One line that says why not; nothing was changed.
 pub fn init(directory: &Path, settings: &Settings, protocol: Protocol) -> anyhow::Result<()> {
-    let made = make_directory(directory)?;
-    if protocol == Protocol::Paxos {
-        let founded = paxos::setup::found(directory, settings, seed(), Snapshot::default());
-        let founded = founded.and_then(|()| settings.note_announced(directory));
-        return founded.inspect_err(|_| made.undo());
-    }
+    let made = NewDirectory::open(directory)?;
+    let founded = match protocol {
+        Protocol::Raft => found_by_raft(&made, settings),
+        Protocol::Paxos => paxos::setup::found(&made, settings, seed(), Snapshot::default()),
+    };
+    founded.inspect_err(|_| made.undo())
+}
+
+fn found_by_raft(directory: &NewDirectory, settings: &Settings) -> anyhow::Result<()> {
     let window = vec![0; SMALL_WINDOW_BYTES];
     let raft: Machine = Raft::found(settings.config(None)?, window, seed(), Instant::ZERO)?;
-    let created = create(directory, settings, raft);
-    let created = created.and_then(|()| settings.note_announced(directory));
-    created.inspect_err(|_| made.undo())
+    create(directory, settings, raft)
 }
 
 /// Joins the group that serves clients at `member`.
@@ -53,17 +52,16 @@ pub async fn join(
     member: &Endpoint,
     access: &Access,
 ) -> anyhow::Result<()> {
-    let made = make_directory(directory)?;
+    let made = NewDirectory::open(directory)?;
     let undo = |_: &anyhow::Error| made.undo();
     let group = ask_group(member, access).await;
     let (group, protocol) = group.inspect_err(undo)?;
     // Before anybody hears of this life of the node, it is on the disk.
     let incarnation = match protocol {
-        Protocol::Raft => join_by_raft(directory, settings, group),
-        Protocol::Paxos => paxos::setup::join(directory, settings, group, seed()),
+        Protocol::Raft => join_by_raft(&made, settings, group),
+        Protocol::Paxos => paxos::setup::join(&made, settings, group, seed()),
     };
     let incarnation = incarnation.inspect_err(undo)?;
-    settings.note_announced(directory).inspect_err(undo)?;
     match ask_admission(member, settings, incarnation, access).await {
         Ok(()) => Ok(()),
         Err(Denied::Refused(text)) => {
@@ -79,7 +77,11 @@ pub async fn join(
     }
 }
 
-fn join_by_raft(directory: &Path, settings: &Settings, group: GroupId) -> anyhow::Result<u32> {
+fn join_by_raft(
+    directory: &NewDirectory,
+    settings: &Settings,
+    group: GroupId,
+) -> anyhow::Result<u32> {
     let window = vec![0; SMALL_WINDOW_BYTES];
     let config = settings.config(None)?;
     let raft: Machine = Raft::join(config, group, window, seed(), Instant::ZERO)?;
@@ -88,52 +90,18 @@ fn join_by_raft(directory: &Path, settings: &Settings, group: GroupId) -> anyhow
     Ok(incarnation)
 }
 
-/// What `make_directory` did, to be undone if the rest fails.
-pub(crate) struct Made {
-    directory: PathBuf,
-    is_new: bool,
-}
-
-impl Made {
-    pub(crate) fn undo(&self) {
-        // As far as possible: the reason why is already on its way to the user.
-        for name in [FILE_NAME, settings::FILE_NAME] {
-            let _ = fs::remove_file(self.directory.join(name));
-        }
-        if self.is_new {
-            let _ = fs::remove_dir(&self.directory);
-        }
-    }
-}
-
-pub(crate) fn make_directory(directory: &Path) -> anyhow::Result<Made> {
-    let shown = directory.display();
-    let is_new = match fs::read_dir(directory) {
-        Ok(mut entries) => match entries.next() {
-            None => false,
-            Some(_) if directory.join(FILE_NAME).exists() => {
-                bail!(
-                    "{shown} has the data of a node already: run it with `kv serve --dir {shown}`"
-                )
-            }
-            Some(_) => bail!("{shown} is not empty"),
-        },
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            let made = storage::directory::make(directory);
-            made.with_context(|| format!("cannot make {shown}"))?;
-            true
-        }
-        Err(error) => return Err(error).with_context(|| format!("cannot read {shown}")),
-    };
-    Ok(Made {
-        directory: directory.to_owned(),
-        is_new,
-    })
-}
-
-/// Stores the first record of a new machine.
-fn create(directory: &Path, settings: &Settings, raft: Machine) -> anyhow::Result<()> {
-    Journal::create(directory, &settings.encode(), &mut first_record(raft)?)
+/// Stores a new node with the first record of its machine.
+pub(crate) fn create(
+    directory: &NewDirectory,
+    settings: &Settings,
+    raft: Machine,
+) -> anyhow::Result<()> {
+    let identity = storage::identity(raft.group(), raft.identity());
+    directory.create(
+        &identity,
+        &settings.encode(Kind::Raft),
+        &first_record(raft)?,
+    )
 }
 
 /// The record with which a machine begins.
@@ -141,7 +109,6 @@ pub(crate) fn first_record(mut raft: Machine) -> anyhow::Result<Vec<u8>> {
     let write = raft.poll_persist();
     let write = write.ok_or_else(|| anyhow!("a new node has nothing to store"))?;
     let mut record = Vec::new();
-    start_record(&mut record);
     let mut scratch = [0; RECORD_HEADER_BYTES_MAX];
     for part in write.record(&mut scratch) {
         record.extend_from_slice(part);
@@ -158,47 +125,118 @@ pub enum Member {
     Paxos(Settings, Box<paxos::setup::Found>),
 }
 
-/// Finds the node in a data directory, whichever protocol it was made for.
-///
-/// # Errors
-/// One line that says what is wrong: no node, in use, damaged, an option that is not for it.
-pub fn open(directory: &Path, window_len: usize, drift: Option<u32>) -> anyhow::Result<Member> {
-    let (settings, kind) = decode(directory, &Journal::settings(directory)?)?;
-    let Kind::Paxos { group, life } = kind else {
-        return find(directory, window_len, drift).map(|found| Member::Raft(Box::new(found)));
-    };
-    let drift = fit_for_leases(drift)?;
-    let found = paxos::setup::find(directory, &settings, group, life, drift)?;
-    Ok(Member::Paxos(settings, Box::new(found)))
+impl Member {
+    /// A handle to the node's locked directory.
+    pub fn folder(&self) -> Folder {
+        match self {
+            Self::Raft(found) => found.snapshots.folder(),
+            Self::Paxos(_, found) => found.snapshots.folder(),
+        }
+    }
+
+    /// The identity in the node's directory.
+    pub fn identity(&self) -> &Identity {
+        match self {
+            Self::Raft(found) => found.journal.identity(),
+            Self::Paxos(_, found) => found.journal.identity(),
+        }
+    }
 }
 
-fn decode(directory: &Path, settings: &[u8]) -> anyhow::Result<(Settings, Kind)> {
-    let decoded = Settings::decode(settings);
-    let (mut settings, kind) =
-        decoded.ok_or_else(|| anyhow!("the settings in {} make no sense", directory.display()))?;
-    settings.amend(directory)?;
-    Ok((settings, kind))
+/// A node whose directory is locked, and whose journal is not read yet.
+#[derive(Debug)]
+pub struct Located {
+    /// Its settings, with the changes that it was given.
+    pub settings: Settings,
+    pub(crate) kind: Kind,
+    pub(crate) directory: DataDirectory,
+    has_changed: bool,
 }
 
-/// Moves the node in a data directory: it listens elsewhere, or tells others so, from now on.
+/// Finds the node in a data directory, and applies changes to its addresses in memory.
 ///
 /// # Errors
-/// What is wrong with the directory or an address; nothing was changed.
-pub fn relocate(
-    directory: &Path,
-    changes: &Changes,
-    protection: &Protection,
-) -> anyhow::Result<()> {
-    if changes.is_empty() {
-        return Ok(());
+/// One line that says what is wrong: no node, in use, damaged.
+pub fn locate(path: &Path, changes: &Changes) -> anyhow::Result<Located> {
+    let directory = DataDirectory::open(path)?;
+    let (stored, kind) = Settings::decode(directory.settings()).ok_or_else(|| {
+        anyhow!(
+            "the settings in {} are damaged; correct the file `addresses` if there is one, or remove \
+             this node from its cluster and let it join again with an empty directory",
+            directory.shown()
+        )
+    })?;
+    let mut settings = stored.with(changes);
+    let has_changed = settings != stored;
+    settings.is_moved |= has_changed;
+    Ok(Located {
+        settings,
+        kind,
+        directory,
+        has_changed,
+    })
+}
+
+impl Located {
+    /// Stores changed addresses, reads the node, and migrates the directory of an earlier release.
+    ///
+    /// # Errors
+    /// One line that says what is wrong: damaged, no room, an option that is not for this node.
+    pub fn open(mut self, window_len: usize, drift: Option<u32>) -> anyhow::Result<Member> {
+        let drift = fit_for_leases(drift)?;
+        if self.has_changed {
+            let settings = self.settings.encode(self.kind);
+            self.directory.set_settings(settings)?;
+        }
+        let Kind::Paxos { group, life } = self.kind else {
+            return Ok(Member::Raft(Box::new(self.open_raft(window_len, drift)?)));
+        };
+        let found = paxos::setup::find(self.directory, &self.settings, group, life, drift)?;
+        Ok(Member::Paxos(self.settings, Box::new(found)))
     }
-    let (settings, _) = decode(directory, &Journal::settings(directory)?)?;
-    let moved = settings.with(changes);
-    if moved == settings {
-        return Ok(());
+
+    pub(crate) fn open_raft(
+        mut self,
+        window_len: usize,
+        drift: Option<u32>,
+    ) -> anyhow::Result<Found> {
+        let recovered = self.replay_raft(window_len)?;
+        let (snapshots, snapshot) = (self.directory.snapshots(), recovered.snapshot());
+        let store = match snapshot.last.index.value() {
+            0 => Store::default(),
+            _ => snapshots.load(&snapshot)?,
+        };
+        let (config, applied) = (self.settings.config(drift)?, snapshot.last.index);
+        let raft: Machine = Raft::restore(config, recovered, applied, seed(), Instant::ZERO)
+            .with_context(|| format!("the journal in {} cannot be used", self.directory.shown()))?;
+        // First, because a migration needs room.
+        snapshots.clean_up(&snapshot);
+        let identity = storage::identity(raft.group(), raft.identity());
+        Ok(Found {
+            settings: self.settings,
+            raft,
+            store,
+            journal: self.directory.into_journal(identity)?,
+            snapshots,
+        })
     }
-    moved.check(protection)?;
-    moved.note(directory)
+
+    /// Reads the journal of a Raft node.
+    pub(crate) fn replay_raft(&mut self, window_len: usize) -> anyhow::Result<Memory> {
+        if self.kind != Kind::Raft {
+            let shown = self.directory.shown();
+            bail!("the node in {shown} is not of a group that agrees by Raft");
+        }
+        let mut recovered = Recovered::new(vec![0; window_len])
+            .with_context(|| format!("a window of {window_len} bytes"))?;
+        self.directory.replay(|record| {
+            recovered.replay(record).map_err(|refusal| match refusal {
+                RestoreError::WindowTooSmall { .. } => anyhow!("{refusal}; give a larger --window"),
+                _ => anyhow!(refusal),
+            })
+        })?;
+        Ok(recovered)
+    }
 }
 
 /// A node whose group agrees by Raft, as it was found on the disk.
@@ -216,87 +254,5 @@ pub struct Found {
     pub snapshots: Snapshots,
 }
 
-/// Finds the Raft node in a data directory.
-///
-/// # Errors
-/// One line that says what is wrong: no node, in use, damaged.
-pub fn find(directory: &Path, window_len: usize, drift: Option<u32>) -> anyhow::Result<Found> {
-    let Stored {
-        settings,
-        recovered,
-        journal,
-    } = read(directory, window_len)?;
-    let snapshots = Snapshots::new(directory.to_owned());
-    let snapshot = recovered.snapshot();
-    let store = match snapshot.last.index.value() {
-        0 => Store::default(),
-        _ => snapshots.load(&snapshot)?,
-    };
-    snapshots.clean_up(&snapshot);
-    let applied = snapshot.last.index;
-    let raft = Raft::restore(
-        settings.config(drift)?,
-        recovered,
-        applied,
-        seed(),
-        Instant::ZERO,
-    )
-    .with_context(|| format!("the journal in {} cannot be used", directory.display()))?;
-    Ok(Found {
-        settings,
-        raft,
-        store,
-        journal,
-        snapshots,
-    })
-}
-
-/// What the journal in a data directory holds.
-pub(crate) struct Stored {
-    pub(crate) settings: Settings,
-    pub(crate) recovered: Memory,
-    pub(crate) journal: Journal,
-}
-
 /// What a machine is restored from.
 type Memory = Recovered<Vec<u8>, MEMBERS_MAX>;
-
-/// Reads the journal in a data directory, which belongs to this process from then on.
-pub(crate) fn read(directory: &Path, window_len: usize) -> anyhow::Result<Stored> {
-    let (_, kind) = decode(directory, &Journal::settings(directory)?)?;
-    if kind != Kind::Raft {
-        bail!(
-            "the node in {} is not of a group that agrees by Raft",
-            directory.display()
-        );
-    }
-    let mut recovered = Recovered::new(vec![0; window_len])
-        .with_context(|| format!("a window of {window_len} bytes"))?;
-    let mut refused = None;
-    let opened = Journal::open(directory, |record| {
-        recovered.replay(record).map_err(|refusal| {
-            refused = Some(refusal);
-            anyhow!(refusal)
-        })
-    });
-    let opened = match (opened, refused) {
-        (Err(_), Some(refusal)) => {
-            let shown = directory.display();
-            let hint = match refusal {
-                RestoreError::WindowTooSmall { .. } => "; give a larger --window",
-                _ => "",
-            };
-            Err(anyhow!(
-                "the journal in {shown} cannot be used: {refusal}{hint}"
-            ))
-        }
-        (opened, _) => opened,
-    };
-    let (journal, settings) = opened?;
-    let (settings, _) = decode(directory, &settings)?;
-    Ok(Stored {
-        settings,
-        recovered,
-        journal,
-    })
-}

@@ -96,14 +96,12 @@ pub fn serve(options: &Options) -> anyhow::Result<()> {
 /// Runs a node and its ports until it is told to end and has answered who waits.
 async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     let watch = Watch::start();
-    setup::relocate(&options.directory, &options.changes, &options.protection)?;
-    let found = setup::open(&options.directory, options.window_len, options.drift)?;
-    let settings = match &found {
-        Member::Raft(found) => found.settings.clone(),
-        Member::Paxos(settings, _) => settings.clone(),
-    };
+    let located = setup::locate(&options.directory, &options.changes)?;
+    let settings = located.settings.clone();
+    // Before the directory is changed, or migrated.
     options.check(&settings)?;
     let tls = options.protection.load(settings.id)?;
+    let found = located.open(options.window_len, options.drift)?;
     let ports = Ports::open(options, &settings, tls.as_ref()).await?;
     let lives = Lives::begin(&options.directory, seed())?;
     let (mut engine, reports) = start(found, watch, options.window_len)?;
@@ -152,7 +150,7 @@ fn start(
     let sync_time = metrics.sync_time.clone();
     match found {
         Member::Raft(found) => {
-            let found = *found;
+            let mut found = *found;
             let (id, group, last) = (
                 found.settings.id,
                 found.raft.group(),
@@ -166,7 +164,7 @@ fn start(
             let engine = Engine::new(raft, store, settings, watch, storage, window_len, metrics);
             Ok((Box::new(engine), reports))
         }
-        Member::Paxos(settings, found) => {
+        Member::Paxos(settings, mut found) => {
             let (id, group) = (settings.id, found.member.group());
             info!("node {id} of group {group}, which agrees by Paxos");
             found.journal.measure(sync_time);

@@ -1,25 +1,69 @@
-//! The journal, examined: a real database in a real file, whose contents after a power cut are any
-//! that a disk may leave of the pages that were not synced.
+//! The journal and the creation of a data directory, examined against Raft's storage contract.
 //!
-//! Not examined here are the making of a data directory (a crash in it leaves one that is refused,
-//! and is made anew) and the files of snapshots, which the examination keeps in its own way.
+//! The examination keeps the files of snapshots in its own way.
 
-use std::fs;
+use std::io::{ErrorKind, Result as IoResult};
 
+use node_io::Directory;
 use raft_core::{RECORD_HEADER_BYTES_MAX, Snapshot, Write};
 use simulator::contract::{
     self, Blow, Driver, Failed, Fate, Fault, Files, History, Medium, Point, Refusal, Store, replay,
 };
 
-use super::backend::tape;
-use super::journal::{FILE_NAME, Journal, start_record};
+use super::Journal;
+use super::layout::{self, Layout};
+use super::tests::{create, open};
 
-const MAKING: &str = "making";
+#[derive(Clone)]
+struct Disk(Files);
+
+fn failed(_: Failed) -> std::io::Error {
+    ErrorKind::Other.into()
+}
+
+impl Directory for Disk {
+    fn names(&mut self) -> IoResult<Vec<String>> {
+        Ok(self.0.names())
+    }
+
+    fn len(&mut self, name: &str) -> IoResult<Option<u64>> {
+        Ok(self.0.len(name).map(|len| len as u64))
+    }
+
+    fn read(&mut self, name: &str, offset: u64, into: &mut [u8]) -> IoResult<()> {
+        let bytes = self.0.read(name).unwrap_or_default();
+        let part = bytes.get(offset as usize..offset as usize + into.len());
+        into.copy_from_slice(part.ok_or(ErrorKind::UnexpectedEof)?);
+        Ok(())
+    }
+
+    fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> IoResult<()> {
+        if offset == 0 {
+            self.0.set_len(name, 0).map_err(failed)?;
+        }
+        self.0.write(name, offset as usize, bytes).map_err(failed)
+    }
+
+    fn sync(&mut self, name: &str) -> IoResult<()> {
+        self.0.sync(name).map_err(failed)
+    }
+
+    fn rename(&mut self, from: &str, to: &str) -> IoResult<()> {
+        self.0.rename(from, to).map_err(failed)
+    }
+
+    fn remove(&mut self, name: &str) -> IoResult<()> {
+        self.0.remove(name).map_err(failed)
+    }
+
+    fn sync_names(&mut self) -> IoResult<()> {
+        self.0.sync_names().map_err(failed)
+    }
+}
 
 struct Examined {
-    directory: tempfile::TempDir,
     files: Files,
-    journal: Option<Journal>,
+    journal: Option<Journal<Disk>>,
     snapshots: contract::Journal,
 }
 
@@ -27,67 +71,51 @@ impl Examined {
     fn new(reorders: bool) -> Self {
         let files = Files::new(reorders);
         Examined {
-            directory: in_memory(),
             snapshots: contract::Journal::new(files.clone()),
             files,
             journal: None,
         }
     }
 
-    /// Stops the process that had the journal; nothing that it still writes counts.
-    fn stop(&mut self) {
-        tape::tell(None);
-        self.journal = None;
-    }
-
     fn read(&mut self) -> anyhow::Result<Vec<Vec<u8>>> {
-        let mut records = Vec::new();
-        tape::tell(Some(self.files.clone()));
-        let (journal, _) = Journal::open(self.directory.path(), |record| {
-            records.push(record.to_vec());
-            Ok(())
-        })?;
+        // The process that had the journal was killed, and does not close it.
+        core::mem::forget(self.journal.take());
+        let mut disk = Disk(self.files.clone());
+        if layout::inspect(&mut disk)? != Layout::Current {
+            return Ok(Vec::new());
+        }
+        let (journal, records) = open(disk)?;
         self.journal = Some(journal);
         Ok(records)
     }
 
-    fn create(&mut self, record: &mut [u8]) -> anyhow::Result<()> {
-        self.stop();
-        let path = self.directory.path().join(FILE_NAME);
-        drop(fs::remove_file(&path));
-        Journal::create(self.directory.path(), b"settings", record)?;
-        let bytes = fs::read(&path)?;
-        self.files.set_len(MAKING, 0)?;
-        self.files.write(MAKING, 0, &bytes)?;
-        self.files.sync(MAKING)?;
-        self.files.rename(MAKING, FILE_NAME)?;
-        self.files.sync_names()?;
-        self.read().map(drop)
+    fn create(&mut self, record: &[u8]) -> anyhow::Result<()> {
+        if self.read()?.is_empty() {
+            self.journal = Some(create(Disk(self.files.clone()), record)?);
+            return Ok(());
+        }
+        // An earlier attempt has failed after its last step.
+        let replaced = self.journal.as_mut().unwrap().replace(record);
+        replaced.map_err(|failure| anyhow::anyhow!(failure.text))
     }
 }
 
 impl Store for Examined {
     fn open(&mut self) -> Result<Vec<Vec<u8>>, Refusal> {
-        self.stop();
-        let Some(bytes) = self.files.read(FILE_NAME) else {
-            return Ok(Vec::new());
-        };
-        let path = self.directory.path().join(FILE_NAME);
-        fs::write(path, bytes).map_err(|error| Refusal::Unusable(error.to_string()))?;
         self.read()
             .map_err(|error| Refusal::Damaged(format!("{error:#}")))
     }
 
     fn append(&mut self, write: &Write<'_>) -> Result<(), Failed> {
         let mut record = Vec::new();
-        start_record(&mut record);
         let mut scratch = [0; RECORD_HEADER_BYTES_MAX];
         for part in write.record(&mut scratch) {
             record.extend_from_slice(part);
         }
         let stored = match &mut self.journal {
-            Some(journal) => journal.append(&mut record, write.begins_anew()).is_ok(),
-            None => self.create(&mut record).is_ok(),
+            Some(journal) if write.begins_anew() => journal.replace(&record).is_ok(),
+            Some(journal) => journal.append(&record).is_ok(),
+            None => self.create(&record).is_ok(),
         };
         stored.then_some(()).ok_or(Failed)
     }
@@ -105,16 +133,10 @@ impl Store for Examined {
     }
 }
 
-/// What a power cut leaves is for `Files` to say: no disk has to sync anything.
-fn in_memory() -> tempfile::TempDir {
-    tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap())
-}
-
 /// An operation that no history reaches.
 const NEVER: u64 = 1 << 60;
 
-/// Every operation of a history is struck, and the group goes on. The first six make the data
-/// directory, which is not examined.
+/// Every operation of a history is struck, and the group goes on.
 fn every_operation(scripts: &[usize], blow: impl Fn(u64) -> Blow) {
     let mut examined = Driver::new(Examined::new(true));
     let mut tried = 0;
@@ -127,15 +149,13 @@ fn every_operation(scripts: &[usize], blow: impl Fn(u64) -> Blow) {
         };
         replay(&mut examined, quiet).unwrap();
         let operations = examined.store().medium().operations() - before;
-        for operation in 6..operations {
+        for operation in 0..operations {
             let point = Point {
                 history,
                 operation,
                 blow: blow(operation),
             };
-            let done = replay(&mut examined, point);
-            // Said here: opening a journal silences panics for a while.
-            done.inspect_err(|breach| println!("{breach}")).unwrap();
+            replay(&mut examined, point).unwrap();
             tried += 1;
         }
     }

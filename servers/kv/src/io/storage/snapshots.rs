@@ -1,247 +1,218 @@
-//! Snapshots of the map as files beside the journal, each named for what it is.
+//! Snapshots of the map, as files beside the journal that are named after what they hold.
 //!
-//! A snapshot is written to a temporary file, synced, and then given its name, so that a file with the
-//! name of a snapshot is whole. The record of the journal that begins anew says which one counts; the
-//! others are deleted once that record is durable, not before: until then a restart needs the old one.
+//! A file gets the name of a snapshot only when it is complete and durable. The journal's first
+//! record says which one counts. Older ones are deleted once that record is durable.
+//!
+//! A saved map is stored in a snapshot file of `node-io`. Earlier releases stored the bare map, and
+//! such a file is read as it is until a newer snapshot replaces it. Sizes, offsets and checksums in
+//! the log and between nodes are always those of the bare map.
 
-use core::fmt;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, ensure};
+use node_io::snapshot::{Reader, Writer, is_snapshot};
+use node_io::{Directory, Error, Folder, file};
 use raft_core::{EntryId, Snapshot};
 
-use crate::state::store::{Frozen, Store};
-
-/// What is synced at a time, so that the syncs of the journal do not have to wait for all of it.
-const SYNC_INTERVAL_BYTES: usize = 8 * 1024 * 1024;
+use super::source::Source;
+use crate::state::store::{Frozen, LoadError, Store};
 
 const OUTGOING: &str = "saving.tmp";
 const INCOMING: &str = "receiving.tmp";
+/// A snapshot that has arrived, until its map has been checked.
+const RECEIVED: &str = "received.tmp";
+const TEMPORARY: [&str; 3] = [OUTGOING, INCOMING, RECEIVED];
 
 /// The snapshots in one data directory.
 #[derive(Clone, Debug)]
 pub struct Snapshots {
-    directory: PathBuf,
+    folder: Folder,
+}
+
+/// The snapshot that is being received, if any.
+#[derive(Debug, Default)]
+pub(super) struct Incoming(Option<(Snapshot, Writer, Folder)>);
+
+fn name(snapshot: &Snapshot) -> String {
+    let Snapshot { last, checksum, .. } = snapshot;
+    let EntryId { index, term } = last;
+    format!("snapshot-{index}-{term}-{checksum:08x}.map")
+}
+
+/// The last index in the snapshot of this name, if it is one.
+fn index_of(name: &str) -> Option<u64> {
+    let (index, _) = name.strip_prefix("snapshot-")?.split_once('-')?;
+    index.parse().ok()
+}
+
+/// Whether this is the name of a snapshot, complete or not.
+pub(super) fn is_own(name: &str) -> bool {
+    index_of(name).is_some() || TEMPORARY.contains(&name)
 }
 
 impl Snapshots {
-    /// Those of this directory.
-    pub fn new(directory: PathBuf) -> Self {
-        Self { directory }
+    pub(super) fn new(folder: Folder) -> Self {
+        Self { folder }
+    }
+
+    /// A handle to the locked directory.
+    pub fn folder(&self) -> Folder {
+        self.folder.clone()
     }
 
     /// How much room everything in the data directory takes.
     pub fn bytes_on_disk(&self) -> u64 {
-        let entries = fs::read_dir(&self.directory).into_iter().flatten();
+        let entries = fs::read_dir(self.folder.path()).into_iter().flatten();
         let lens = entries
             .flatten()
             .filter_map(|entry| Some(entry.metadata().ok()?.len()));
         lens.sum()
     }
 
-    fn path(&self, snapshot: &Snapshot) -> PathBuf {
-        let Snapshot { last, checksum, .. } = snapshot;
-        let EntryId { index, term } = last;
-        let name = format!("snapshot-{index}-{term}-{checksum:08x}.map");
-        self.directory.join(name)
-    }
-
     /// Saves a map that has everything up to `last`; it is durable when this returns.
     ///
     /// # Errors
-    /// What the disk says; nothing is left behind.
+    /// The disk is full or failed. Nothing is left behind.
     pub fn save(&self, frozen: &Frozen, last: EntryId) -> io::Result<Snapshot> {
-        let path = self.directory.join(OUTGOING);
-        let mut out = Paced::create(&path)?;
-        let saved = frozen.save(&mut out).and_then(|()| out.finish());
-        let saved = saved.and_then(|(size, checksum)| {
-            let snapshot = Snapshot {
-                last,
-                size,
-                checksum,
-            };
-            self.name(&path, &snapshot)?;
-            Ok(snapshot)
-        });
-        saved.inspect_err(|_| drop(fs::remove_file(&path)))
+        let (mut folder, mut writer) = (self.folder(), Writer::new(OUTGOING));
+        let checksum = {
+            let mut out = Tail(writer.stream(&mut folder), [0; 4]);
+            frozen.save(&mut out)?;
+            u32::from_le_bytes(out.1)
+        };
+        let snapshot = Snapshot {
+            last,
+            size: writer.size(),
+            checksum,
+        };
+        writer.finish(&mut folder, &name(&snapshot))?;
+        Ok(snapshot)
     }
 
-    fn name(&self, path: &Path, snapshot: &Snapshot) -> io::Result<()> {
-        fs::rename(path, self.path(snapshot))?;
-        File::open(&self.directory)?.sync_all()
-    }
-
-    /// Stores a piece that was received; with the last one the snapshot is durable and loaded.
-    ///
-    /// # Errors
-    /// What the disk says, or that the snapshot is damaged.
-    pub fn receive(
+    /// Stores a chunk that was received. With the last one the snapshot is durable and loaded.
+    /// After an error the transfer has to begin again.
+    pub(super) fn receive(
         &self,
+        incoming: &mut Incoming,
         snapshot: &Snapshot,
         offset: u64,
         data: &[u8],
-        is_last: bool,
     ) -> anyhow::Result<Option<Store>> {
-        let path = self.directory.join(INCOMING);
-        let mut options = File::options();
-        options.write(true).create(true).truncate(offset == 0);
-        let file = options.open(&path)?;
-        file.write_all_at(data, offset)?;
-        // A crash starts the transfer anew, so only the whole has to be durable.
-        if !is_last {
+        let (mut writer, mut folder) = match incoming.0.take() {
+            _ if offset == 0 => (Writer::new(INCOMING), self.folder()),
+            Some((begun, writer, folder)) if begun == *snapshot && offset <= writer.size() => {
+                (writer, folder)
+            }
+            Some(_) | None => return Err(anyhow!("the chunks before byte {offset} are missing")),
+        };
+        // A chunk may be sent again.
+        let known = usize::try_from(writer.size() - offset)?;
+        writer.write(&mut folder, data.get(known..).unwrap_or_default())?;
+        if offset + (data.len() as u64) < snapshot.size {
+            incoming.0 = Some((*snapshot, writer, folder));
             return Ok(None);
         }
-        file.set_len(snapshot.size)?;
-        file.sync_all()?;
-        let store = load(&path, snapshot)?;
-        self.name(&path, snapshot)?;
-        Ok(Some(store))
+        writer.finish(&mut folder, RECEIVED)?;
+        let checked = self.read(RECEIVED, snapshot).and_then(|store| {
+            file::publish(&mut folder, RECEIVED, &name(snapshot))?;
+            Ok(Some(store))
+        });
+        checked.map_err(|error| {
+            let _ = folder.remove(RECEIVED);
+            match error.downcast_ref() {
+                Some(Error::Damaged { .. }) => anyhow!(
+                    "it has arrived damaged; if that happens again, replace the node that sends it"
+                ),
+                Some(_) | None => error,
+            }
+        })
     }
 
     /// Loads a snapshot.
     ///
     /// # Errors
-    /// It is missing, another one, or damaged.
+    /// It is missing, another one, damaged, or of a newer format.
     pub fn load(&self, snapshot: &Snapshot) -> anyhow::Result<Store> {
-        load(&self.path(snapshot), snapshot)
+        let loaded = self.read(&name(snapshot), snapshot);
+        loaded.with_context(|| format!("cannot use {}", self.folder.path().display()))
     }
 
-    /// Opens a snapshot to be read piece by piece.
-    ///
-    /// # Errors
-    /// What the disk says.
-    pub fn open(&self, snapshot: &Snapshot) -> io::Result<Source> {
-        Ok(Source {
-            snapshot: *snapshot,
-            file: File::open(self.path(snapshot))?,
+    fn read(&self, name: &str, snapshot: &Snapshot) -> anyhow::Result<Store> {
+        let mut source = self.source(name, snapshot)?;
+        let mut bytes = vec![0; usize::try_from(snapshot.size)?];
+        source.read(0, &mut bytes)?;
+        // A saved map ends with its checksum.
+        let is_named = bytes.ends_with(&snapshot.checksum.to_le_bytes());
+        let damaged = || Error::damaged(name, 0, "the checksum of the map is wrong");
+        ensure!(is_named, damaged());
+        Store::load(&bytes).map_err(|error| match error {
+            LoadError::Version(_) | LoadError::Operations(_) => {
+                anyhow!("{name} is a {error}; if a newer release wrote it, upgrade this program")
+            }
+            LoadError::Foreign | LoadError::Checksum | LoadError::Malformed => damaged().into(),
         })
     }
 
-    /// Deletes those that this one stands for. Others may just have been saved or received, and may count
-    /// next. What cannot be deleted stays until the next time.
+    /// Opens a snapshot to be read chunk by chunk.
+    ///
+    /// # Errors
+    /// It is missing, damaged, or cannot be read.
+    pub fn open(&self, snapshot: &Snapshot) -> Result<Source, Error> {
+        self.source(&name(snapshot), snapshot)
+    }
+
+    fn source(&self, name: &str, snapshot: &Snapshot) -> Result<Source, Error> {
+        let mut folder = self.folder();
+        let len = folder.len(name).map_err(Error::io(name))?;
+        let is_bare = len == Some(snapshot.size) && !is_snapshot(&mut folder, name)?;
+        let reader = (!is_bare).then(|| Reader::open(&mut folder, name));
+        let reader = reader.transpose()?;
+        if reader.as_ref().is_some_and(|it| it.size() != snapshot.size) {
+            return Err(Error::damaged(name, 0, "its length is wrong"));
+        }
+        let file = File::open(folder.path().join(name)).map_err(Error::io(name))?;
+        Ok(Source::new(*snapshot, name, file, reader))
+    }
+
+    /// Deletes the snapshots that this one stands for. Later ones may just have been saved or
+    /// received, and may count next. What cannot be deleted stays until the next time.
     pub fn delete_older(&self, snapshot: &Snapshot) {
         let last = snapshot.last.index.value();
-        self.delete(|index, _| index < last);
+        self.delete(|name| index_of(name).is_some_and(|index| index < last));
     }
 
-    /// Deletes everything but this one, and what an interrupted saving or transfer left behind: only at start.
+    /// Deletes all other snapshots, complete or not. This is only safe at the start.
     pub fn clean_up(&self, snapshot: &Snapshot) {
-        let kept = self.path(snapshot);
-        self.delete(|_, path| path != kept);
-        for name in [OUTGOING, INCOMING] {
-            let _ = fs::remove_file(self.directory.join(name));
-        }
+        let kept = name(snapshot);
+        self.delete(|name| is_own(name) && name != kept);
     }
 
-    fn delete(&self, is_old: impl Fn(u64, &Path) -> bool) {
-        let Ok(entries) = fs::read_dir(&self.directory) else {
-            return;
-        };
-        for entry in entries.flatten() {
-            let path = entry.path();
-            if index_of(&path).is_some_and(|index| is_old(index, &path)) {
-                let _ = fs::remove_file(path);
+    fn delete(&self, is_old: impl Fn(&str) -> bool) {
+        let mut folder = self.folder();
+        for name in folder.names().unwrap_or_default() {
+            if is_old(&name) {
+                let _ = folder.remove(&name);
             }
         }
     }
 }
 
-/// The last index in the snapshot of this name, if it is one.
-fn index_of(path: &Path) -> Option<u64> {
-    let name = path.file_name()?.to_str()?.strip_prefix("snapshot-")?;
-    name.split_once('-')?.0.parse().ok()
-}
+/// A writer that keeps the last four bytes, which are the checksum of a saved map.
+struct Tail<W>(W, [u8; 4]);
 
-/// A snapshot that is being sent.
-pub struct Source {
-    snapshot: Snapshot,
-    file: File,
-}
-
-impl Source {
-    /// Which one it is.
-    pub fn snapshot(&self) -> Snapshot {
-        self.snapshot
-    }
-
-    /// Reads a piece.
-    ///
-    /// # Errors
-    /// What the disk says.
-    pub fn read(&self, offset: u64, data: &mut [u8]) -> io::Result<()> {
-        self.file.read_exact_at(data, offset)
-    }
-}
-
-impl fmt::Debug for Source {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.snapshot.fmt(formatter)
-    }
-}
-
-fn load(path: &Path, snapshot: &Snapshot) -> anyhow::Result<Store> {
-    let shown = path.display();
-    let bytes = fs::read(path).with_context(|| format!("cannot read the snapshot {shown}"))?;
-    let is_named = bytes.len() as u64 == snapshot.size && checksum(&bytes) == snapshot.checksum;
-    if !is_named {
-        bail!("the snapshot {shown} is damaged or cut short");
-    }
-    Store::load(&bytes).with_context(|| format!("the snapshot {shown}"))
-}
-
-/// A saved map ends with its checksum. (That of the whole file would be the same for every file.)
-fn checksum(bytes: &[u8]) -> u32 {
-    bytes
-        .last_chunk()
-        .map_or(0, |last| u32::from_le_bytes(*last))
-}
-
-/// Writes a file, counts, keeps the last bytes, and syncs every now and then.
-struct Paced {
-    file: File,
-    size: u64,
-    unsynced: usize,
-    last: [u8; 4],
-}
-
-impl Paced {
-    fn create(path: &Path) -> io::Result<Self> {
-        Ok(Self {
-            file: File::create(path)?,
-            size: 0,
-            unsynced: 0,
-            last: [0; 4],
-        })
-    }
-
-    /// Its size and checksum, once it is durable.
-    fn finish(&self) -> io::Result<(u64, u32)> {
-        self.file.sync_all()?;
-        Ok((self.size, u32::from_le_bytes(self.last)))
-    }
-}
-
-impl Write for Paced {
+impl<W: Write> Write for Tail<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file.write_all(bytes)?;
+        self.0.write_all(bytes)?;
         for byte in bytes.iter().skip(bytes.len().saturating_sub(4)) {
-            self.last.rotate_left(1);
-            self.last[3] = *byte;
-        }
-        self.size += bytes.len() as u64;
-        self.unsynced += bytes.len();
-        if self.unsynced >= SYNC_INTERVAL_BYTES {
-            self.file.sync_data()?;
-            self.unsynced = 0;
+            self.1.rotate_left(1);
+            self.1[3] = *byte;
         }
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+        self.0.flush()
     }
 }
 
@@ -256,7 +227,8 @@ mod tests {
     #[test]
     fn a_saved_snapshot_is_sent_received_and_loaded_and_damage_is_found() {
         let [here, there] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let [ours, theirs] = [&here, &there].map(|dir| Snapshots::new(dir.path().to_owned()));
+        let [ours, theirs] =
+            [&here, &there].map(|dir| Snapshots::new(Folder::open(dir.path()).unwrap()));
         let mut store = Store::default();
         for number in 0..1000_u32 {
             let key = &number.to_string().into_bytes()[..];
@@ -269,21 +241,27 @@ mod tests {
         let snapshot = ours.save(&store.freeze(), last).unwrap();
         assert_eq!(ours.load(&snapshot).unwrap(), store);
 
-        let source = ours.open(&snapshot).unwrap();
-        let mut offset = 0;
+        let mut source = ours.open(&snapshot).unwrap();
+        // A backup goes on while a newer snapshot replaces the one that it copies.
+        ours.clean_up(&Snapshot::default());
+        let (mut offset, mut incoming) = (0, Incoming::default());
+        let gap = theirs.receive(&mut incoming, &snapshot, 700, &[0; 700]);
+        assert!(gap.unwrap_err().to_string().contains("are missing"));
         let mut received = None;
         while received.is_none() {
             let len = (snapshot.size - offset).min(700);
             let mut data = vec![0; usize::try_from(len).unwrap()];
             source.read(offset, &mut data).unwrap();
-            let is_last = offset + len == snapshot.size;
-            received = theirs.receive(&snapshot, offset, &data, is_last).unwrap();
-            offset += len;
+            received = theirs
+                .receive(&mut incoming, &snapshot, offset, &data)
+                .unwrap();
+            // Chunks overlap, as those that are sent again do.
+            offset += 500;
         }
         assert_eq!(received, Some(store.clone()));
         assert_eq!(theirs.load(&snapshot).unwrap(), store);
 
-        let path = theirs.path(&snapshot);
+        let path = there.path().join(name(&snapshot));
         let mut bytes = fs::read(&path).unwrap();
         bytes[500] ^= 1;
         fs::write(&path, &bytes).unwrap();
@@ -291,6 +269,15 @@ mod tests {
         assert!(refusal.contains("damaged"), "{refusal}");
         fs::write(&path, &bytes[..900]).unwrap();
         assert!(theirs.load(&snapshot).is_err());
+
+        let mut bare = Vec::new();
+        store.save(&mut bare).unwrap();
+        fs::write(&path, &bare).unwrap();
+        assert_eq!(theirs.load(&snapshot).unwrap(), store, "a released file");
+        bare[500] ^= 1;
+        let refusal = theirs.receive(&mut incoming, &snapshot, 0, &bare);
+        assert!(refusal.unwrap_err().to_string().contains("arrived damaged"));
+        assert_eq!(theirs.load(&snapshot).unwrap(), store);
 
         theirs.delete_older(&snapshot);
         assert!(path.exists());

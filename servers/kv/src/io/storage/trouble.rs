@@ -5,7 +5,8 @@ use std::time::{Duration, Instant as Clock};
 use anyhow::bail;
 use tracing::{error, info};
 
-use super::Failure;
+use super::{Failure, ON_RESERVE, Storage};
+use crate::state::command::Write;
 
 /// How long to wait before a failed write is tried again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -39,6 +40,20 @@ impl Trouble {
     /// What the system says.
     pub fn text(&self) -> Option<&str> {
         self.0.as_ref().map(|(text, _)| text.as_str())
+    }
+
+    /// Why writes that may need room are refused, if they are.
+    pub fn refusal(&self, storage: &Storage) -> Option<&str> {
+        self.text()
+            .or(storage.is_on_reserve().then_some(ON_RESERVE))
+    }
+
+    /// Why a leader refuses this write, if it does. Deletions may use the reserve.
+    pub fn refuses(&self, write: &Write<'_>, storage: &Storage) -> Option<&str> {
+        match self.refusal(storage) {
+            Some(_) if write.only_deletes() => self.text(),
+            refusal => refusal,
+        }
     }
 
     /// When to try again.

@@ -59,7 +59,7 @@ impl Backups {
                 checksum,
                 offset,
             } => {
-                let is_it = |source: &&Source| {
+                let is_it = |source: &&mut Source| {
                     let Snapshot {
                         last,
                         checksum: sum,
@@ -67,7 +67,7 @@ impl Backups {
                     } = source.snapshot();
                     (last.index.value(), u64::from(sum)) == (place, checksum)
                 };
-                match self.source.as_ref().filter(is_it) {
+                match self.source.as_mut().filter(is_it) {
                     Some(source) => lend(source, offset, encoder),
                     None => encoder.error("ERR another backup has taken the place of this one"),
                 }
@@ -76,7 +76,7 @@ impl Backups {
     }
 }
 
-fn lend(source: &Source, offset: u64, encoder: &mut Encoder<'_>) {
+fn lend(source: &mut Source, offset: u64, encoder: &mut Encoder<'_>) {
     let rest = source.snapshot().size.saturating_sub(offset);
     let len = usize::try_from(rest.min(PIECE_BYTES_MAX)).unwrap_or(0);
     let mut piece = vec![0; len];

@@ -56,8 +56,8 @@ pub(super) struct Checkpoint {
     retry_at: Option<Clock>,
     source: Option<Source>,
     sent_at: Option<Clock>,
-    /// The piece that is being stored, and whether it is the last.
-    storing: Option<(Receipt, bool)>,
+    /// The piece that is being stored.
+    storing: Option<Receipt>,
     received: Option<(Snapshot, Box<Store>)>,
     metrics: Rc<Metrics>,
 }
@@ -110,6 +110,8 @@ impl Checkpoint {
         is_wanted: bool,
     ) -> bool {
         let was_compacted = core::mem::take(&mut self.has_compacted);
+        let is_wanted =
+            is_wanted || (self.used > 0 && storage.needs_snapshot(self.used_max, &raft.snapshot()));
         if !matches!(self.phase, Phase::Idle) || !(is_wanted || self.is_due()) {
             return was_compacted;
         }
@@ -230,30 +232,28 @@ impl Checkpoint {
             let (size, last) = (snapshot.size, snapshot.last.index);
             info!("receiving a snapshot of {size} bytes as of entry {last}");
         }
-        let is_last = piece.is_last();
         storage.submit(Job::Piece {
             snapshot: piece.snapshot(),
             offset: piece.offset(),
             data: piece.data().to_vec(),
-            is_last,
         });
-        self.storing = Some((piece.into_receipt(), is_last));
+        self.storing = Some(piece.into_receipt());
     }
 
-    /// A piece was stored, or could not be: then it is sent again. If that was the last, any of them may be
-    /// damaged. Returns what to report, as an error if the snapshot has to begin anew.
+    /// A piece was stored, or could not be: then the snapshot has to begin anew, and what to report
+    /// is an error.
     pub(super) fn piece_stored(
         &mut self,
         snapshot: Snapshot,
         stored: anyhow::Result<Option<Box<Store>>>,
     ) -> Option<Result<Receipt, Receipt>> {
-        let (receipt, is_last) = self.storing.take()?;
+        let receipt = self.storing.take()?;
         match stored {
             Ok(Some(store)) => self.received = Some((snapshot, store)),
             Ok(None) => {}
             Err(failure) => {
                 error!("cannot store a piece of a snapshot: {failure:#}");
-                return is_last.then_some(Err(receipt));
+                return Some(Err(receipt));
             }
         }
         Some(Ok(receipt))

@@ -25,7 +25,7 @@ impl Engine {
             outbox.reply(|out| Encoder::new(out, protocol).error(text));
         };
         let is_staying = self.raft.is_leader() && self.raft.transferring_to().is_none();
-        if let (Some(trouble), true) = (self.trouble.text(), is_staying) {
+        if let (Some(trouble), true) = (self.trouble.refuses(write, &self.storage), is_staying) {
             refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
             return Taken::Yes;
         }

@@ -57,7 +57,7 @@ impl Engine {
             keys: self.store.len(),
             keys_expiring: self.store.expiring_len(),
             bytes_on_disk: self.storage.bytes_on_disk(),
-            write_error: self.trouble.text().map(str::to_owned),
+            write_error: self.trouble.refusal(&self.storage).map(str::to_owned),
             raft: self.raft_facts(),
         }
     }
@@ -318,7 +318,7 @@ fn role(role: Role) -> &'static str {
 mod tests {
     use super::*;
     use crate::base::watch::Watch;
-    use crate::io::settings::Settings;
+    use crate::io::settings::{Changes, Settings};
     use crate::io::storage::Storage;
     use crate::replicate::engine::machine::Machine;
     use crate::replicate::metrics::Metrics;
@@ -340,7 +340,8 @@ mod tests {
             is_moved: false,
         };
         setup::init(directory, &settings, Protocol::Raft).unwrap();
-        let found = setup::find(directory, WINDOW_BYTES, None).unwrap();
+        let located = setup::locate(directory, &Changes::default()).unwrap();
+        let found = located.open_raft(WINDOW_BYTES, None).unwrap();
         let (storage, _) = Storage::start(found.journal, found.snapshots).unwrap();
         let config = Config::builder(NodeId::new(2)).build().unwrap();
         let window = vec![0; WINDOW_BYTES];

@@ -75,6 +75,10 @@ impl Checkpoint {
         self.used
     }
 
+    pub(super) fn used_max(&self) -> u64 {
+        self.used_max
+    }
+
     pub(super) fn bytes_max(&self) -> u64 {
         self.bytes_max
     }

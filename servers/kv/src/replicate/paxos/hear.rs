@@ -110,8 +110,9 @@ impl Engine {
                     };
                     heard.map_err(|error| anyhow!(error))?;
                 }
-                let has_given_way = core::mem::replace(&mut self.has_given_way, !is_stored);
-                if !is_stored && !has_given_way {
+                let is_full = !is_stored || self.storage.is_on_reserve();
+                let has_given_way = core::mem::replace(&mut self.has_given_way, is_full);
+                if is_full && !has_given_way {
                     // Where all disks are full, clients are to hear of it: so this is tried once.
                     self.hand_over();
                 }

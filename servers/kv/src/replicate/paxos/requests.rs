@@ -106,7 +106,7 @@ impl Replica for Engine {
         }
         // A stalled node has stepped down. If no other node has taken over, clients are told why.
         let is_last_resort = self.machine.is_stalled() && self.leader().is_none();
-        if let Some(trouble) = self.trouble.text()
+        if let Some(trouble) = self.trouble.refuses(write, &self.storage)
             && (self.office.is_some() || is_last_resort)
         {
             refuse(&format!("MISCONF this node cannot store writes: {trouble}"));

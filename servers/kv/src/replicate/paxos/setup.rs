@@ -1,8 +1,6 @@
 //! The data directory of a Paxos node. Its journal holds what one of Raft does, and each record begins with the state
 //! that a restart needs first: the members, and which snapshot counts.
 
-use std::path::Path;
-
 use anyhow::{Context, anyhow};
 use clocks::{Canonical, DecodeError, Instant};
 use paxos_core::Ballot;
@@ -14,8 +12,8 @@ use super::batch::{self, Batch};
 use super::machine::{self, Machine, Memory, with_room};
 use super::state::{Seats, State};
 use crate::base::version::Version;
-use crate::io::settings::Settings;
-use crate::io::storage::{Journal, Snapshots, start_record};
+use crate::io::settings::{Kind, Settings};
+use crate::io::storage::{self, DataDirectory, Journal, NewDirectory, Snapshots};
 use crate::state::store::Store;
 
 /// A node as it was found on the disk.
@@ -56,7 +54,7 @@ impl Member {
 /// # Errors
 /// What the file system says.
 pub fn found(
-    directory: &Path,
+    directory: &NewDirectory,
     settings: &Settings,
     seed: u64,
     snapshot: Snapshot,
@@ -71,7 +69,7 @@ pub fn found(
 /// # Errors
 /// What the file system says.
 pub fn join(
-    directory: &Path,
+    directory: &NewDirectory,
     settings: &Settings,
     group: GroupId,
     seed: u64,
@@ -88,17 +86,18 @@ fn incarnation(seed: u64) -> u32 {
 }
 
 fn create(
-    directory: &Path,
+    directory: &NewDirectory,
     settings: &Settings,
     group: u64,
     life: u32,
     state: State,
 ) -> anyhow::Result<()> {
     let mut record = Vec::new();
-    start_record(&mut record);
     state.encode(&mut record);
-    let words = settings.encode_for_paxos(group, life);
-    Journal::create(directory, &words, &mut record)
+    let own = Identity::new(NodeId::new(settings.id), Incarnation::new(life));
+    let identity = storage::identity(GroupId::new(group), own);
+    let settings = settings.encode(Kind::Paxos { group, life });
+    directory.create(&identity, &settings, &record)
 }
 
 /// Finds the node in a data directory.
@@ -106,7 +105,7 @@ fn create(
 /// # Errors
 /// One line that says what is wrong: in use, damaged.
 pub fn find(
-    directory: &Path,
+    directory: DataDirectory,
     settings: &Settings,
     group: u64,
     life: u32,
@@ -116,7 +115,7 @@ pub fn find(
 }
 
 fn read(
-    directory: &Path,
+    mut directory: DataDirectory,
     settings: &Settings,
     group: u64,
     life: u32,
@@ -125,7 +124,7 @@ fn read(
     let mut memory = Memory::blank();
     let mut state = State::default();
     let mut version = Version::FIRST;
-    let (journal, _) = Journal::open(directory, |record| {
+    directory.replay(|record| {
         let (known, rest) = State::take(record).context("a record makes no sense")?;
         if known.seats.epoch() > state.seats.epoch() {
             // What the members of an epoch have promised means nothing in the next.
@@ -141,15 +140,17 @@ fn read(
             }
         }
     })?;
-    let snapshots = Snapshots::new(directory.to_owned());
+    let snapshots = directory.snapshots();
     let store = match state.snapshot.size {
         0 => Store::default(),
         _ => snapshots.load(&state.snapshot)?,
     };
-    snapshots.clean_up(&state.snapshot);
     let own = Identity::new(NodeId::new(settings.id), Incarnation::new(life));
     let machine = machine::restore(memory, &state, own.node, Instant::ZERO, drift)
-        .with_context(|| format!("the journal in {} cannot be used", directory.display()))?;
+        .with_context(|| format!("the journal in {} cannot be used", directory.shown()))?;
+    // First, because a migration needs room.
+    snapshots.clean_up(&state.snapshot);
+    let journal = directory.into_journal(storage::identity(GroupId::new(group), own))?;
     let member = Member {
         own,
         group: GroupId::new(group),

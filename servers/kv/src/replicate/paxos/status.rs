@@ -57,7 +57,7 @@ impl Engine {
             keys: self.store.len(),
             keys_expiring: self.store.expiring_len(),
             bytes_on_disk: self.storage.bytes_on_disk(),
-            write_error: self.trouble.text().map(str::to_owned),
+            write_error: self.trouble.refusal(&self.storage).map(str::to_owned),
             raft: self.part(),
         }
     }

@@ -80,7 +80,7 @@ impl Transfer {
         }
         let len = snapshot.size.checked_sub(offset)?.min(PIECE_BYTES_MAX);
         self.piece.resize(usize::try_from(len).ok()?, 0);
-        let read = self.source.as_ref()?.read(offset, &mut self.piece);
+        let read = self.source.as_mut()?.read(offset, &mut self.piece);
         read.inspect_err(complain).ok()?;
         Some(Body::Piece(snapshot, offset, &self.piece))
     }
@@ -140,7 +140,6 @@ impl Transfer {
             snapshot,
             offset,
             data: data.to_vec(),
-            is_last: end == snapshot.size,
         });
     }
 
@@ -171,6 +170,6 @@ impl Transfer {
     }
 }
 
-fn complain(failure: &std::io::Error) {
+fn complain(failure: &node_io::Error) {
     error!("cannot send the snapshot: {failure}");
 }

@@ -12,7 +12,7 @@ use super::machine::{SLOTS, place};
 use super::state::Seats;
 use super::{APPLY_MAX, Engine, UNDECIDED_MAX};
 use crate::base::outbox::Asker;
-use crate::io::storage::{Job, start_record};
+use crate::io::storage::Job;
 use crate::replicate::engine::readiness::Readiness;
 use crate::replicate::engine::reads::Proof;
 use crate::replicate::replica::Replica as _;
@@ -210,7 +210,7 @@ impl Engine {
         let versions = write.slots().map(|(_, _, entry)| batch::version(entry));
         self.links.require(versions.max().unwrap_or_default());
         let mut record = core::mem::take(&mut self.spare_record);
-        start_record(&mut record);
+        record.clear();
         self.state.encode(&mut record);
         let start = record.len();
         let lens = write.slots().map(|(_, _, entry)| match entry {
@@ -237,7 +237,9 @@ impl Engine {
         let slots = applied.since(self.state.slot());
         let is_over = self.next.is_some() || self.backups.is_wanted(&self.state.snapshot);
         let is_patient = self.transfer.is_sending() && slots < SLOTS as u64 / 4 * 3;
-        if !self.checkpoint.is_due(slots, is_over) || (is_patient && !is_over) {
+        let (bytes, latest) = (self.checkpoint.used_max(), &self.state.snapshot);
+        let is_wanted = is_over || (slots > 0 && self.storage.needs_snapshot(bytes, latest));
+        if !self.checkpoint.is_due(slots, is_wanted) || (is_patient && !is_over) {
             return;
         }
         info!("saving the map as of slot {}", applied.number());

@@ -128,6 +128,19 @@ impl When {
 }
 
 impl<'a> Write<'a> {
+    /// Whether it can only make the map smaller.
+    pub fn only_deletes(&self) -> bool {
+        matches!(
+            self,
+            Self::Delete(_)
+                | Self::DeleteIf { .. }
+                | Self::Take(_)
+                | Self::Clear
+                | Self::Hash(_, HashChange::Delete { .. })
+                | Self::Stream(_, StreamChange::Trim { .. } | StreamChange::Delete { .. })
+        )
+    }
+
     /// The operation to replicate if the leader accepts the command at `now`.
     pub fn operation(&self, now: Now) -> Operation<'a> {
         let (stamp, change) = (now.time, self.change(now));

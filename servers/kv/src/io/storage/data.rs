@@ -1,0 +1,314 @@
+//! A locked data directory: one that holds a node, in either layout, and one that is to hold one.
+
+use std::fs::{self, File, TryLockError};
+use std::io::ErrorKind;
+use std::path::Path;
+
+use anyhow::{Context, anyhow, bail, ensure};
+use node_io::journal::Options;
+use node_io::{ClusterId, Directory, Error, Folder, Identity, file};
+use raft_core::GroupId;
+use tracing::info;
+
+use super::layout::{self, ADDRESSES, Layout, SETTINGS};
+use super::released::{self, Released};
+use super::{Journal, Snapshots};
+
+const PROGRAM: &str = "kv";
+
+/// What the file `identity` says of a member of a group.
+pub fn identity(group: GroupId, member: raft_core::Identity) -> Identity {
+    Identity {
+        program: PROGRAM.to_owned(),
+        cluster: Some(ClusterId::new(group.value())),
+        node: member.node,
+        incarnation: member.incarnation.value().into(),
+    }
+}
+
+/// The directory of a node that is not running yet.
+///
+/// One of an earlier release is only read until [`into_journal`](Self::into_journal) migrates it, so
+/// that release can still run on it if the node turns out to be unable to start.
+#[derive(Debug)]
+pub struct DataDirectory<D: Directory = Folder> {
+    directory: D,
+    shown: String,
+    options: Options,
+    settings: Vec<u8>,
+    contents: Contents<D>,
+    /// Earlier releases lock their database, not the directory.
+    released_lock: Option<File>,
+}
+
+#[derive(Debug)]
+enum Contents<D: Directory> {
+    Released(Released),
+    Current(Box<Journal<D>>),
+}
+
+/// The names in a directory, if it exists.
+fn names(path: &Path) -> anyhow::Result<Option<Vec<String>>> {
+    let name = |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
+    let names = fs::read_dir(path).and_then(|all| all.map(|entry| entry.map(name)).collect());
+    match names {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        names => {
+            Ok(Some(names.with_context(|| {
+                format!("cannot read {}", path.display())
+            })?))
+        }
+    }
+}
+
+fn lock(path: &Path) -> anyhow::Result<Folder> {
+    Folder::open(path).map_err(|error| match error.kind() {
+        ErrorKind::ResourceBusy => anyhow!(error),
+        _ => anyhow!(Error::io(&path.display().to_string())(error)),
+    })
+}
+
+fn lock_released(directory: &Path) -> anyhow::Result<Option<File>> {
+    let path = directory.join(released::FILE);
+    // Some network file systems lock only files that are open for writing.
+    let file = match File::options().read(true).write(true).open(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        file => file.with_context(|| format!("cannot open {}", path.display()))?,
+    };
+    match file.try_lock() {
+        Ok(()) => Ok(Some(file)),
+        Err(TryLockError::WouldBlock) => bail!(
+            "{} is in use by another process; stop that one, or give each node its own directory",
+            directory.display()
+        ),
+        Err(TryLockError::Error(error)) => {
+            Err(error).with_context(|| format!("cannot lock {}", path.display()))
+        }
+    }
+}
+
+/// Fails with the reason if a directory holds no node.
+fn expect_node(layout: Layout, shown: &str) -> anyhow::Result<()> {
+    match layout {
+        Layout::Empty => bail!("{shown} is empty: make one with `kv init` or `kv join`"),
+        Layout::Foreign => bail!(
+            "{shown} is not the data directory of a node: there is no {} in it",
+            released::FILE
+        ),
+        Layout::Unfinished => bail!(
+            "the creation of {shown} was interrupted: run `kv init`, `kv join` or `kv restore` again"
+        ),
+        Layout::Released | Layout::Current => Ok(()),
+    }
+}
+
+fn unusable(shown: &str) -> String {
+    format!("cannot use {shown}")
+}
+
+impl DataDirectory {
+    /// Locks the directory of a node, and reads its settings.
+    ///
+    /// # Errors
+    /// The directory is missing, holds no node of kv, is in use, is damaged or has a newer format.
+    pub fn open(path: &Path) -> anyhow::Result<Self> {
+        let shown = path.display().to_string();
+        let Some(names) = names(path)? else {
+            bail!("there is no directory {shown}: make one with `kv init` or `kv join`");
+        };
+        // Locking creates a file, which has no place in a directory that is not a node's.
+        layout::guess(&names).map_or(Ok(()), |layout| expect_node(layout, &shown))?;
+        let folder = lock(path)?;
+        let released_lock = lock_released(path)?;
+        Ok(Self {
+            released_lock,
+            ..Self::load(folder, shown, Options::new())?
+        })
+    }
+
+    /// Its snapshots.
+    pub fn snapshots(&self) -> Snapshots {
+        Snapshots::new(self.directory.clone())
+    }
+}
+
+impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
+    pub(super) fn load(mut directory: D, shown: String, options: Options) -> anyhow::Result<Self> {
+        let layout = layout::inspect(&mut directory).with_context(|| unusable(&shown))?;
+        expect_node(layout, &shown)?;
+        let read = match layout == Layout::Released {
+            true => Self::load_released(&mut directory),
+            false => Self::load_current(&mut directory, options),
+        };
+        let (contents, settings) = read.with_context(|| unusable(&shown))?;
+        Ok(Self {
+            directory,
+            shown,
+            options,
+            settings,
+            contents,
+            released_lock: None,
+        })
+    }
+
+    fn load_released(directory: &mut D) -> anyhow::Result<(Contents<D>, Vec<u8>)> {
+        let (released, mut settings) = Released::open(directory.clone())?;
+        settings.push(b'\n');
+        settings.extend(file::read(directory, ADDRESSES)?.unwrap_or_default());
+        Ok((Contents::Released(released), settings))
+    }
+
+    fn load_current(directory: &mut D, options: Options) -> anyhow::Result<(Contents<D>, Vec<u8>)> {
+        let missing = |name| Error::damaged(name, 0, "it is missing");
+        let identity = Identity::load(directory)?.ok_or_else(|| missing("identity"))?;
+        ensure!(
+            identity.program == PROGRAM,
+            Error::Foreign {
+                found: identity.to_string(),
+                wanted: format!("a node of {PROGRAM}"),
+            }
+        );
+        let settings = file::load(directory, SETTINGS)?.ok_or_else(|| missing(SETTINGS))?;
+        let journal = node_io::Journal::new(directory.clone(), options);
+        let journal = Box::new(Journal::new(journal, identity));
+        Ok((Contents::Current(journal), settings))
+    }
+
+    /// The directory's path, for messages.
+    pub fn shown(&self) -> &str {
+        &self.shown
+    }
+
+    /// The node's settings.
+    pub fn settings(&self) -> &[u8] {
+        &self.settings
+    }
+
+    /// Replaces the settings. In a directory of an earlier release, the migration stores them.
+    ///
+    /// # Errors
+    /// The disk is full or failed.
+    pub fn set_settings(&mut self, settings: Vec<u8>) -> anyhow::Result<()> {
+        if let Contents::Current(_) = self.contents {
+            let stored = file::store(&mut self.directory, SETTINGS, &settings);
+            stored.with_context(|| unusable(&self.shown))?;
+        }
+        self.settings = settings;
+        Ok(())
+    }
+
+    /// Gives each record of the journal to `each`, the oldest first, until that fails.
+    ///
+    /// # Errors
+    /// The journal is damaged or has a newer format, or `each` failed.
+    pub fn replay(
+        &mut self,
+        mut each: impl FnMut(&[u8]) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let mut replayed = Ok(());
+        let each = |record: &[u8]| {
+            if replayed.is_ok() {
+                replayed = each(record);
+            }
+        };
+        let read = match &mut self.contents {
+            Contents::Released(released) => released.records(each),
+            Contents::Current(journal) => journal.recover(each).map_err(anyhow::Error::from),
+        };
+        read.with_context(|| unusable(&self.shown))?;
+        replayed.with_context(|| format!("the journal in {} cannot be used", self.shown))
+    }
+
+    /// The journal to append to after [`replay`](Self::replay), which has shown the node's identity.
+    /// This migrates the directory of an earlier release.
+    ///
+    /// # Errors
+    /// The files belong to different nodes, or the disk is full or failed. Nothing is lost.
+    pub fn into_journal(mut self, identity: Identity) -> anyhow::Result<Journal<D>> {
+        let shown = &self.shown;
+        let journal = match self.contents {
+            Contents::Current(mut journal) => journal
+                .confirm(identity)
+                .and_then(|()| layout::finish(&mut self.directory))
+                .map(|()| *journal)
+                .map_err(anyhow::Error::from),
+            Contents::Released(released) => {
+                let node = (&identity, self.settings.as_slice());
+                let migrated = layout::migrate(self.directory, self.options, node, &released);
+                migrated
+                    .map(|journal| Journal::new(journal, identity))
+                    .inspect(|_| info!("migrated {shown}: earlier releases cannot run on it now"))
+            }
+        };
+        drop(self.released_lock);
+        journal.with_context(|| unusable(shown))
+    }
+}
+
+/// A directory in which a node is being created.
+#[derive(Debug)]
+pub struct NewDirectory {
+    folder: Folder,
+    was_missing: bool,
+}
+
+impl NewDirectory {
+    /// Locks a directory that is missing, is empty, or holds what an interrupted creation has left.
+    ///
+    /// # Errors
+    /// It holds something else, is in use, or cannot be written.
+    pub fn open(path: &Path) -> anyhow::Result<Self> {
+        let shown = path.display();
+        let check = |names: &[String]| match layout::guess(names) {
+            Some(Layout::Empty | Layout::Unfinished) => Ok(()),
+            None => Err(anyhow!(
+                "{shown} has the data of a node already: run it with `kv serve --dir {shown}`"
+            )),
+            Some(Layout::Foreign | Layout::Released | Layout::Current) => {
+                Err(anyhow!("{shown} is not empty"))
+            }
+        };
+        let found = names(path)?;
+        check(found.as_deref().unwrap_or_default())?;
+        let mut new = Self {
+            folder: lock(path)?,
+            was_missing: found.is_none(),
+        };
+        // Another process may have created a node before the lock was taken.
+        check(&names(path)?.unwrap_or_default())?;
+        let begun = layout::begin_creation(&mut new.folder).inspect_err(|_| new.undo());
+        begun.with_context(|| format!("cannot make {shown}"))?;
+        Ok(new)
+    }
+
+    /// Its snapshots.
+    pub fn snapshots(&self) -> Snapshots {
+        Snapshots::new(self.folder.clone())
+    }
+
+    /// Stores the node with the first record of its journal, atomically.
+    ///
+    /// # Errors
+    /// The disk is full or failed.
+    pub fn create(
+        &self,
+        identity: &Identity,
+        settings: &[u8],
+        record: &[u8],
+    ) -> anyhow::Result<()> {
+        let folder = self.folder.clone();
+        let journal = layout::create(folder, Options::new(), (identity, settings), record);
+        let closed = journal.and_then(|mut journal| Ok(journal.close()?));
+        closed.with_context(|| format!("cannot make {}", self.folder.path().display()))
+    }
+
+    /// Leaves the directory as it was before, as far as possible: the caller reports another error.
+    pub fn undo(&self) {
+        let mut folder = self.folder.clone();
+        let _ = layout::undo_creation(&mut folder);
+        let _ = folder.remove("lock");
+        if self.was_missing {
+            let _ = fs::remove_dir(folder.path());
+        }
+    }
+}

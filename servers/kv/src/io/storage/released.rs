@@ -1,0 +1,220 @@
+//! The reader of the journal that earlier releases kept in a redb database.
+//!
+//! The table `meta` has the format and the settings, and the table `journal` has one record in each
+//! row, after its CRC-32. redb writes to every file that it opens, and repairs one that was not
+//! closed. Those writes stay in memory here, so reading needs no free space and changes nothing.
+
+use core::fmt;
+use core::ops::Range;
+use core::panic::AssertUnwindSafe;
+use std::collections::BTreeMap;
+use std::io;
+use std::panic::{catch_unwind, set_hook, take_hook};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use anyhow::{anyhow, bail, ensure};
+use node_io::{Directory, Error};
+use redb::{Builder, Database, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};
+
+/// The name of the database in the data directory.
+pub(super) const FILE: &str = "kv.redb";
+
+const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
+const JOURNAL: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("journal");
+const FORMAT: &[u8] = b"kv data directory, version 1";
+/// The rows are read in order, so a cache gains little.
+const CACHE_BYTES: usize = 2 << 20;
+const PAGE_BYTES: u64 = 4096;
+const CURE: &str = "remove this node from its cluster and let it join again with an empty \
+                    directory, or restore the cluster from a backup";
+
+/// The open journal of an earlier release.
+#[derive(Debug)]
+pub(super) struct Released(Option<Database>);
+
+impl Released {
+    /// Opens the database, and returns it with the node's settings.
+    pub(super) fn open(
+        mut directory: impl Directory + Send + 'static,
+    ) -> anyhow::Result<(Self, Vec<u8>)> {
+        let len = directory.len(FILE).map_err(Error::io(FILE))?.unwrap_or(0);
+        ensure!(
+            len > 0,
+            Error::damaged(FILE, 0, "its contents were cut off")
+        );
+        let overlay = Overlay(Mutex::new(Pages {
+            directory: Box::new(directory),
+            stored_len: len,
+            len,
+            written: BTreeMap::new(),
+        }));
+        guarded(|| {
+            let mut builder = Builder::new();
+            builder.set_cache_size(CACHE_BYTES);
+            let database = builder.create_with_backend(overlay)?;
+            let settings = read_settings(&database)?;
+            Ok((Self(Some(database)), settings))
+        })
+    }
+
+    /// Gives each record to `each`, the oldest first.
+    pub(super) fn records(&self, mut each: impl FnMut(&[u8])) -> anyhow::Result<()> {
+        let Some(database) = &self.0 else {
+            bail!("{FILE} is closed");
+        };
+        guarded(|| {
+            for row in database.begin_read()?.open_table(JOURNAL)?.iter()? {
+                let (number, value) = row?;
+                match value.value().split_first_chunk() {
+                    Some((sum, record)) if crc32fast::hash(record).to_le_bytes() == *sum => {
+                        each(record);
+                    }
+                    Some(_) | None => bail!("record {} has a wrong checksum", number.value()),
+                }
+            }
+            Ok(())
+        })
+    }
+}
+
+impl Drop for Released {
+    /// redb commits once more when it is closed, and may find damage only then.
+    fn drop(&mut self) {
+        let _ = guarded(|| {
+            self.0 = None;
+            Ok(())
+        });
+    }
+}
+
+fn read_settings(database: &Database) -> anyhow::Result<Vec<u8>> {
+    let meta = database.begin_read()?.open_table(META)?;
+    let find = |name: &str| -> anyhow::Result<Vec<u8>> {
+        let value = meta.get(name)?.ok_or_else(|| anyhow!("it has no {name}"))?;
+        Ok(value.value().to_vec())
+    };
+    ensure!(find("format")? == FORMAT, "it has another format");
+    let settings = find("settings")?;
+    let is_sound = find("checksum")? == crc32fast::hash(&settings).to_le_bytes();
+    ensure!(is_sound, "the settings have a wrong checksum");
+    Ok(settings)
+}
+
+/// Turns redb's errors, and its panics over a damaged file, into one message.
+fn guarded<T>(work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    if std::thread::panicking() {
+        // The hook cannot be changed now.
+        return work();
+    }
+    let hook = take_hook();
+    set_hook(Box::new(|_| {}));
+    let done = catch_unwind(AssertUnwindSafe(work));
+    set_hook(hook);
+    let done = done.unwrap_or_else(|_| Err(anyhow!("it contradicts itself")));
+    done.map_err(|cause| {
+        anyhow!("{FILE} is damaged, cut short, or no journal of this program ({cause:#}); {CURE}")
+    })
+}
+
+/// The file as redb sees it: the stored bytes, under the pages that redb has written.
+struct Overlay(Mutex<Pages>);
+
+struct Pages {
+    directory: Box<dyn Directory + Send>,
+    /// Stored bytes beyond this length read as zeros.
+    stored_len: u64,
+    len: u64,
+    /// Whole pages, by their offsets.
+    written: BTreeMap<u64, Vec<u8>>,
+}
+
+/// Where the page at `page` and `len` bytes at `offset` overlap: in the page, and in those bytes.
+fn overlap(page: u64, offset: u64, len: usize) -> (Range<usize>, Range<usize>) {
+    let (start, end) = (
+        page.max(offset),
+        (page + PAGE_BYTES).min(offset + len as u64),
+    );
+    let from = |base: u64| (start - base) as usize..(end - base) as usize;
+    (from(page), from(offset))
+}
+
+impl Pages {
+    /// From the start of the first page that these bytes touch to their end.
+    fn span(&self, offset: u64, len: usize) -> io::Result<Range<u64>> {
+        let end = offset
+            .checked_add(len as u64)
+            .filter(|end| *end <= self.len);
+        Ok(offset - offset % PAGE_BYTES..end.ok_or(io::ErrorKind::UnexpectedEof)?)
+    }
+
+    fn read_stored(&mut self, offset: u64, into: &mut [u8]) -> io::Result<()> {
+        let len = self
+            .stored_len
+            .saturating_sub(offset)
+            .min(into.len() as u64);
+        let (stored, beyond) = into.split_at_mut(len as usize);
+        beyond.fill(0);
+        match stored {
+            [] => Ok(()),
+            stored => self.directory.read(FILE, offset, stored),
+        }
+    }
+}
+
+impl Overlay {
+    fn pages(&self) -> MutexGuard<'_, Pages> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for Overlay {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(FILE)
+    }
+}
+
+impl StorageBackend for Overlay {
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.pages().len)
+    }
+
+    fn read(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
+        let mut pages = self.pages();
+        let span = pages.span(offset, into.len())?;
+        pages.read_stored(offset, into)?;
+        for (page, bytes) in pages.written.range(span) {
+            let (source, target) = overlap(*page, offset, into.len());
+            into[target].copy_from_slice(&bytes[source]);
+        }
+        Ok(())
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        let mut pages = self.pages();
+        (pages.len, pages.stored_len) = (len, pages.stored_len.min(len));
+        pages.written.split_off(&len);
+        if let Some(last) = pages.written.get_mut(&(len - len % PAGE_BYTES)) {
+            last[(len % PAGE_BYTES) as usize..].fill(0);
+        }
+        Ok(())
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        let mut pages = self.pages();
+        for page in pages.span(offset, data.len())?.step_by(PAGE_BYTES as usize) {
+            let mut bytes = pages.written.remove(&page).unwrap_or_default();
+            if bytes.is_empty() {
+                bytes.resize(PAGE_BYTES as usize, 0);
+                pages.read_stored(page, &mut bytes)?;
+            }
+            let (target, source) = overlap(page, offset, data.len());
+            bytes[target].copy_from_slice(&data[source]);
+            pages.written.insert(page, bytes);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,89 @@
+//! A snapshot that is being read. It stays readable when a newer one replaces it in the directory.
+
+use core::fmt;
+use std::fs::File;
+use std::io::{ErrorKind, Result};
+use std::os::unix::fs::FileExt;
+
+use node_io::snapshot::Reader;
+use node_io::{Directory, Error};
+use raft_core::Snapshot;
+
+/// An open snapshot.
+pub struct Source {
+    snapshot: Snapshot,
+    name: String,
+    file: OpenFile,
+    /// None for the bare map that an earlier release has saved.
+    reader: Option<Reader>,
+}
+
+impl Source {
+    pub(super) fn new(snapshot: Snapshot, name: &str, file: File, reader: Option<Reader>) -> Self {
+        Self {
+            snapshot,
+            name: name.to_owned(),
+            file: OpenFile(file),
+            reader,
+        }
+    }
+
+    /// Which one it is.
+    pub fn snapshot(&self) -> Snapshot {
+        self.snapshot
+    }
+
+    /// Reads a chunk of the saved map.
+    ///
+    /// # Errors
+    /// The file is damaged or cannot be read.
+    pub fn read(&mut self, offset: u64, data: &mut [u8]) -> core::result::Result<(), Error> {
+        match &mut self.reader {
+            Some(reader) => reader.read_at(&mut self.file, offset, data),
+            None => (self.file.0.read_exact_at(data, offset)).map_err(Error::io(&self.name)),
+        }
+    }
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.snapshot.fmt(formatter)
+    }
+}
+
+/// A read-only directory in which every name means one open file.
+struct OpenFile(File);
+
+impl Directory for OpenFile {
+    fn len(&mut self, _: &str) -> Result<Option<u64>> {
+        Ok(Some(self.0.metadata()?.len()))
+    }
+
+    fn read(&mut self, _: &str, offset: u64, into: &mut [u8]) -> Result<()> {
+        self.0.read_exact_at(into, offset)
+    }
+
+    fn names(&mut self) -> Result<Vec<String>> {
+        Err(ErrorKind::Unsupported.into())
+    }
+
+    fn write(&mut self, _: &str, _: u64, _: &[u8]) -> Result<()> {
+        Err(ErrorKind::Unsupported.into())
+    }
+
+    fn sync(&mut self, _: &str) -> Result<()> {
+        Err(ErrorKind::Unsupported.into())
+    }
+
+    fn rename(&mut self, _: &str, _: &str) -> Result<()> {
+        Err(ErrorKind::Unsupported.into())
+    }
+
+    fn remove(&mut self, _: &str) -> Result<()> {
+        Err(ErrorKind::Unsupported.into())
+    }
+
+    fn sync_names(&mut self) -> Result<()> {
+        Err(ErrorKind::Unsupported.into())
+    }
+}

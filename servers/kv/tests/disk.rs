@@ -1,0 +1,120 @@
+//! What a node writes to its disk, how much of it stays there, and what it does when that is full.
+
+use std::fs;
+
+use crate::group::{has_prlimit, limited, make_room};
+use crate::stored::has_snapshot;
+use crate::support::{Node, ask_leader, for_both, leader, trio, wait_for};
+
+for_both! {
+    #[cfg(target_os = "linux")] a_lone_set_writes_one_block_on_each_node;
+    lone_writes_do_not_grow_the_journal_without_bound;
+    the_reserve_of_a_full_disk_is_kept_for_deletions;
+    a_torn_last_batch_is_dropped_and_logged;
+}
+
+const BLOCK_BYTES: u64 = 4096;
+
+/// The bytes that the storage thread has given to the system to write.
+#[cfg(target_os = "linux")]
+fn bytes_written(node: &Node) -> u64 {
+    let process = node.process.as_ref().unwrap().id();
+    let tasks = fs::read_dir(format!("/proc/{process}/task")).unwrap();
+    let storage = tasks
+        .map(|task| task.unwrap().path())
+        .find(|task| fs::read_to_string(task.join("comm")).is_ok_and(|name| name == "storage\n"));
+    let counters = fs::read_to_string(storage.unwrap().join("io")).unwrap();
+    let written = counters.lines().find_map(|it| it.strip_prefix("wchar: "));
+    written.unwrap().parse().unwrap()
+}
+
+#[cfg(target_os = "linux")]
+fn a_lone_set_writes_one_block_on_each_node(protocol: &str) {
+    const SETS: u64 = 50;
+    /// The thread wakes the engine by a write to an event descriptor.
+    const WAKE_BYTES: u64 = 8;
+    let root = tempfile::tempdir().unwrap();
+    let nodes = trio(protocol, root.path());
+    let value = "v".repeat(80);
+    let set = || assert_eq!(ask_leader(&nodes, &["SET", "key", &value]), "+OK");
+    // A young journal zeroes a new segment now and then, so each node's best round counts.
+    let mut least = [u64::MAX; 3];
+    for _ in 0..6 {
+        set();
+        let mut client = nodes[wait_for("a leader", || leader(&nodes))].connect();
+        let before: Vec<u64> = nodes.iter().map(bytes_written).collect();
+        let is_whole = (0..SETS).all(|_| client.call(&["SET", "key", &value]) == "+OK");
+        for (index, node) in nodes.iter().enumerate().filter(|_| is_whole) {
+            least[index] = least[index].min(bytes_written(node) - before[index]);
+        }
+    }
+    println!(
+        "{protocol}: {:?} bytes for each SET",
+        least.map(|it| it / SETS)
+    );
+    // A follower may still have had the write before the round to store.
+    let most = (SETS + 1) * (BLOCK_BYTES + WAKE_BYTES);
+    assert!(least.iter().all(|bytes| *bytes <= most), "{least:?}");
+    assert!(least.iter().any(|bytes| *bytes > most / 2), "{least:?}");
+}
+
+fn lone_writes_do_not_grow_the_journal_without_bound(protocol: &str) {
+    const SETS: u64 = 3000;
+    let root = tempfile::tempdir().unwrap();
+    let mut node = Node::new(root.path(), 1);
+    node.window = Some("4");
+    node.found(protocol);
+    node.start();
+    wait_for("a leader", || node.leads().then_some(()));
+    let mut client = node.connect();
+    for number in 1..=SETS {
+        assert_eq!(client.call(&["INCR", "key"]), format!(":{number}"));
+    }
+    let reserve = fs::metadata(node.directory.join("reserve")).unwrap().len();
+    let bytes: u64 = node.field("bytes_on_disk").unwrap().parse().unwrap();
+    assert!(has_snapshot(&node));
+    assert!(bytes - reserve < SETS * BLOCK_BYTES, "{bytes} bytes");
+}
+
+fn the_reserve_of_a_full_disk_is_kept_for_deletions(protocol: &str) {
+    if !has_prlimit() {
+        return;
+    }
+    let root = tempfile::tempdir().unwrap();
+    let mut node = Node::alone(root.path(), protocol);
+    assert_eq!(node.connect().call(&["MSET", "a", "1", "b", "2"]), "+OK");
+    node.end();
+    // The node has released its reserve, and finds no room for a new one.
+    fs::remove_file(node.directory.join("reserve")).unwrap();
+    node.start_as(limited(), &[]);
+    wait_for("a leader", || node.leads().then_some(()));
+    let mut client = node.connect();
+    let refused = client.call(&["SET", "c", "3"]);
+    assert!(refused.starts_with("-MISCONF"), "{refused}");
+    assert!(refused.contains("the disk is full") && refused.contains("delete keys"));
+    assert_eq!(client.call(&["DEL", "a"]), ":1");
+    wait_for("a snapshot", || has_snapshot(&node).then_some(()));
+    make_room(&node);
+    assert_eq!(client.call(&["SET", "c", "3"]), "+OK");
+    assert_eq!(client.call(&["DBSIZE"]), ":2");
+    assert!(node.directory.join("reserve").exists());
+}
+
+fn a_torn_last_batch_is_dropped_and_logged(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let mut node = Node::alone(root.path(), protocol);
+    assert_eq!(node.connect().call(&["SET", "kept", "1"]), "+OK");
+    assert_eq!(node.connect().call(&["SET", "torn", "2"]), "+OK");
+    node.kill();
+    let segment = node.directory.join("segment-0000000001");
+    let mut bytes = fs::read(&segment).unwrap();
+    let last = bytes.windows(4).rposition(|it| it == b"torn").unwrap();
+    bytes[last] ^= 1;
+    fs::write(&segment, bytes).unwrap();
+    node.start();
+    wait_for("a leader", || node.leads().then_some(()));
+    assert_eq!(node.connect().call(&["EXISTS", "kept", "torn"]), ":1");
+    let log = node.log();
+    let is_told = |line: &str| line.contains("dropped") && line.contains("segment-0000000001");
+    assert!(log.lines().any(is_told), "{log}");
+}
