@@ -18,8 +18,7 @@ use std::time::Duration;
 
 use self::writer::Writer;
 use crate::support::{
-    Client, Node, PROGRAM, ask_leader, for_both, form_group, free_addresses, leader, signal,
-    wait_for,
+    Client, Node, PROGRAM, ask_leader, for_both, form_group, free_addresses, leader, wait_for,
 };
 
 for_both! {
@@ -85,11 +84,20 @@ impl Greeter {
         let here = greeter.clone();
         spawn(move || {
             for stream in listener.incoming() {
+                if here.answer.lock().unwrap().is_empty() {
+                    return;
+                }
                 // Whoever ends in the middle of it has ended with the test.
                 let _ = here.greet(stream.unwrap());
             }
         });
         greeter
+    }
+
+    /// Frees its address.
+    fn stop(self, at: SocketAddr) {
+        self.say(&[]);
+        wait_for("the stand-in to stop", || TcpStream::connect(at).err());
     }
 
     fn say(&self, answer: &'static [u8]) {
@@ -433,36 +441,22 @@ fn nothing_is_written_that_a_member_cannot_read(protocol: &str) {
 fn a_member_that_went_back_too_late_is_sent_nothing_by_those_that_restart(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = released_trio(protocol, root.path());
-    // Only a copy from before the upgrade lets node 3 go back without joining again.
-    nodes[2].end();
-    let copy = root.path().join("copy");
-    let copied = Command::new("cp")
-        .arg("-a")
-        .args([&nodes[2].directory, &copy])
-        .status();
-    assert!(copied.unwrap().success());
-    nodes[2].start();
-    for index in 0..3 {
+    for index in 0..2 {
         Program::Today.replace(&mut nodes[index]);
         wait_until_level(&nodes, index);
     }
-    wait_for("another leader than node 3", || {
-        let leading = leader(&nodes)?;
-        if leading == 2 {
-            nodes[2].connect().call(&["RAFT.TRANSFER_LEADER"]);
-        }
-        (leading != 2).then_some(())
-    });
-    // It is connected and hears no more.
-    signal(&nodes[2], "STOP");
+    // The directory of node 3 stays unmigrated, so a stand-in says that it reads everything.
+    nodes[2].end();
+    let greeter = Greeter::listen(nodes[2].peer);
+    greeter.say(READS_ALL);
     wait_for("the new entry", || {
         let answer = nodes[leader(&nodes[..2])?].connect().call(&["RAFT.TRIAL"]);
         (answer == "+OK").then_some(())
     });
     nodes.iter_mut().for_each(Node::kill);
+    greeter.stop(nodes[2].peer);
 
     // Of the other two one is there, which has the entry in its log and does not know that it is decided.
-    nodes[2].program = Program::Released.path();
     nodes[2].start();
     let version = version_read_by(&nodes[2]);
     let reason = format!("node 3 is sent nothing: it reads operations up to version {version}");
