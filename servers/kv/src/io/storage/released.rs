@@ -4,13 +4,14 @@
 //! row, after its CRC-32. redb writes to every file that it opens, and repairs one that was not
 //! closed. Those writes stay in memory here, so reading needs no free space and changes nothing.
 
+use core::cell::Cell;
 use core::fmt;
 use core::ops::Range;
 use core::panic::AssertUnwindSafe;
 use std::collections::BTreeMap;
 use std::io;
 use std::panic::{catch_unwind, set_hook, take_hook};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 
 use anyhow::{anyhow, bail, ensure};
 use node_io::{Directory, Error};
@@ -102,14 +103,19 @@ fn read_settings(database: &Database) -> anyhow::Result<Vec<u8>> {
 
 /// Turns redb's errors, and its panics over a damaged file, into one message.
 fn guarded<T>(work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    if std::thread::panicking() {
-        // The hook cannot be changed now.
-        return work();
-    }
-    let hook = take_hook();
-    set_hook(Box::new(|_| {}));
+    thread_local!(static IS_GUARDED: Cell<bool> = const { Cell::new(false) });
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let report = take_hook();
+        set_hook(Box::new(move |panic| {
+            if !IS_GUARDED.get() {
+                report(panic);
+            }
+        }));
+    });
+    IS_GUARDED.set(true);
     let done = catch_unwind(AssertUnwindSafe(work));
-    set_hook(hook);
+    IS_GUARDED.set(false);
     let done = done.unwrap_or_else(|_| Err(anyhow!("it contradicts itself")));
     done.map_err(|cause| {
         anyhow!("{FILE} is damaged, cut short, or no journal of this program ({cause:#}); {CURE}")
