@@ -13,6 +13,7 @@ x-node: &node
       RUN cd /source && cargo build --profile lto --bin kv
       FROM debian:bookworm-slim
       COPY --from=build /source/target/lto/kv /usr/local/bin/kv
+  # Every complete data directory has a file kv.redb.
   command:
     - sh
     - -euc

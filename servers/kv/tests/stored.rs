@@ -9,7 +9,7 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::support::{Client, Node, for_both, form_group, leader, refusal, wait_for};
+use crate::support::{Client, Node, for_both, form_group, leader, refusal, run, wait_for};
 use crate::upgrade::Program;
 
 for_both! {
@@ -239,4 +239,36 @@ fn a_damaged_specimen_is_refused_by_name(protocol: &str) {
     fs::write(&journal, bytes).unwrap();
     let said = serve();
     assert!(said.contains("kv.redb is damaged"), "{said}");
+}
+
+#[test]
+fn a_released_directory_is_recovered_and_migrated_only_with_consent() {
+    let _reserved = reserve("raft");
+    let root = tempfile::tempdir().unwrap();
+    unpack("raft", root.path());
+    let node = &mut nodes("raft", root.path())[1];
+    let directory = node.directory.clone();
+    let read = |name: &str| fs::read(directory.join(name)).ok();
+    let recover = |more: &[&str]| {
+        let output = run(&[&["recover", "--dir", directory.to_str().unwrap()], more].concat());
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let database = read("kv.redb");
+    assert!(recover(&[]).contains("nothing was changed"));
+    assert!(read("kv.redb") == database && read("identity").is_none());
+
+    // The second time, the directory is a migrated one.
+    for count in [LOGGED, LOGGED + 1] {
+        let report = recover(&["--accept-data-loss"]);
+        let (_, group) = report.split_once("the only one of group ").unwrap();
+        let cluster = format!("cluster {}\n", &group[..16]);
+        let identity = String::from_utf8(read("identity").unwrap()).unwrap();
+        assert!(identity.contains(&cluster), "{identity} {report}");
+        node.start();
+        wait_for("a leader", || node.leads().then_some(()));
+        check(node, count);
+        write(&mut node.connect(), count..count + 1);
+        node.end();
+    }
 }

@@ -1,6 +1,7 @@
 //! Data directories and backups that commit a278bbd8 wrote, with hashes, streams and the other
 //! operations that the first release lacks: the current program reads all of them and keeps
-//! writing. `tests/specimens/README.md` says how they were made.
+//! writing. The same holds for directories in the formats of `node-io`.
+//! `tests/specimens/README.md` says how they were made.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -13,9 +14,11 @@ use crate::support::{Client, Node, ask_leader, for_both, form_group, leader, run
 
 for_both! {
     released_directories_keep_their_hashes_and_streams;
+    node_io_directories_keep_their_hashes_and_streams;
     a_released_backup_is_restored_with_its_hashes_and_streams;
     a_released_backup_of_strings_is_restored;
     #[ignore = "writes the fixtures, which only commit a278bbd8 may do"] fixtures_are_written;
+    #[ignore = "writes fixtures, which never change"] node_io_directories_are_written;
 }
 
 /// `WRITES` ran twice, with `@` replaced by each of these: before the map was saved, and after.
@@ -209,10 +212,17 @@ fn has_saved(node: &Node, text: &str) -> bool {
 }
 
 fn released_directories_keep_their_hashes_and_streams(protocol: &str) {
-    let name = format!("types-{protocol}");
-    let _reserved = reserve(&name);
+    check_directories(protocol, "types");
+}
+
+fn node_io_directories_keep_their_hashes_and_streams(protocol: &str) {
+    check_directories(protocol, "node-io");
+}
+
+fn check_directories(protocol: &str, fixture: &str) {
+    let _reserved = reserve(&format!("types-{protocol}"));
     let root = tempfile::tempdir().unwrap();
-    unpack(&name, root.path());
+    unpack(&format!("{fixture}-{protocol}"), root.path());
     let mut nodes = nodes(protocol, root.path());
     for node in &nodes {
         assert!(has_saved(node, "saved:scripted") && !has_saved(node, "logged:"));
@@ -261,12 +271,9 @@ fn back_up(member: &Node, name: &str) {
     assert!(backup.status().unwrap().success());
 }
 
-fn fixtures_are_written(protocol: &str) {
-    let name = format!("types-{protocol}");
-    let _reserved = reserve(&name);
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = nodes(protocol, root.path());
-    // Node 2 moves once, so that its directory has a file of addresses.
+fn write_directories(protocol: &str, fixture: &str, root: &Path) -> [Node; 2] {
+    let mut nodes = nodes(protocol, root);
+    // Node 2 moves once, so that its directory has changed addresses.
     let (client, peer) = (nodes[1].client.to_string(), nodes[1].peer.to_string());
     nodes[1].client.set_port(7002);
     nodes[1].peer.set_port(8002);
@@ -288,8 +295,19 @@ fn fixtures_are_written(protocol: &str) {
     write(&mut client, PREFIXES[1]);
     nodes.iter().for_each(|node| check(node, &PREFIXES));
     nodes.iter_mut().for_each(Node::kill);
-    pack(&name, root.path());
+    pack(&format!("{fixture}-{protocol}"), root);
+    nodes
+}
 
+fn node_io_directories_are_written(protocol: &str) {
+    let _reserved = reserve(&format!("types-{protocol}"));
+    write_directories(protocol, "node-io", tempfile::tempdir().unwrap().path());
+}
+
+fn fixtures_are_written(protocol: &str) {
+    let _reserved = reserve(&format!("types-{protocol}"));
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = write_directories(protocol, "types", root.path());
     // The backup comes last, so that it cannot move the logged keys into a saved map.
     nodes.iter_mut().for_each(Node::start);
     back_up(&nodes[wait_for("a leader", || leader(&nodes))], protocol);

@@ -7,7 +7,7 @@
 //! and read it. From then on a node that reads less is [cut off](crate::io::transport::Links::require): it is sent nothing
 //! that would stop it.
 //!
-//! So a group whose log has nothing later than the first version goes back to the older program as it came.
+//! So a group whose log has nothing later than the first version can still have members that run the older program.
 
 use core::fmt;
 
