@@ -76,6 +76,16 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.others.iter().filter(is_lagging).collect()
     }
 
+    /// On a leader: the first slot that another member has not acknowledged in this ballot. It
+    /// never moves back, so a member whose log ends before it has lost acknowledged votes.
+    #[doc(alias = "matchIndex")]
+    #[must_use]
+    pub fn held(&self, member: Member) -> Option<Slot> {
+        let is_leading = matches!(self.phase, Phase::Leading { .. });
+        let peer = self.peers.get(member.index())?;
+        (is_leading && self.others.contains(member) && peer.is_known).then_some(peer.held)
+    }
+
     /// Whose state this member needs: it is to lead, and what it lacks is compacted there. The driver fetches a copy and
     /// [installs](Self::install) it.
     #[inline]

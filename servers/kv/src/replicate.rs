@@ -4,6 +4,7 @@
 //! [`info`] and [`metrics`] report the state of either. [`setup`] bootstraps a cluster, joins
 //! one, and restores a node from its data directory.
 
+mod amnesia;
 pub(crate) mod blocking;
 pub mod engine;
 pub mod info;

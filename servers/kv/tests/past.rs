@@ -6,10 +6,11 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::support::{Node, for_both, leader, run, trio, wait_for};
+use crate::support::{Node, ask_leader, for_both, leader, refusal, run, signal, trio, wait_for};
 
 for_both! {
     a_node_from_the_past_ends_and_nothing_acknowledged_is_lost;
+    a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure;
 }
 
 /// Waits until `other` has met the second life of `node`.
@@ -72,6 +73,69 @@ fn a_node_from_the_past_ends_and_nothing_acknowledged_is_lost(protocol: &str) {
         let leading = leader(&nodes)?;
         (nodes[leading].connect().call(&["GET", "key"]) == "kept").then_some(())
     });
+}
+
+/// The image is from the node's latest start, so only its leader's match index gives it away.
+fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = trio(protocol, root.path());
+    let image = root.path().join("image");
+    let write = |nodes: &[Node], index: usize| {
+        let count = ask_leader(nodes, &["INCR", "count"]);
+        let mut client = nodes[index].connect();
+        client.call(&["READONLY"]);
+        wait_for("the write", || {
+            (client.call(&["GET", "count"]) == count[1..]).then_some(())
+        });
+    };
+    // A new leader knows no match index, and lets the node catch up. Then the test begins again.
+    let (index, status) = wait_for("the end of a follower", || {
+        let index = (leader(&nodes)? + 1) % 3;
+        write(&nodes, index);
+        signal(&nodes[index], "STOP");
+        let copied = Command::new("cp")
+            .arg("-a")
+            .args([&nodes[index].directory, &image])
+            .status();
+        signal(&nodes[index], "CONT");
+        assert!(copied.unwrap().success());
+        (0..5).for_each(|_| write(&nodes, index));
+        nodes[index].kill();
+        fs::remove_dir_all(&nodes[index].directory).unwrap();
+        fs::rename(&image, &nodes[index].directory).unwrap();
+        let term = |nodes: &[Node]| nodes[(index + 1) % 3].field("raft_term").unwrap();
+        let before = term(&nodes);
+        nodes[index].start();
+        wait_for("its end, or a new leader", || {
+            let status = nodes[index].process.as_mut()?.try_wait().unwrap();
+            let has_caught_up = || nodes[index].leads() || term(&nodes) != before;
+            (status.is_some() || has_caught_up()).then(|| Some((index, status?)))
+        })
+    });
+    assert_eq!(status.code(), Some(1));
+    nodes[index].process = None;
+    let log = nodes[index].log();
+    let last = log.lines().find(|line| line.starts_with("kv: ")).unwrap();
+    assert!(last.starts_with("kv: this node has lost entry "), "{log}");
+    assert!(
+        last.ends_with("join again with an empty directory"),
+        "{log}"
+    );
+    assert_eq!(ask_leader(&nodes, &["SET", "key", "kept"]), "+OK");
+
+    // No leader has to tell it again.
+    nodes.iter_mut().for_each(Node::kill);
+    let directory = nodes[index].directory.to_str().unwrap();
+    assert_eq!(
+        refusal(&["serve", "--exit-with-stdin", "--dir", directory]),
+        last
+    );
+    if protocol == "raft" {
+        let recovered = run(&["recover", "--accept-data-loss", "--dir", directory]);
+        assert!(recovered.status.success(), "{recovered:?}");
+        nodes[index].start();
+        wait_for("a group of its own", || nodes[index].leads().then_some(()));
+    }
 }
 
 #[test]

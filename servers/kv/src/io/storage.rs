@@ -195,6 +195,16 @@ impl Storage {
         self.usage.is_on_reserve.load(Relaxed)
     }
 
+    /// Stores why the node must not run as this member again, so that its next start is refused.
+    pub fn retire(&self, reason: &str) {
+        let mut folder = self.snapshots.folder();
+        if let Err(error) = node_io::file::store(&mut folder, layout::AMNESIA, reason.as_bytes()) {
+            tracing::warn!(
+                "do not restart this node, because it cannot store why it ends: {error}"
+            );
+        }
+    }
+
     /// The snapshots in the data directory.
     pub fn snapshots(&self) -> &Snapshots {
         &self.snapshots

@@ -12,11 +12,13 @@
 //! - `members`: who is let in, promoted, and removed; `newcomer`: who is not let in.
 //! - `office`: handing over the office.
 //! - `checkpoint`: snapshots made, sent, and received.
+//! - `amnesia`: members that have lost acknowledged entries.
 //! - `backups`: the map for whoever backs it up.
 //! - `readiness`: whether clients should be sent here.
 //! - `events`, `status`: what is told about all that, to the log and to clients.
 //! - `replica`: all of it as the server around it wants it.
 
+mod amnesia;
 pub(crate) mod backups;
 mod checkpoint;
 mod events;
@@ -174,6 +176,9 @@ impl Engine {
 
     /// A peer's frame arrived.
     pub fn receive(&mut self, from: NodeId, frame: &[u8]) -> anyhow::Result<()> {
+        if amnesia::screen(&self.raft, &self.links, &self.storage, from, frame)? {
+            return Ok(());
+        }
         let now = self.now();
         match self.raft.handle_frame(now, from, frame) {
             Ok(None) => {}

@@ -8,12 +8,14 @@
 //! - `state`: a change of members ends an epoch, and the next one begins with a snapshot.
 //! - `machine`, `checkpoint`, `transfer`, `message`: how the machine is made, when the map is saved, how others get it.
 //! - `hear`, `turn`, `speak`: what happened, what follows from it, and what the others are told.
+//! - `amnesia`: members that have lost acknowledged slots.
 //! - `members`, `requests`, `status`: what operators and clients want.
 //!
 //! A write is known again by the ballot and the slot that it was first proposed in, so it is acknowledged whoever
 //! completed it, and never by mistake. Its [`EntryId`] has the round of that ballot for a term if it is this node's own,
 //! else zero, and its place among all writes for an index.
 
+mod amnesia;
 mod batch;
 mod changes;
 mod checkpoint;
@@ -50,6 +52,7 @@ use crate::replicate::engine::readiness::Readiness;
 use crate::replicate::engine::reads::Reads;
 use crate::replicate::metrics::Metrics;
 use crate::state::store::Store;
+use amnesia::Suspects;
 use batch::{Batch, Gathering};
 use checkpoint::Checkpoint;
 use machine::{Machine, place};
@@ -114,6 +117,7 @@ pub struct Engine {
     transfer: Transfer,
     /// Where the others are, by their own word.
     heard: BTreeMap<NodeId, Whereabouts>,
+    suspects: Suspects,
     trouble: Trouble,
     ticket: Option<Ticket>,
     /// Since when the storage thread has had a write, if it has one.
@@ -191,6 +195,7 @@ impl Engine {
             transfer: Transfer::default(),
             heard: BTreeMap::new(),
             backups: Backups::default(),
+            suspects: Suspects::default(),
             trouble: Trouble::default(),
             ticket: None,
             storing: None,

@@ -184,6 +184,7 @@ impl Located {
     /// One line that says what is wrong: damaged, no room, an option that is not for this node.
     pub fn open(mut self, window_len: usize, drift: Option<u32>) -> anyhow::Result<Member> {
         let drift = fit_for_leases(drift)?;
+        self.directory.check_not_retired()?;
         if self.has_changed {
             let settings = self.settings.encode(self.kind);
             self.directory.set_settings(settings)?;

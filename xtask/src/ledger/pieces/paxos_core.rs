@@ -209,6 +209,7 @@ pub(super) const PIECES: &[Piece] = &[
             "is_stalled",
             "enter",
             "lagging",
+            "held",
             "ahead",
             "install",
             "multi::Recovered::<[u8; 16], 8>::enter",

@@ -10,7 +10,7 @@ use node_io::{ClusterId, Directory, Error, Folder, Identity, file};
 use raft_core::GroupId;
 use tracing::info;
 
-use super::layout::{self, ADDRESSES, Layout, SETTINGS};
+use super::layout::{self, ADDRESSES, AMNESIA, Layout, SETTINGS};
 use super::released::{self, Released};
 use super::{Journal, Snapshots};
 
@@ -182,6 +182,18 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
     /// The node's settings.
     pub fn settings(&self) -> &[u8] {
         &self.settings
+    }
+
+    /// Checks that the node was not [retired](super::Storage::retire).
+    ///
+    /// # Errors
+    /// The reason for which it was.
+    pub fn check_not_retired(&mut self) -> anyhow::Result<()> {
+        let reason = file::load(&mut self.directory, AMNESIA);
+        match reason.with_context(|| unusable(&self.shown))? {
+            Some(reason) => bail!("{}", String::from_utf8_lossy(&reason)),
+            None => Ok(()),
+        }
     }
 
     /// Replaces the settings. In a directory of an earlier release, the migration stores them.

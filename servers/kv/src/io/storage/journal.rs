@@ -7,6 +7,8 @@ use node_io::{Directory, Error, Folder, Identity};
 use prometheus::Histogram;
 use tracing::{error, info, warn};
 
+use super::layout;
+
 /// The stream of all records: a node runs one group.
 pub(super) const STREAM: u32 = 0;
 
@@ -116,7 +118,10 @@ impl<D: Directory> Journal<D> {
             ..self.identity.clone()
         })?;
         self.replace(record)?;
-        Ok(self.store_identity(identity)?)
+        self.store_identity(identity)?;
+        // The new group has no acknowledgement that the node could have forgotten.
+        let removed = layout::remove_all(self.journal.directory(), |name| name == layout::AMNESIA);
+        Ok(removed?)
     }
 
     fn write<T>(

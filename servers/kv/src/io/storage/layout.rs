@@ -19,6 +19,8 @@ pub(super) const SETTINGS: &str = "settings";
 /// The part of the settings that earlier releases kept outside their database.
 pub(super) const ADDRESSES: &str = "addresses";
 pub(super) const CREATING: &str = "creating";
+/// Says why the node must not run as this member again.
+pub(super) const AMNESIA: &str = "amnesia";
 const MIGRATING: &str = "migrating";
 const IDENTITY: &str = "identity";
 const NOTE_DRAFT: &str = "kv.redb.tmp";
@@ -94,7 +96,10 @@ fn is_rebuilt(name: &str) -> bool {
         || name == NOTE_DRAFT
 }
 
-fn remove_all(directory: &mut dyn Directory, is_due: impl Fn(&str) -> bool) -> Result<(), Error> {
+pub(super) fn remove_all(
+    directory: &mut dyn Directory,
+    is_due: impl Fn(&str) -> bool,
+) -> Result<(), Error> {
     let names = directory.names().map_err(Error::io("the directory"))?;
     for name in names.iter().filter(|name| is_due(name)) {
         directory.remove(name).map_err(Error::io(name))?;

@@ -1,5 +1,7 @@
 //! What a Paxos node is told: by its peers, and by the threads that store things.
 
+use std::time::Instant as Clock;
+
 use anyhow::anyhow;
 use paxos_core::multi::{FrameError, Slot};
 use quorum::NodeId;
@@ -12,6 +14,7 @@ use super::message::{self, Body, Whereabouts};
 use super::speak::send;
 use super::state::State;
 use crate::io::storage::Done;
+use crate::replicate::amnesia;
 use crate::replicate::engine::readiness::Readiness;
 use crate::replicate::replica::Replica as _;
 use crate::state::store::Store;
@@ -65,6 +68,13 @@ impl Engine {
                 self.succeed();
             }
             Body::TakeOver => {}
+            Body::Acknowledged { incarnation, held } => {
+                // The end of the log never moves back below a slot that was acknowledged.
+                let is_meant = incarnation == self.own.incarnation.value() && there.epoch == epoch;
+                if is_meant && self.machine.window().end.number() < held {
+                    return Err(amnesia::stop(&self.storage, self.own.node, from, held - 1));
+                }
+            }
         }
         Ok(())
     }
@@ -84,6 +94,16 @@ impl Engine {
                 debug!("a frame of node {from} is of no use: {refused:?}");
                 self.metrics.dropped.inc();
             }
+        }
+        let held = self.machine.held(member).map_or(0, Slot::number);
+        let expected = held.min(self.machine.chosen().number());
+        if self
+            .suspects
+            .hear(from, there.decided, expected, Clock::now())
+            && let Some(seat) = self.state.seats.find(from)
+        {
+            let incarnation = seat.incarnation;
+            self.send_all([(from, Body::Acknowledged { incarnation, held })]);
         }
         if self.machine.leader() == Some(member)
             && let Readiness::Starting(_) = self.readiness

@@ -39,6 +39,8 @@ pub(super) enum Body<'a> {
     Piece(Snapshot, u64, &'a [u8]),
     /// Lead in my place.
     TakeOver,
+    /// In this epoch, this incarnation of yours has acknowledged every slot before `held`.
+    Acknowledged { incarnation: u32, held: u64 },
 }
 
 const FRAME: u8 = 1;
@@ -47,6 +49,7 @@ const OFFER: u8 = 3;
 const FETCH: u8 = 4;
 const PIECE: u8 = 5;
 const TAKE_OVER: u8 = 6;
+const ACKNOWLEDGED: u8 = 7;
 
 /// What goes before the bytes that a body lends, if it lends any.
 pub(super) fn encode(whereabouts: Whereabouts, body: &Body<'_>) -> Vec<u8> {
@@ -69,6 +72,11 @@ pub(super) fn encode(whereabouts: Whereabouts, body: &Body<'_>) -> Vec<u8> {
             out.extend_from_slice(&offset.to_be_bytes());
         }
         Body::TakeOver => out.push(TAKE_OVER),
+        Body::Acknowledged { incarnation, held } => {
+            out.push(ACKNOWLEDGED);
+            out.extend_from_slice(&incarnation.to_be_bytes());
+            out.extend_from_slice(&held.to_be_bytes());
+        }
     }
     out
 }
@@ -94,6 +102,11 @@ pub(super) fn decode(bytes: &[u8]) -> Option<(Whereabouts, Body<'_>)> {
             }
         }
         TAKE_OVER => (Body::TakeOver, rest),
+        ACKNOWLEDGED => {
+            let (incarnation, rest) = u32::take(rest).ok()?;
+            let (held, rest) = u64::take(rest).ok()?;
+            (Body::Acknowledged { incarnation, held }, rest)
+        }
         _ => return None,
     };
     let whereabouts = Whereabouts { epoch, decided };
@@ -121,6 +134,12 @@ mod tests {
             seats: Seats::of_founder(NodeId::new(4), 2),
             snapshot,
         };
+        let acknowledged = Body::Acknowledged {
+            incarnation: 9,
+            held: 69_000,
+        };
+        let fixture = include_bytes!("../../../tests/specimens/paxos.acknowledged");
+        assert_eq!(encode(whereabouts, &acknowledged), fixture);
         for (body, lent) in [
             (Body::Frame(b"frame"), &b"frame"[..]),
             (Body::Ask, b""),
@@ -128,6 +147,7 @@ mod tests {
             (Body::Fetch(snapshot, 5), b""),
             (Body::Piece(snapshot, 5, b"data"), b"data"),
             (Body::TakeOver, b""),
+            (acknowledged, b""),
         ] {
             let mut bytes = encode(whereabouts, &body);
             bytes.extend_from_slice(lent);

@@ -94,7 +94,11 @@ pub(super) fn send(links: &Links, here: Whereabouts, to: NodeId, body: &Body<'_>
     };
     let lent = match body {
         Body::Frame(bytes) | Body::Piece(_, _, bytes) => *bytes,
-        Body::Ask | Body::Offer(_) | Body::Fetch(..) | Body::TakeOver => &[],
+        Body::Ask
+        | Body::Offer(_)
+        | Body::Fetch(..)
+        | Body::TakeOver
+        | Body::Acknowledged { .. } => &[],
     };
     link.push_parts(&[&message::encode(here, body), lent]);
 }

@@ -1,0 +1,84 @@
+//! How a Raft leader tells a member what it has acknowledged; see [`Acknowledged`].
+//!
+//! The notice is a frame of kv's own. Its numbers are big endian, and no frame of `raft-core` begins
+//! with a zero. It is only sent to a member that disputes its match index, so a member of an earlier
+//! release, which logs it as damaged, sees none while it is healthy.
+//!
+//! ```text
+//! 0 | group u64 | incarnation u32 | leader's term u32 | entry's index u64 | entry's term u32
+//! ```
+
+use clocks::Canonical;
+use quorum::NodeId;
+use raft_core::{Acknowledged, EntryId, GroupId, Identity, Incarnation, LogIndex, Term};
+
+use super::machine::Machine;
+use crate::io::storage::Storage;
+use crate::io::transport::Links;
+use crate::replicate::amnesia;
+
+/// Looks at a frame before the machine does, and says whether it was a notice.
+///
+/// # Errors
+/// This node has lost acknowledged entries.
+pub(super) fn screen(
+    raft: &Machine,
+    links: &Links,
+    storage: &Storage,
+    from: NodeId,
+    frame: &[u8],
+) -> anyhow::Result<bool> {
+    if let Some(disputed) = raft.disputed(from, frame)
+        && let Some(link) = links.find(from).filter(|link| link.is_connected())
+    {
+        link.push_parts(&[&encode(&disputed)]);
+    }
+    let own = raft.identity().node;
+    match decode(frame, own) {
+        Some(told) if raft.has_lost(&told) => {
+            Err(amnesia::stop(storage, own, from, told.entry.index.value()))
+        }
+        told => Ok(told.is_some()),
+    }
+}
+
+fn encode(told: &Acknowledged) -> Vec<u8> {
+    let parts: [&[u8]; 6] = [
+        &[0],
+        &told.group.value().to_be_bytes(),
+        &told.member.incarnation.value().to_be_bytes(),
+        &told.term.value().to_be_bytes(),
+        &told.entry.index.value().to_be_bytes(),
+        &told.entry.term.value().to_be_bytes(),
+    ];
+    parts.concat()
+}
+
+fn decode(frame: &[u8], own: NodeId) -> Option<Acknowledged> {
+    let (group, rest) = u64::take(frame.strip_prefix(&[0])?).ok()?;
+    let (incarnation, rest) = u32::take(rest).ok()?;
+    let (term, rest) = u32::take(rest).ok()?;
+    let (index, rest) = u64::take(rest).ok()?;
+    let (entry_term, rest) = u32::take(rest).ok()?;
+    rest.is_empty().then(|| Acknowledged {
+        group: GroupId::new(group),
+        member: Identity::new(own, Incarnation::new(incarnation)),
+        term: Term::new(term),
+        entry: EntryId::new(LogIndex::new(index), Term::new(entry_term)),
+    })
+}
+
+#[test]
+fn a_notice_keeps_its_bytes() {
+    let bytes = include_bytes!("../../../tests/specimens/raft.acknowledged");
+    let own = NodeId::new(3);
+    let told = Acknowledged {
+        group: GroupId::new(0x0102_0304_0506_0708),
+        member: Identity::new(own, Incarnation::new(9)),
+        term: Term::new(5),
+        entry: EntryId::new(LogIndex::new(70_000), Term::new(4)),
+    };
+    assert_eq!(encode(&told), bytes);
+    assert_eq!(decode(bytes, own), Some(told));
+    assert!((0..bytes.len()).all(|end| decode(&bytes[..end], own).is_none()));
+}
