@@ -18,6 +18,7 @@ use resp::encode;
 pub use error::CommandError;
 pub use peer::Peer;
 
+use crate::members::Members;
 use crate::operation::Operation;
 
 /// The name of the command in which nodes pass tasks on.
@@ -81,6 +82,8 @@ pub enum Command<'a> {
     Server(Server),
     /// `CACHE.JOIN` with a name that has to be looked up first.
     JoinNamed(&'a str),
+    /// Begins a connection of another node: the name of its cluster, and the members it knows.
+    Meet(&'a [u8], Members),
     /// Comes from another node.
     Peer(Peer<'a>),
 }

@@ -3,7 +3,10 @@
 //! All requests that have arrived are begun at once, and replies leave together. Who sends without reading is not read from:
 //! not while [`WAITING_MAX`] of its requests are unanswered, nor while more than [`KEPT_BYTES_MAX`] of replies wait to be taken.
 
+mod unproven;
+
 use core::future::poll_fn;
+use core::net::SocketAddr;
 use core::time::Duration;
 use std::collections::VecDeque;
 use std::io;
@@ -11,7 +14,7 @@ use std::rc::Rc;
 
 use hashring::Key;
 use resp::Protocol;
-use resp::decode::{Args, Decoder, Limits};
+use resp::decode::{Decoder, Limits};
 use resp::encode::Encoder;
 use server_kit::http;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -19,10 +22,13 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::answer::{Answer, Answers};
-use crate::command::{self, Command, Server, Session, Task, table};
+use crate::command::{self, Command, CommandError, Peer, Server, Session, Task, table};
 use crate::info;
+use crate::members::Members;
 use crate::node::Node;
 use crate::operation::Outcome;
+
+pub use unproven::{Budget, Unproven};
 
 /// The most requests of one connection that may be unanswered.
 pub const WAITING_MAX: usize = 256;
@@ -38,6 +44,10 @@ const REDIS_VERSION: &str = "7.0.0";
 struct Connection {
     node: Rc<Node>,
     number: u64,
+    from: SocketAddr,
+    unproven: Option<Unproven>,
+    /// Whether it has passed `CACHE.MEET`.
+    has_met: bool,
     protocol: Protocol,
     waiting: VecDeque<Waiting>,
     /// The keys that these write to, in their order.
@@ -50,11 +60,19 @@ struct Connection {
 ///
 /// # Errors
 /// It broke. Nobody is left to be told.
-pub async fn run(node: Rc<Node>, mut stream: TcpStream, number: u64) -> io::Result<()> {
+pub async fn run(
+    node: Rc<Node>,
+    mut stream: TcpStream,
+    number: u64,
+    unproven: Unproven,
+) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let mut connection = Connection {
         node,
         number,
+        from: stream.peer_addr()?,
+        unproven: Some(unproven),
+        has_met: false,
         protocol: Protocol::default(),
         waiting: VecDeque::new(),
         writing: VecDeque::new(),
@@ -80,6 +98,15 @@ pub async fn run(node: Rc<Node>, mut stream: TcpStream, number: u64) -> io::Resu
         if has_written && !arrived.is_empty() {
             // There is room for more of them.
             continue;
+        }
+        let held = arrived.capacity() + connection.out.capacity();
+        if let Some(unproven) = &mut connection.unproven
+            && !unproven.hold(held.saturating_sub(2 * BUFFER_BYTES))
+        {
+            let text = b"-ERR too much memory is held for new connections; send PING first\r\n";
+            // If it cannot be told, closing says it too.
+            let _ = writer.try_write(text);
+            return Err(io::ErrorKind::OutOfMemory.into());
         }
         let can_read = !connection.is_closing && connection.has_room();
         let is_waiting = |first: &Waiting| !first.answers.is_known();
@@ -148,7 +175,13 @@ impl Connection {
                     if request.args.is_empty() {
                         continue;
                     }
-                    self.begin(request.args)
+                    let command = command::parse(request.args);
+                    if command.as_ref().is_ok_and(|it| self.is_foreign(it)) {
+                        // An earlier release would take any reply for that of a member.
+                        self.is_closing = true;
+                        break;
+                    }
+                    self.begin(command)
                 }
                 Err(error) => {
                     self.is_closing = true;
@@ -164,8 +197,32 @@ impl Connection {
         taken
     }
 
-    fn begin(&mut self, args: Args<'_>) -> Answers {
-        match command::parse(args) {
+    /// Whether this comes from a node of another cluster that has not sent `CACHE.MEET`.
+    fn is_foreign(&self, command: &Command<'_>) -> bool {
+        let members = match command {
+            _ if self.has_met => return false,
+            Command::Peer(Peer::Beat { members, .. }) => members,
+            Command::Peer(_) => &Members::default(),
+            _ => return false,
+        };
+        self.node.admit(self.from, b"", members).is_err()
+    }
+
+    fn meet(&mut self, name: &[u8], members: &Members) -> Answers {
+        let admitted = self.node.admit(self.from, name, members);
+        (self.has_met, self.is_closing) = (admitted.is_ok(), admitted.is_err());
+        match admitted {
+            Ok(()) => Answers::One(Answer::Now(Outcome::Ok)),
+            Err(text) => refusal(&text),
+        }
+    }
+
+    fn begin(&mut self, command: Result<Command<'_>, CommandError>) -> Answers {
+        if command.is_ok() {
+            self.unproven = None;
+        }
+        match command {
+            Ok(Command::Meet(name, members)) => self.meet(name, &members),
             Ok(Command::One(task)) => Answers::One(self.execute(&task)),
             Ok(Command::Many(gather, tasks)) => {
                 let answers = tasks.iter().map(|task| self.execute(task));

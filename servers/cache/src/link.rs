@@ -37,6 +37,18 @@ pub enum Lost {
     Unanswered,
 }
 
+/// The first exchange on each connection. No request is sent before it has succeeded.
+pub trait Handshake {
+    /// The request, which is whole RESP.
+    fn request(&self) -> Vec<u8>;
+
+    /// Judges the reply of the node at `address`.
+    ///
+    /// # Errors
+    /// Why that node must not be used.
+    fn check(&self, address: SocketAddr, reply: &Outcome) -> Result<(), String>;
+}
+
 /// An answer that is on its way.
 pub type Asked = oneshot::Receiver<Result<Outcome, Lost>>;
 
@@ -69,6 +81,8 @@ pub struct Link {
     heard_at: Cell<Instant>,
     /// Whether a request was not answered since somebody asked for this.
     has_lost: Cell<bool>,
+    /// Why the handshake has failed, if it has.
+    refusal: Cell<Option<String>>,
     state: Cell<State>,
     unsent: RefCell<Vec<u8>>,
     waiting: RefCell<VecDeque<Waiting>>,
@@ -89,6 +103,7 @@ impl Link {
             answer_time_max,
             heard_at: Cell::new(Instant::now()),
             has_lost: Cell::new(false),
+            refusal: Cell::new(None),
             state: Cell::new(State::Connecting),
             unsent: RefCell::default(),
             waiting: RefCell::default(),
@@ -104,6 +119,11 @@ impl Link {
     /// Whether a request has not been answered since the last call.
     pub fn take_lost(&self) -> bool {
         self.has_lost.take()
+    }
+
+    /// Why a handshake has failed since the last call, if one has.
+    pub fn take_refusal(&self) -> Option<String> {
+        self.refusal.take()
     }
 
     /// Sends a request, which is whole RESP.
@@ -126,9 +146,9 @@ impl Link {
     }
 
     /// Connects, and connects again whenever the connection breaks.
-    pub async fn run(self: Rc<Self>) {
+    pub async fn run(self: Rc<Self>, handshake: impl Handshake) {
         loop {
-            let connecting = timeout(CONNECT_TIME_MAX, TcpStream::connect(self.address));
+            let connecting = timeout(CONNECT_TIME_MAX, self.connect(&handshake));
             let mut lost = Lost::Unsent;
             if let Ok(Ok(stream)) = connecting.await {
                 self.state.set(State::Open);
@@ -146,8 +166,24 @@ impl Link {
         }
     }
 
-    async fn converse(&self, mut stream: TcpStream) -> io::Result<()> {
+    async fn connect(&self, handshake: &impl Handshake) -> io::Result<TcpStream> {
+        let mut stream = TcpStream::connect(self.address).await?;
         stream.set_nodelay(true)?;
+        stream.write_all(&handshake.request()).await?;
+        let mut arrived = Vec::new();
+        while arrived.len() < BUFFER_BYTES && stream.read_buf(&mut arrived).await? > 0 {
+            if let Some((reply, _)) = reply::parse(&arrived).map_err(io::Error::other)? {
+                let Err(why) = handshake.check(self.address, &outcome(&reply)) else {
+                    return Ok(stream);
+                };
+                self.refusal.set(Some(why));
+                break;
+            }
+        }
+        Err(io::ErrorKind::InvalidData.into())
+    }
+
+    async fn converse(&self, mut stream: TcpStream) -> io::Result<()> {
         let (mut reader, mut writer) = stream.split();
         let mut arrived = Vec::with_capacity(BUFFER_BYTES);
         let mut sending = Vec::new();

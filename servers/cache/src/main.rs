@@ -55,6 +55,14 @@ struct Serve {
     /// Another node; once for each.
     #[arg(long, value_name = "ID=HOST:PORT", value_parser = node)]
     node: Vec<(u16, String)>,
+    /// The name of the cluster. Nodes with different names refuse each other.
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = "",
+        hide_default_value = true
+    )]
+    cluster: String,
     /// How much it fetches from others per second when it has to hold more.
     #[arg(long, value_name = "SIZE", value_parser = size, default_value = "16MiB")]
     transfer_rate: usize,
@@ -120,6 +128,7 @@ fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
                     replicas: serve.replicas.into(),
                     transfer_rate: serve.transfer_rate as u64,
                 },
+                cluster: serve.cluster,
                 listen,
                 join: serve.join.map(|host| resolve(&host, listen)).transpose()?,
                 nodes: nodes.collect::<anyhow::Result<_>>()?,

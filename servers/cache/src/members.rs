@@ -126,6 +126,25 @@ impl Members {
         }
     }
 
+    /// Whether `others` is the list of another cluster, which once had a member at the address
+    /// `own` of this node: both have had members elsewhere, and none of those is in both lists.
+    ///
+    /// A node that joins has not heard from `own` yet, and one that has restarted has heard from no
+    /// other node, so neither is apart.
+    pub fn is_apart(&self, others: &Self, own: SocketAddr) -> bool {
+        let mut elsewhere = self.iter().filter(|(_, member)| member.address != own);
+        let is_shared = |(id, member): (u16, &Member)| {
+            others
+                .find(id)
+                .is_some_and(|it| it.address == member.address)
+        };
+        let has_heard =
+            |member: &Member, is_own| member.epoch > 0 && (member.address == own) == is_own;
+        others.iter().any(|(_, member)| has_heard(member, true))
+            && self.iter().any(|(_, member)| has_heard(member, false))
+            && !elsewhere.any(is_shared)
+    }
+
     /// A line for what was removed, then one for each node: number, epoch, in or out, address, memory.
     pub fn text(&self) -> String {
         let Version { time, id } = self.flushed;
@@ -225,6 +244,18 @@ mod tests {
         members.merge(&old);
         assert!(members.find(2).is_some_and(|member| !member.is_in));
         assert!(!members.release(1), "somebody has to stay");
+    }
+
+    #[test]
+    fn only_a_list_that_shares_nothing_but_a_reused_address_is_apart() {
+        let (ours, own) = (list(&[1, 2]), address(1));
+        assert!(ours.is_apart(&list(&[1, 8, 9]), own));
+        assert!(!ours.is_apart(&list(&[1, 2, 9]), own), "a new member");
+        assert!(!list(&[1]).is_apart(&list(&[1, 8]), own), "a restart");
+        let mut joining = list(&[8, 9]);
+        assert!(!ours.is_apart(&joining, own), "--join");
+        joining.assume(1, own, 64);
+        assert!(!ours.is_apart(&joining, own), "--node");
     }
 
     proptest::proptest! {

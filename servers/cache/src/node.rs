@@ -6,6 +6,7 @@
 //!
 //! Everything runs on one thread. Nothing is borrowed while something is awaited.
 
+mod cluster;
 mod lend;
 mod peers;
 mod perform;
@@ -14,6 +15,7 @@ mod twin;
 mod watch;
 
 use core::cell::{Cell, RefCell};
+use core::net::SocketAddr;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Instant;
@@ -21,6 +23,7 @@ use std::time::Instant;
 use clocks::hybrid::{self, Clock};
 use clocks::{Duration as ClockDuration, WallTime};
 use hashring::Key;
+use server_kit::complaints::Complaints;
 use tokio::sync::Notify;
 
 use crate::answer::Answer;
@@ -33,6 +36,7 @@ use crate::placement::View;
 use crate::record::{VERSION_ZERO, Version};
 use crate::store::{Gone, Store};
 
+pub use cluster::OtherCluster;
 use lend::Loans;
 use transfer::Part;
 use twin::Displacements;
@@ -77,6 +81,12 @@ pub(crate) fn count(counter: &Cell<u64>) {
 /// One node.
 pub struct Node {
     settings: Settings,
+    /// The name of its cluster, which may be empty.
+    cluster: String,
+    /// The ids and addresses in the lists that it has admitted, the latest first. A node that has
+    /// moved is here before the members have its new address.
+    met: RefCell<Vec<(u16, SocketAddr)>>,
+    complaints: Complaints,
     clock: RefCell<Clock>,
     store: RefCell<Store>,
     members: RefCell<Members>,
@@ -100,7 +110,7 @@ pub struct Node {
 
 impl Node {
     /// A node that knows of these members, itself among them.
-    pub fn new(settings: Settings, members: Members) -> Rc<Self> {
+    pub fn new(settings: Settings, cluster: &str, members: Members) -> Rc<Self> {
         // A node whose clock is wrong by more than this cannot write here; a clock that is set back by less is no trouble.
         let limits = hybrid::Limits {
             accept_ahead: ClockDuration::from_secs(10),
@@ -109,6 +119,9 @@ impl Node {
         let view = View::new(&Members::default(), |_| false, settings.replicas);
         let node = Rc::new(Self {
             settings,
+            cluster: cluster.to_owned(),
+            met: RefCell::default(),
+            complaints: Complaints::default(),
             clock: RefCell::new(Clock::new(limits)),
             store: RefCell::new(Store::new(settings.memory)),
             members: RefCell::new(members),

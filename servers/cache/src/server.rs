@@ -1,23 +1,27 @@
 //! A running node: its port, its tasks, and its end.
 
+use core::cell::Cell;
 use core::net::SocketAddr;
 use core::time::Duration;
 use std::io;
 use std::rc::Rc;
 
-use anyhow::{Context, bail, ensure};
-use tokio::net::TcpListener;
-use tokio::sync::{Semaphore, oneshot};
+use anyhow::{bail, ensure};
+use rustix::process::{Resource, getrlimit, setrlimit};
+use server_kit::port::Port;
+use tokio::sync::oneshot;
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
-use crate::connection;
-use crate::members::{MEMORY_MAX, Members};
-use crate::node::{Node, Settings, Twin};
+use crate::connection::{self, Budget};
+use crate::members::{MEMBERS_MAX, MEMORY_MAX, Members};
+use crate::node::{Node, OtherCluster, Settings, Twin};
 
 /// The most connections, those of other nodes included.
 pub const CONNECTIONS_MAX: usize = 4096;
+/// Two connections to each other node, and a few more files.
+const OWN_FILES: usize = 2 * MEMBERS_MAX + 32;
 const JOIN_TRIES: usize = 20;
 const JOIN_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -26,6 +30,8 @@ const JOIN_INTERVAL: Duration = Duration::from_millis(500);
 pub struct Options {
     /// How it is to be.
     pub settings: Settings,
+    /// The name of its cluster, which may be empty.
+    pub cluster: String,
     /// Where it listens for clients and for other nodes; port 0 is any that is free.
     pub listen: SocketAddr,
     /// A node whose acquaintances this one joins.
@@ -55,6 +61,7 @@ impl Options {
             (1 << 20..=memory_max).contains(&self.settings.memory),
             "--memory is from 1MiB to {MEMORY_MAX}MiB"
         );
+        ensure!(self.cluster.len() <= 256, "--cluster has at most 256 bytes");
         let is_own = |(id, _): &(u16, SocketAddr)| *id == self.settings.id;
         ensure!(
             !self.nodes.iter().any(is_own),
@@ -96,9 +103,15 @@ async fn input_ends() {
 }
 
 async fn run(options: &Options) -> anyhow::Result<()> {
-    let listener = TcpListener::bind(options.listen).await;
-    let listener = listener.with_context(|| format!("cannot listen at {}", options.listen))?;
-    let address = listener.local_addr()?;
+    let farewell = b"-ERR max number of clients reached\r\n";
+    let port = Port::open(
+        options.listen,
+        "clients and nodes",
+        connections_max(),
+        farewell,
+    )
+    .await?;
+    let address = port.address()?;
     let settings = options.settings;
     let memory = u32::try_from(settings.memory >> 20)?;
     let mut members = Members::default();
@@ -106,14 +119,14 @@ async fn run(options: &Options) -> anyhow::Result<()> {
         members.assume(*id, *address, memory);
     }
     members.declare(settings.id, address, memory, true);
-    let node = Node::new(settings, members);
+    let node = Node::new(settings, &options.cluster, members);
     if let Some(seed) = options.join {
         join(&node, seed).await?;
     }
     spawn_local(Rc::clone(&node).watch());
     println!("node {} serves {address}", settings.id);
     tokio::select! {
-        ended = accept(&node, &listener) => ended,
+        () = accept(Rc::clone(&node), port) => Ok(()),
         twin = node.displaced() => Err(twin.into()),
     }
 }
@@ -127,7 +140,7 @@ async fn join(node: &Rc<Node>, seed: SocketAddr) -> anyhow::Result<()> {
                 node.begin_anew();
                 return Ok(());
             }
-            Err(error) if error.is::<Twin>() => return Err(error),
+            Err(error) if error.is::<Twin>() || error.is::<OtherCluster>() => return Err(error),
             Err(error) => warn!("{error}"),
         }
         sleep(JOIN_INTERVAL).await;
@@ -135,29 +148,33 @@ async fn join(node: &Rc<Node>, seed: SocketAddr) -> anyhow::Result<()> {
     bail!("{seed} does not answer")
 }
 
-async fn accept(node: &Rc<Node>, listener: &TcpListener) -> anyhow::Result<()> {
-    let places = Rc::new(Semaphore::new(CONNECTIONS_MAX));
-    let mut number = 0;
-    loop {
-        let place = Rc::clone(&places);
-        let (stream, peer) = match listener.accept().await {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                // Out of files, most likely: some will be closed.
-                warn!("cannot take a connection: {error}");
-                sleep(Duration::from_millis(100)).await;
-                continue;
-            }
-        };
-        number += 1;
-        let node = Rc::clone(node);
-        spawn_local(async move {
-            let Ok(_place) = place.try_acquire() else {
-                return warn!("turned {peer} away: there are {CONNECTIONS_MAX} connections");
-            };
-            if let Err(error) = connection::run(node, stream, number).await {
+/// Raises the limit of open files as far as it is needed and allowed, and returns the number of
+/// connections that leaves room for this node's own.
+fn connections_max() -> usize {
+    let mut limit = getrlimit(Resource::Nofile);
+    let wanted = limit.maximum.unwrap_or(u64::MAX);
+    let wanted = wanted.min((CONNECTIONS_MAX + OWN_FILES) as u64);
+    if limit.current.is_some_and(|current| current < wanted) {
+        limit.current = Some(wanted);
+        // If this fails, the present limit counts.
+        let _ = setrlimit(Resource::Nofile, limit);
+    }
+    let files = getrlimit(Resource::Nofile).current;
+    let files = files.map_or(usize::MAX, |files| files.try_into().unwrap_or(usize::MAX));
+    (files.saturating_sub(OWN_FILES).max(files / 2)).min(CONNECTIONS_MAX)
+}
+
+async fn accept(node: Rc<Node>, port: Port) {
+    let (count, budget) = (Cell::new(0), Budget::default());
+    let serve = move |stream, peer, ticket| {
+        count.set(count.get() + 1);
+        let unproven = budget.admit(ticket);
+        let serving = connection::run(Rc::clone(&node), stream, count.get(), unproven);
+        async move {
+            if let Err(error) = serving.await {
                 debug!("{peer}: {error}");
             }
-        });
-    }
+        }
+    };
+    port.accept(serve).await;
 }

@@ -120,3 +120,8 @@ pub(super) fn beat(args: Args<'_>) -> Parsed<'_> {
         members,
     }))
 }
+
+pub(super) fn meet(args: Args<'_>) -> Parsed<'_> {
+    let members = Members::parse(at(args, 2)).ok_or(CommandError::Syntax)?;
+    Ok(Command::Meet(at(args, 1), members))
+}

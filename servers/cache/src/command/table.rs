@@ -142,6 +142,7 @@ commands! {
     "cache.nodes" 1 Admin NONE server::nodes, "Shows the nodes, and who answers.";
     "cache.join" 2 Admin NONE server::join, "Joins the nodes that the one at HOST:PORT knows.";
     "cache.leave" -1 Admin NONE server::leave, "Lets this node leave, or the one of that number.";
+    "cache.meet" 3 Admin NONE peer::meet, "For nodes: checks that both are of one cluster.";
     "cache.beat" 4 Admin NONE peer::beat, "For nodes: tells who there is.";
     "cache.pull" 3 Admin NONE peer::pull, "For nodes: returns records of a range.";
     "cache.borrow" 3 Admin NONE peer::borrow, "For nodes: asks to answer for a busy key.";

@@ -8,13 +8,13 @@ use core::cell::Cell;
 use core::error::Error;
 use core::fmt;
 use core::net::SocketAddr;
+use std::rc::Rc;
 
 use resp::encode;
 use tokio::sync::Notify;
 use tracing::warn;
 
 use super::Node;
-use super::watch::ask_once;
 use crate::operation::Outcome;
 
 /// An earlier life of a node does not replace its entry so often.
@@ -49,9 +49,9 @@ pub(super) struct Displacements {
 
 impl Node {
     /// The running node with this one's number, if the node at `seed` knows one.
-    pub(super) async fn find_twin(&self, seed: SocketAddr) -> Option<Twin> {
+    pub(super) async fn find_twin(self: &Rc<Self>, seed: SocketAddr) -> Option<Twin> {
         let (id, own) = (self.settings.id, self.address()?);
-        let known = nodes_at(seed).await?;
+        let known = self.nodes_at(seed).await?;
         let line = known
             .lines()
             .find_map(|line| line.strip_prefix(&format!("{id} ")))?;
@@ -61,7 +61,8 @@ impl Node {
             .parse()
             .ok()
             .filter(|other| *other != own)?;
-        let is_twin = nodes_at(other)
+        let is_twin = self
+            .nodes_at(other)
             .await?
             .contains(&format!("seen by node {id}\n"));
         is_twin.then_some(Twin { id, own, other })
@@ -100,14 +101,14 @@ impl Node {
             }
         }
     }
-}
 
-/// What the node at an address answers to `CACHE.NODES`.
-async fn nodes_at(address: SocketAddr) -> Option<String> {
-    let mut request = Vec::new();
-    encode::request(&mut request, [&b"CACHE.NODES"[..]].into_iter());
-    match ask_once(address, &request).await? {
-        Outcome::Value(text) => Some(String::from_utf8_lossy(&text).into_owned()),
-        _ => None,
+    /// What the node at an address answers to `CACHE.NODES`.
+    async fn nodes_at(self: &Rc<Self>, address: SocketAddr) -> Option<String> {
+        let mut request = Vec::new();
+        encode::request(&mut request, [&b"CACHE.NODES"[..]].into_iter());
+        match self.ask_once(address, &request).await.ok()? {
+            Outcome::Value(text) => Some(String::from_utf8_lossy(&text).into_owned()),
+            _ => None,
+        }
     }
 }

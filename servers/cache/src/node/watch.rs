@@ -10,7 +10,7 @@ use core::time::Duration;
 use std::rc::Rc;
 use std::time::Instant;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use hashring::Key;
 use resp::encode;
 use tokio::net::lookup_host;
@@ -18,7 +18,7 @@ use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::info;
 
-use super::{Node, transfer};
+use super::{Node, OtherCluster, transfer};
 use crate::link::{self, Link};
 use crate::members::{MEMORY_MAX, Members, choose};
 use crate::now;
@@ -139,15 +139,13 @@ impl Node {
     /// Gets to know whom the node at this address knows, and they this one.
     ///
     /// # Errors
-    /// It does not answer, is no such node, or knows a [`Twin`](super::Twin) of this one.
+    /// It does not answer, is no node of this cluster, or knows a [`Twin`](super::Twin) of this one.
     pub async fn join(self: &Rc<Self>, address: SocketAddr) -> anyhow::Result<()> {
         if let Some(twin) = self.find_twin(address).await {
             return Err(twin.into());
         }
         self.take_part();
-        let Some(outcome) = ask_once(address, &self.greeting(true)).await else {
-            bail!("{address} does not answer");
-        };
+        let outcome = self.ask_once(address, &self.greeting(true)).await?;
         let heard = heard(&outcome).with_context(|| format!("{address} is no cache"))?;
         self.meet(&heard.1);
         Ok(())
@@ -229,8 +227,8 @@ impl Node {
             let link = Rc::new(Link::new(member.address, ANSWER_TIME_MAX));
             let errands = Rc::new(Link::new(member.address, ERRAND_TIME_MAX));
             let tasks = [
-                spawn_local(Rc::clone(&link).run()),
-                spawn_local(Rc::clone(&errands).run()),
+                spawn_local(Rc::clone(&link).run(Rc::clone(self))),
+                spawn_local(Rc::clone(&errands).run(Rc::clone(self))),
                 spawn_local(Rc::clone(self).beat(id, Rc::clone(&link))),
             ];
             let is_moving = Cell::new(false);
@@ -324,15 +322,24 @@ impl Node {
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         store.sweep(cursor, count, now(), is_held)
     }
-}
 
-/// Asks the node at an address over a connection of its own.
-pub(super) async fn ask_once(address: SocketAddr, request: &[u8]) -> Option<Outcome> {
-    let link = Rc::new(Link::new(address, ANSWER_TIME_MAX));
-    let task = spawn_local(Rc::clone(&link).run());
-    let answer = link::answer(link.ask(request)).await;
-    task.abort();
-    answer.ok()
+    /// Asks the node at an address over a connection of its own.
+    pub(super) async fn ask_once(
+        self: &Rc<Self>,
+        address: SocketAddr,
+        request: &[u8],
+    ) -> anyhow::Result<Outcome> {
+        let link = Rc::new(Link::new(address, ANSWER_TIME_MAX));
+        let task = spawn_local(Rc::clone(&link).run(Rc::clone(self)));
+        let answer = link::answer(link.ask(request)).await;
+        task.abort();
+        match link.take_refusal() {
+            Some(why) => Err(OtherCluster(why).into()),
+            None => answer
+                .ok()
+                .with_context(|| format!("{address} does not answer")),
+        }
+    }
 }
 
 /// What a node answers to a beat: whether it is fetching records, and whom it knows.
