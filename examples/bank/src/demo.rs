@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use coordination_core::Instant;
 use kv::protocol::Protocol;
+use node_io::ClusterId;
 use server_kit::kv::group::Group;
 use server_kit::process::unless_interrupted;
 use tokio::time::sleep;
@@ -106,14 +107,23 @@ impl Stage {
         let mut second = Group::prepare(program.to_owned())?;
         second.found(Protocol::Raft).await?;
         let stores = [first.addresses(), first.addresses(), second.addresses()];
+        let cluster = ClusterId::new(node_io::random()?);
         let mut stage = Self {
-            cast: Cast::new(program.to_owned(), stores.clone()),
+            cast: Cast::new(program.to_owned(), cluster, stores.clone()),
             groups: [first, second],
-            books: [1, 2].map(|member| Store::new(stores[member].clone(), KEYS[member])),
+            books: [1, 2].map(|member| Store::new(stores[member].clone(), cluster, KEYS[member])),
             calm,
         };
         for member in 0..MEMBERS {
             stage.cast.start(member).await?;
+        }
+        // A bank stores its first books once it has heard from the others.
+        for book in &mut stage.books {
+            while book.value().is_empty() {
+                stage.cast.check()?;
+                sleep(LOOK_INTERVAL).await;
+                book.read().await?;
+            }
         }
         Ok(stage)
     }
@@ -122,7 +132,7 @@ impl Stage {
     async fn play(&mut self, way: Way) -> anyhow::Result<Act> {
         let mut out = stdout();
         writeln!(out, "\nTransfers by {}.", table::name(way))?;
-        let clients = Clients::start(way, self.cast.coordinator());
+        let clients = Clients::start(way, &self.cast)?;
         let mut absence = [Instant::ZERO; 2];
         for _ in 0..KILLS_MAX {
             let is_hit;
@@ -201,7 +211,7 @@ impl Stage {
     async fn read(&mut self) -> anyhow::Result<[Book; 2]> {
         let mut books = [Book::default(), Book::default()];
         for (store, book) in self.books.iter_mut().zip(&mut books) {
-            store.read().await;
+            store.read().await?;
             *book = postcard::from_bytes(store.value()).context("a bank has no books")?;
         }
         Ok(books)

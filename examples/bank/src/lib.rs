@@ -20,6 +20,7 @@ pub mod bank;
 pub mod book;
 pub mod coordinator;
 pub mod demo;
+pub mod link;
 pub mod packet;
 pub mod process;
 pub mod store;

@@ -18,7 +18,9 @@ use kv::protection::{Protection, Trust};
 use kv::protocol::Protocol;
 use kv::settings::{Changes, Settings};
 use kv::{server, setup};
+use node_io::ClusterId;
 use tokio::runtime::Runtime;
+use tracing_subscriber::filter::LevelFilter;
 
 /// The log of a server in memory.
 const WINDOW_BYTES: usize = 16 << 20;
@@ -47,6 +49,9 @@ enum Command {
         /// A server of the group that it stores in.
         #[arg(long, required = true)]
         node: Vec<SocketAddr>,
+        /// The id of this run. Processes, clients and stored values of other runs are refused.
+        #[arg(long, default_value_t = 0)]
+        cluster: u64,
     },
     /// Found a group of servers, as `kv init` does.
     #[command(hide = true)]
@@ -118,9 +123,18 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
                 return Ok(ExitCode::FAILURE);
             }
         }
-        Command::TakePart { member, node } => {
+        Command::TakePart {
+            member,
+            node,
+            cluster,
+        } => {
+            tracing_subscriber::fmt()
+                .with_max_level(LevelFilter::WARN)
+                .with_writer(io::stderr)
+                .with_ansi(false)
+                .init();
             let member = Member::new(member.into()).context("there is no such member")?;
-            Runtime::new()?.block_on(process::run(member, node))?;
+            Runtime::new()?.block_on(process::run(ClusterId::new(cluster), member, node))?;
         }
         Command::Init { place, protocol } => {
             let protocol = Protocol::find(&protocol).context("there are raft and paxos")?;

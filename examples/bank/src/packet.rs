@@ -1,7 +1,5 @@
 //! What the processes and their clients say to each other.
 
-use core::net::SocketAddr;
-
 use coordination_core::commit::{Message, Transaction};
 use coordination_core::saga::{Outcome, Task};
 use coordination_core::{Instant, Member};
@@ -86,8 +84,8 @@ pub enum Packet {
 pub enum Peer {
     /// One of the three processes.
     Member(Member),
-    /// A client.
-    Client(SocketAddr),
+    /// The client with this node id.
+    Client(u64),
 }
 
 /// What a process does, apart from waiting, sending and storing.

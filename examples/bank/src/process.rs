@@ -1,18 +1,17 @@
-//! A bank or the coordinator as a process: it gives them a clock, a socket and a store.
+//! A bank or the coordinator as a process: it gives them a clock, a link and a store.
 
-use core::net::{Ipv4Addr, SocketAddr};
+use core::net::SocketAddr;
 use std::io::{Write as _, stdin, stdout};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Context;
 use coordination_core::{Duration, Instant, Member};
+use node_io::ClusterId;
 use rustix::time::{ClockId, clock_gettime};
-use tokio::net::UdpSocket;
-use tokio::time::timeout;
 
 use crate::bank::Bank;
 use crate::coordinator::Coordinator;
-use crate::packet::{COORDINATOR, Packet, Peer, Role, write};
+use crate::link::{Addresses, Frame, Link};
+use crate::packet::{COORDINATOR, Peer, Role};
 use crate::store::Store;
 
 /// How many processes there are: the coordinator and two banks.
@@ -24,11 +23,8 @@ pub const KEYS: [&str; MEMBERS] = ["coordinator", "bank:1", "bank:2"];
 /// After so long without an answer a message is repeated: a few round trips with a write each, on a busy machine.
 pub const PATIENCE: Duration = Duration::from_millis(300);
 
-/// Longer than any datagram here.
-const PACKET_LEN_MAX: usize = 512;
-
-/// Where each process listens.
-type Addresses = Arc<Mutex<[Option<SocketAddr>; MEMBERS]>>;
+/// How often a process that starts asks the others.
+const ASK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The time, on a clock that all processes of a machine share and nobody sets.
 #[must_use]
@@ -55,63 +51,81 @@ pub fn restore(now: Instant, me: Member, stored: &[u8]) -> anyhow::Result<Box<dy
 /// `2 127.0.0.1:4711`, or `2 -` if it cannot reach that one.
 ///
 /// # Errors
-/// It cannot listen, or another process has taken its place.
-pub async fn run(me: Member, nodes: Vec<SocketAddr>) -> anyhow::Result<()> {
+/// It cannot listen, its stored value is lost, older or another run's, or another process has its number.
+pub async fn run(cluster: ClusterId, me: Member, nodes: Vec<SocketAddr>) -> anyhow::Result<()> {
     let addresses = Addresses::default();
-    listen_to_parent(Arc::clone(&addresses));
-    let mut store = Store::new(nodes, KEYS[me.index()]);
-    store.take_over().await;
+    listen_to_parent(addresses.clone());
+    let mut store = Store::new(nodes, cluster, KEYS[me.index()]);
+    store.read().await?;
+    let mut link = Link::open(cluster, me.index() as u64, addresses)?;
+    writeln!(stdout(), "{}", link.address)?;
+    let seen = ask_others(&mut link, me, &store).await?;
+    store.take_over(seen).await?;
     let mut role = restore(now(), me, store.value())?;
-    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-    writeln!(stdout(), "{}", socket.local_addr()?)?;
-    let mut buffer = [0; PACKET_LEN_MAX];
     loop {
         store.save(&role.state()).await?;
         while let Some((to, packet)) = role.poll_send() {
             let to = match to {
-                Peer::Client(address) => Some(address),
-                Peer::Member(member) => known(&addresses)[member.index()],
+                Peer::Client(node) => node,
+                Peer::Member(member) => member.index() as u64,
             };
-            if let Some(to) = to {
-                // What does not arrive is sent again.
-                let _ = socket.send_to(&write(&packet), to).await;
-            }
+            link.send(to, &Frame::Packet(store.version(), packet));
         }
         let timer = role.poll_timeout();
         let wait = timer.map_or(PATIENCE, |timer| timer.saturating_since(now()));
-        let wait = core::time::Duration::from_micros(wait.as_micros());
-        let mut arrived = match timeout(wait, socket.recv_from(&mut buffer)).await {
-            Ok(arrived) => arrived.ok(),
-            Err(_) => None,
-        };
         // All that has arrived by now is stored together.
-        while let Some((len, from)) = arrived {
-            if let Ok(packet) = postcard::from_bytes::<Packet>(&buffer[..len]) {
-                let place = known(&addresses).iter().position(|it| *it == Some(from));
-                let member = place.and_then(Member::new);
-                let from = member.map_or(Peer::Client(from), Peer::Member);
-                role.handle_packet(now(), from, packet);
+        for (from, frame) in link.receive(wait.min(PATIENCE).into()).await? {
+            match (frame, member(from)) {
+                (Frame::Packet(_, packet), None) => {
+                    role.handle_packet(now(), Peer::Client(from), packet);
+                }
+                (Frame::Packet(version, packet), Some(member)) => {
+                    store.note_seen(member, version);
+                    role.handle_packet(now(), Peer::Member(member), packet);
+                }
+                (Frame::Ask, Some(member)) => link.send(from, &Frame::Seen(store.seen(member))),
+                (Frame::Ask | Frame::Seen(_), _) => {}
             }
-            arrived = socket.try_recv_from(&mut buffer).ok();
         }
         role.handle_timeout(now());
     }
 }
 
-fn known(addresses: &Addresses) -> [Option<SocketAddr>; MEMBERS] {
-    *addresses.lock().unwrap_or_else(PoisonError::into_inner)
+/// The latest version of this process that the other two have seen. It waits for both, as every
+/// transfer does. Nothing is stored meanwhile, so repeated starts cannot make an older value pass.
+async fn ask_others(link: &mut Link, me: Member, store: &Store) -> anyhow::Result<u64> {
+    let mut answers = [None; MEMBERS];
+    answers[me.index()] = Some(0);
+    let mut next_question = Instant::ZERO;
+    while answers.contains(&None) {
+        if now() >= next_question {
+            next_question = now().saturating_add(ASK_INTERVAL);
+            let missing = (0..).zip(answers).filter(|(_, answer)| answer.is_none());
+            missing.for_each(|(node, _)| link.send(node, &Frame::Ask));
+        }
+        for (from, frame) in link.receive(ASK_INTERVAL.into()).await? {
+            match (frame, member(from)) {
+                (Frame::Ask, Some(member)) => link.send(from, &Frame::Seen(store.seen(member))),
+                (Frame::Seen(version), Some(member)) => answers[member.index()] = Some(version),
+                (Frame::Ask | Frame::Seen(_) | Frame::Packet(..), _) => {}
+            }
+        }
+    }
+    Ok(answers.into_iter().flatten().max().unwrap_or(0))
+}
+
+fn member(node: u64) -> Option<Member> {
+    Member::new(usize::try_from(node).ok().filter(|node| *node < MEMBERS)?)
 }
 
 /// A thread of its own, because the process has to end even while it waits for its store. It can be ended at any moment.
 fn listen_to_parent(addresses: Addresses) {
     std::thread::spawn(move || {
         for line in stdin().lines().map_while(Result::ok) {
-            let words = line.split_once(' ');
-            let place = words.and_then(|(place, _)| place.parse::<usize>().ok());
-            let address = words.and_then(|(_, address)| address.parse().ok());
-            let mut addresses = addresses.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Some(known) = place.and_then(|place| addresses.get_mut(place)) {
-                *known = address;
+            if let Some((node, address)) = line.split_once(' ')
+                && let Ok(node) = node.parse()
+            {
+                addresses.set(node, address.trim().parse().ok());
             }
         }
         std::process::exit(0);

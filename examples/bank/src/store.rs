@@ -6,16 +6,53 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
+use coordination_core::Member;
+use node_io::ClusterId;
 use resp::reply::Reply;
 use server_kit::client::Connection;
 use tokio::time::sleep;
 
+use crate::process::MEMBERS;
+
 /// Before the next node is asked.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// How long the number of a version is, which precedes the value.
-const VERSION_LEN: usize = 8;
+/// Set in the version of a value that has a whole header. An earlier release stored only a version.
+const HAS_HEADER: u64 = 1 << 63;
+
+/// What precedes the value, as five big-endian numbers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+struct Header {
+    version: u64,
+    cluster: Option<ClusterId>,
+    /// The latest version of each process of which this one has handled a packet.
+    seen: [u64; MEMBERS],
+}
+
+impl Header {
+    fn encode(&self) -> Vec<u8> {
+        let own = [
+            self.version | HAS_HEADER,
+            self.cluster.map_or(0, ClusterId::value),
+        ];
+        let numbers = own.into_iter().chain(self.seen);
+        numbers.flat_map(u64::to_be_bytes).collect()
+    }
+
+    /// The header, and the value behind it.
+    fn decode(mut stored: &[u8]) -> Option<(Self, &[u8])> {
+        let mut next = || Some(u64::from_be_bytes(stored.split_off(..8)?.try_into().ok()?));
+        let mut header = Self::default();
+        let first = next()?;
+        header.version = first & !HAS_HEADER;
+        if first & HAS_HEADER != 0 {
+            header.cluster = Some(ClusterId::new(next()?));
+            header.seen = [next()?, next()?, next()?];
+        }
+        Some((header, stored))
+    }
+}
 
 /// The value of one process.
 #[derive(Debug)]
@@ -23,31 +60,47 @@ pub struct Store {
     nodes: Vec<SocketAddr>,
     turn: usize,
     connection: Option<Connection>,
+    cluster: ClusterId,
     key: String,
-    /// With its version; empty if there is none yet.
-    stored: Vec<u8>,
+    /// With its header; `None` if there is none yet.
+    stored: Option<Vec<u8>>,
+    /// That header, with all that has been seen since.
+    header: Header,
 }
 
 impl Store {
     /// The value of a key in the group of these servers, of which there is at least one. Until it is taken over it can only be read.
     #[must_use]
-    pub fn new(nodes: Vec<SocketAddr>, key: &str) -> Self {
+    pub fn new(nodes: Vec<SocketAddr>, cluster: ClusterId, key: &str) -> Self {
         Self {
             nodes,
             turn: 0,
             connection: None,
+            cluster,
             key: key.to_owned(),
-            stored: Vec::new(),
+            stored: None,
+            header: Header::default(),
         }
     }
 
     /// Takes the value over: from now on no other process can replace it.
-    pub async fn take_over(&mut self) {
+    ///
+    /// # Errors
+    /// As [`read`](Self::read), or the value is older than the version that others have `seen`.
+    pub async fn take_over(&mut self, seen: u64) -> anyhow::Result<()> {
         loop {
-            self.read().await;
+            self.read().await?;
+            ensure!(
+                self.version() >= seen,
+                "the value of {} was lost, or is an older copy: it has version {}, and another \
+                 process has seen {seen}. Name the servers with the latest value, or restore all \
+                 three values to one moment and start all three processes again",
+                self.key,
+                self.version()
+            );
             let value = self.value().to_vec();
-            if self.replace(&value).await {
-                return;
+            if self.replace(&value).await? {
+                return Ok(());
             }
         }
     }
@@ -55,45 +108,84 @@ impl Store {
     /// What was read or stored last.
     #[must_use]
     pub fn value(&self) -> &[u8] {
-        self.stored.get(VERSION_LEN..).unwrap_or_default()
+        let decoded = self.stored.as_deref().and_then(Header::decode);
+        decoded.map_or(&[], |(_, value)| value)
+    }
+
+    /// Its version, which is 0 if there is no value.
+    #[must_use]
+    pub fn version(&self) -> u64 {
+        self.header.version
+    }
+
+    /// The latest version of a process that this one has seen.
+    #[must_use]
+    pub fn seen(&self, member: Member) -> u64 {
+        self.header.seen[member.index()]
+    }
+
+    /// A packet of this version is being handled. That is stored with whatever the packet changes.
+    pub fn note_seen(&mut self, member: Member, version: u64) {
+        self.header.seen[member.index()] = version.max(self.seen(member));
     }
 
     /// Reads what is stored now.
-    pub async fn read(&mut self) {
+    ///
+    /// # Errors
+    /// It is damaged, or another run has stored it.
+    pub async fn read(&mut self) -> anyhow::Result<()> {
         let key = self.key.clone();
-        self.stored = self
-            .ask(&[b"GET", key.as_bytes()])
-            .await
-            .unwrap_or_default();
+        self.stored = self.ask(&[b"GET", key.as_bytes()]).await;
+        self.header = match self.stored.as_deref().map(Header::decode) {
+            None => Header::default(),
+            Some(Some((header, _))) => header,
+            Some(None) => bail!("the value of {key} is damaged; restore it from a backup"),
+        };
+        match self.header.cluster {
+            Some(cluster) if cluster != self.cluster => bail!(
+                "the value of {key} belongs to another cluster, {}, not to {}; correct --node or \
+                 --cluster",
+                cluster.value(),
+                self.cluster.value()
+            ),
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// Returns when this is stored.
     ///
     /// # Errors
-    /// Another process has taken over.
+    /// The stored value is no longer the one that this process has written.
     pub async fn save(&mut self, value: &[u8]) -> anyhow::Result<()> {
-        if self.value() != value && !self.replace(value).await {
-            bail!("another process has taken over");
+        if self.value() != value && !self.replace(value).await? {
+            bail!(
+                "another process has taken over {}, or its value was lost or put back; stop the \
+                 other process, or check the servers",
+                self.key
+            );
         }
         Ok(())
     }
 
-    async fn replace(&mut self, value: &[u8]) -> bool {
-        let version = self.stored.first_chunk::<VERSION_LEN>();
-        let version = version.map_or(0, |bytes| u64::from_be_bytes(*bytes)) + 1;
-        let next = [&version.to_be_bytes(), value].concat();
+    async fn replace(&mut self, value: &[u8]) -> anyhow::Result<bool> {
+        let header = Header {
+            version: self.version() + 1,
+            cluster: Some(self.cluster),
+            ..self.header
+        };
+        let next = [&header.encode(), value].concat();
         let (key, old) = (self.key.clone(), self.stored.clone());
         let key = key.as_bytes();
-        let answer = match old.as_slice() {
-            [] => self.ask(&[b"SET", key, &next, b"NX"]).await,
-            old => self.ask(&[b"SET", key, &next, b"IFEQ", old]).await,
+        let answer = match &old {
+            None => self.ask(&[b"SET", key, &next, b"NX"]).await,
+            Some(old) => self.ask(&[b"SET", key, &next, b"IFEQ", old]).await,
         };
         // Without an answer to the first attempt the second one finds what that has stored.
         match answer {
-            Some(_) => self.stored = next.clone(),
-            None => self.read().await,
+            Some(_) => (self.stored, self.header) = (Some(next.clone()), header),
+            None => self.read().await?,
         }
-        self.stored == next
+        Ok(self.stored == Some(next))
     }
 
     /// Asks one node after the other until one gives an answer that is no error. `None` is the answer null.
@@ -120,4 +212,23 @@ impl Store {
             sleep(PAUSE).await;
         }
     }
+}
+
+#[test]
+fn values_with_and_without_a_header_are_read() {
+    let header = Header {
+        version: 300,
+        cluster: Some(ClusterId::new(7)),
+        seen: [5, 0, 6],
+    };
+    let stored = include_bytes!("../tests/specimens/header-1.bin");
+    assert_eq!(Header::decode(stored), Some((header, &b"value"[..])));
+    assert_eq!([&header.encode()[..], b"value"].concat(), stored);
+    assert_eq!(Header::decode(&stored[..39]), None);
+    let released = Header {
+        version: 300,
+        ..Header::default()
+    };
+    let decoded = Header::decode(b"\0\0\0\0\0\0\x01\x2cvalue");
+    assert_eq!(decoded, Some((released, &b"value"[..])));
 }

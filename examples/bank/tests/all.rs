@@ -2,4 +2,5 @@
 
 mod books;
 mod demo;
+mod processes;
 mod stored;

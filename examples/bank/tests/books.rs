@@ -20,10 +20,7 @@ const STORM_TICKS: u32 = 400;
 const TICKS_MAX: u32 = 3_000;
 /// In each tick.
 const DELIVERIES: u32 = 30;
-pub(crate) const CLIENT: Peer = Peer::Client(core::net::SocketAddr::new(
-    core::net::IpAddr::V4(core::net::Ipv4Addr::LOCALHOST),
-    1,
-));
+pub(crate) const CLIENT: Peer = Peer::Client(MEMBERS as u64);
 
 /// What a crash does to what a process has stored.
 type Damage = fn(usize, &mut Vec<u8>);

@@ -4,11 +4,12 @@ use core::net::SocketAddr;
 use std::path::PathBuf;
 
 use anyhow::{Context, bail};
+use node_io::ClusterId;
 use server_kit::process::spawn_and_read_line;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, Command};
-use tokio::sync::watch;
 
+use crate::link::Addresses;
 use crate::process::MEMBERS;
 
 struct Actor {
@@ -21,34 +22,41 @@ struct Actor {
 /// The three processes, as far as they run.
 pub(super) struct Cast {
     program: PathBuf,
+    pub(super) cluster: ClusterId,
     /// The servers that each of them stores in.
     stores: [Vec<SocketAddr>; MEMBERS],
     actors: [Option<Actor>; MEMBERS],
     /// Nothing passes between this one and the others.
     cut: Option<usize>,
-    coordinator: watch::Sender<Option<SocketAddr>>,
+    coordinator: Addresses,
 }
 
 impl Cast {
-    pub(super) fn new(program: PathBuf, stores: [Vec<SocketAddr>; MEMBERS]) -> Self {
+    pub(super) fn new(
+        program: PathBuf,
+        cluster: ClusterId,
+        stores: [Vec<SocketAddr>; MEMBERS],
+    ) -> Self {
         Self {
             program,
+            cluster,
             stores,
             actors: [None, None, None],
             cut: None,
-            coordinator: watch::Sender::new(None),
+            coordinator: Addresses::default(),
         }
     }
 
     /// Where clients reach the coordinator, as it changes.
-    pub(super) fn coordinator(&self) -> watch::Receiver<Option<SocketAddr>> {
-        self.coordinator.subscribe()
+    pub(super) fn coordinator(&self) -> Addresses {
+        self.coordinator.clone()
     }
 
-    /// Starts a process, and returns when it has recovered and all know where it is.
+    /// Starts a process, and returns when it listens and all know where it is.
     pub(super) async fn start(&mut self, member: usize) -> anyhow::Result<()> {
         let mut command = Command::new(&self.program);
         command.args(["take-part", "--member", &member.to_string()]);
+        command.args(["--cluster", &self.cluster.value().to_string()]);
         for node in &self.stores[member] {
             command.args(["--node", &node.to_string()]);
         }
@@ -78,7 +86,7 @@ impl Cast {
             actor.stdin.write_all(lines.as_bytes()).await?;
         }
         let coordinator = self.actors[0].as_ref().map(|actor| actor.address);
-        self.coordinator.send_replace(coordinator);
+        self.coordinator.set(0, coordinator);
         Ok(())
     }
 

@@ -1,21 +1,19 @@
 //! Clients that order one transfer after the other, and say everything twice.
 
-use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use coordination_core::Instant;
-use tokio::net::UdpSocket;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::cast::Cast;
 use crate::audit::TOTAL;
 use crate::book::ACCOUNTS;
-use crate::packet::{Order, Packet, Way, write};
-use crate::process::now;
+use crate::link::{Frame, Link};
+use crate::packet::{Order, Packet, Way};
+use crate::process::{MEMBERS, now};
 
 const CLIENTS: usize = 8;
 
@@ -45,13 +43,14 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub(super) fn start(way: Way, coordinator: watch::Receiver<Option<SocketAddr>>) -> Self {
+    pub(super) fn start(way: Way, cast: &Cast) -> anyhow::Result<Self> {
         let is_over = Arc::new(AtomicBool::new(false));
         let mut tasks = JoinSet::new();
-        for _ in 0..CLIENTS {
-            tasks.spawn(order(way, coordinator.clone(), Arc::clone(&is_over)));
+        for node in MEMBERS..MEMBERS + CLIENTS {
+            let link = Link::open(cast.cluster, node as u64, cast.coordinator())?;
+            tasks.spawn(order(way, link, Arc::clone(&is_over)));
         }
-        Self { tasks, is_over }
+        Ok(Self { tasks, is_over })
     }
 
     /// Waits until each client has the answer to its last order.
@@ -69,26 +68,17 @@ impl Clients {
     }
 }
 
-async fn order(
-    way: Way,
-    coordinator: watch::Receiver<Option<SocketAddr>>,
-    is_over: Arc<AtomicBool>,
-) -> anyhow::Result<Vec<Told>> {
-    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+async fn order(way: Way, mut link: Link, is_over: Arc<AtomicBool>) -> anyhow::Result<Vec<Told>> {
     let mut told = Vec::new();
     while !is_over.load(Ordering::Relaxed) {
         let order = invent(way, ORDERS.fetch_add(1, Ordering::Relaxed));
         let begun = now();
         let is_done = loop {
-            let address = *coordinator.borrow();
-            if let Some(address) = address {
-                for _ in 0..2 {
-                    // If it does not arrive, there is no answer.
-                    let _ = socket.send_to(&write(&Packet::Order(order)), address).await;
-                }
+            for _ in 0..2 {
+                link.send(0, &Frame::Packet(0, Packet::Order(order)));
             }
-            if let Ok(is_done) = timeout(PATIENCE, answer(&socket, order.id)).await {
-                break is_done;
+            if let Ok(is_done) = timeout(PATIENCE, answer(&mut link, order.id)).await {
+                break is_done?;
             }
         };
         told.push(Told {
@@ -101,16 +91,14 @@ async fn order(
 }
 
 /// Waits for the answer to this order; there may be late ones to others.
-async fn answer(socket: &UdpSocket, wanted: u32) -> bool {
-    let mut buffer = [0; 64];
+async fn answer(link: &mut Link, wanted: u32) -> anyhow::Result<bool> {
     loop {
-        let Ok(len) = socket.recv(&mut buffer).await else {
-            continue;
-        };
-        if let Ok(Packet::Answer { order, is_done }) = postcard::from_bytes(&buffer[..len])
-            && order == wanted
-        {
-            return is_done;
+        for (_, frame) in link.receive(PATIENCE).await? {
+            if let Frame::Packet(_, Packet::Answer { order, is_done }) = frame
+                && order == wanted
+            {
+                return Ok(is_done);
+            }
         }
     }
 }
