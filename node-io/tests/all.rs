@@ -5,6 +5,7 @@ mod folder;
 mod journal;
 mod journal_damage;
 mod journal_faults;
+mod peer;
 mod seeds;
 mod snapshot;
 mod specimens;

@@ -19,6 +19,8 @@ pub mod journal_histories;
 pub mod network;
 #[cfg(feature = "pbft-keys")]
 pub mod pbft_keys;
+#[cfg(feature = "peer-histories")]
+pub mod peer_histories;
 #[cfg(feature = "ports")]
 pub mod ports;
 #[cfg(feature = "raft-group")]

@@ -1,0 +1,358 @@
+//! Each rule of the handshake, without sockets.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use harness::journal_histories::warnings;
+use harness::peer_histories::OldHandshake;
+use node_io::ClusterId;
+use node_io::peer::{Closed, Connection, Dialer, History, Peers, Phase, Refusal, Security, Stop};
+use node_io::testing::SimulatedDirectory;
+
+use super::{Pair, id, identity, node, remote, settings, start};
+
+fn with_legacy(cluster: u64, node: u64, history: History) -> Peers {
+    let mut settings = settings(node);
+    settings.legacy = Some(Arc::new(OldHandshake::Answered));
+    let peers = start(identity(cluster, node), settings, history);
+    peers.set_members([1, 2, 3].map(id));
+    peers
+}
+
+fn fed(to: &Peers, bytes: &[u8]) -> Connection {
+    let mut connection = Connection::incoming(Instant::now(), to, remote());
+    connection.handle_input(Instant::now(), bytes);
+    connection
+}
+
+fn hello(from: &Peers, to: u64) -> Vec<u8> {
+    let dialled = Dialer::new(from, Some(id(to))).connect(Instant::now(), remote(), b"hi");
+    dialled.poll_output().to_vec()
+}
+
+#[test]
+fn both_ends_learn_who_the_other_is_and_frames_pass() {
+    let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+    let (dialer, acceptor) = (pair.acceptor.peer().unwrap(), pair.dialer.peer().unwrap());
+    assert_eq!(
+        (&dialer.identity, &*dialer.address),
+        (&identity(1, 1), "host-1:1")
+    );
+    assert_eq!(
+        (&*dialer.application, &*acceptor.application),
+        (&b"hello"[..], &b"welcome"[..])
+    );
+    assert!(pair.carries(b"") && pair.carries(&vec![7; 1 << 20]));
+    assert!(!pair.carries(&vec![7; (1 << 20) + 1]));
+    assert_eq!(pair.acceptor.closed(), Some(&Refusal::Frame.into()));
+}
+
+#[test]
+fn another_cluster_is_refused_logged_once_and_counted_on_both_sides() {
+    let (staging, production) = (node(2, 2), node(1, 1));
+    let attempts = || (0..5).all(|_| !Pair::connect(&staging, &production).carries(b"command"));
+    let (is_refused, lines) = warnings(attempts);
+    assert!(is_refused);
+    assert_eq!(lines.len(), 2, "{lines:?}");
+    let names_both =
+        |line: &String| line.contains("0000000000000001") && line.contains("0000000000000002");
+    assert!(lines.iter().all(names_both), "{lines:?}");
+    assert_eq!((staging.refusals(), production.refusals()), (5, 5));
+    assert_eq!((staging.stop(), production.stop()), (None, None));
+}
+
+#[test]
+fn a_connection_from_before_either_end_had_a_cluster_carries_no_frame_of_another() {
+    for [first, second] in [[0, 0], [2, 0], [0, 1]] {
+        let (dialer, acceptor) = (node(first, 2), node(second, 1));
+        let mut pair = Pair::connect(&dialer, &acceptor);
+        assert!(pair.carries(b"may I join"));
+        dialer.set_cluster(ClusterId::new(2));
+        acceptor.set_cluster(ClusterId::new(1));
+        assert!(!pair.carries(b"command"), "{first} {second}");
+    }
+    let joiner = node(0, 2);
+    let mut pair = Pair::connect(&joiner, &node(1, 1));
+    joiner.set_cluster(ClusterId::new(1));
+    assert!(pair.carries(b"command"));
+}
+
+#[test]
+fn a_wrong_address_program_id_or_version_is_refused_with_its_cure() {
+    let refusal = |from: &Peers, to| Pair::dial(&mut Dialer::new(from, to), &node(1, 1)).reasons();
+    let says = |reasons: [String; 2], text| {
+        assert!(reasons.iter().all(|it| it.contains(text)), "{reasons:?}")
+    };
+    says(
+        refusal(&node(1, 2), Some(id(3))),
+        "node 3 was dialled, and node 1 is there; correct",
+    );
+    says(refusal(&node(1, 1), None), "both have the same id");
+    let mut other = identity(1, 2);
+    other.program = "other".into();
+    says(
+        refusal(&start(other, settings(2), History::default()), None),
+        "another program, other",
+    );
+    let mut newer = hello(&node(1, 2), 1);
+    newer[8] = 2;
+    assert_eq!(
+        fed(&node(1, 1), &newer).closed(),
+        Some(&Refusal::Version(2).into())
+    );
+    let http = fed(&node(1, 1), b"GET / HTTP/1.1\r\n\r\n");
+    assert_eq!(
+        (http.closed(), http.poll_output()),
+        (Some(&Refusal::NotAPeer.into()), &[][..])
+    );
+}
+
+#[test]
+fn the_reason_of_a_program_reaches_the_dialer_and_forges_no_line() {
+    let now = Instant::now();
+    let mut dialer = Dialer::new(&node(1, 2), None).connect(now, remote(), &[]);
+    let mut acceptor = fed(&node(1, 1), dialer.poll_output());
+    assert_eq!(acceptor.phase(), Phase::Asked);
+    acceptor.refuse(now, "no\nERROR forged");
+    dialer.handle_input(now, acceptor.poll_output());
+    assert_eq!(
+        dialer.closed(),
+        Some(&Closed::RefusedByPeer("no\\nERROR forged".into()))
+    );
+}
+
+#[test]
+fn an_older_copy_stops_whichever_end_dials_and_however_often_it_starts() {
+    let (first, peer) = (node(1, 1), node(1, 2));
+    let copy = first.history();
+    assert!(Pair::connect(&first, &peer).carries(b"a"));
+    let second = start(identity(1, 1), settings(1), first.history());
+    assert!(Pair::connect(&second, &peer).carries(b"b"));
+    let mut old = start(identity(1, 1), settings(1), copy);
+    for round in 0..4 {
+        let (from, to) = if round % 2 == 0 {
+            (&old, &peer)
+        } else {
+            (&peer, &old)
+        };
+        assert!(!Pair::connect(from, to).carries(b"vote"));
+        assert_eq!(old.stop(), Some(Stop::RolledBack { peer: id(2) }));
+        assert!(
+            !Pair::connect(&old, &node(1, 3)).carries(b"vote"),
+            "it has stopped for all"
+        );
+        old = start(identity(1, 1), settings(1), old.history());
+    }
+    // A wiped node is another incarnation, and does not make the peer forget the first.
+    let mut wiped = identity(1, 1);
+    wiped.incarnation += 1;
+    assert!(Pair::connect(&start(wiped, settings(1), History::default()), &peer).carries(b"c"));
+    assert!(!Pair::connect(&old, &peer).carries(b"vote"));
+    assert_eq!(peer.stop(), None);
+}
+
+#[test]
+fn a_second_process_stops_only_after_the_first_has_answered() {
+    let (first, peer) = (node(1, 1), node(1, 2));
+    let mut link = Pair::connect(&first, &peer);
+    let second = start(identity(1, 1), settings(1), first.history());
+    let is_deferred = || Pair::connect(&second, &peer).dialer.closed() == Some(&Closed::Deferred);
+    assert!(is_deferred());
+    // Frames that were on their way prove nothing.
+    assert!(link.carries(b"a") && is_deferred());
+    link.tick();
+    assert!(!is_deferred());
+    assert_eq!(
+        (first.stop(), second.stop()),
+        (None, Some(Stop::Duplicate { peer: id(2) }))
+    );
+    assert!(link.carries(b"b"));
+}
+
+#[test]
+fn a_restart_after_a_power_cut_waits_for_the_silent_connection() {
+    let (first, peer) = (node(1, 1), node(1, 2));
+    let mut half_open = Pair::connect(&first, &peer).acceptor;
+    let second = start(identity(1, 1), settings(1), first.history());
+    let mut ticks = 0;
+    while !Pair::connect(&second, &peer).carries(b"a") {
+        // However long this node was stalled, it counts as one tick.
+        half_open.handle_timeout(half_open.poll_timeout() + Duration::from_secs(3600));
+        ticks += 1;
+        assert_eq!(second.stop(), None);
+    }
+    assert_eq!((ticks, half_open.closed()), (9, Some(&Closed::Silent)));
+}
+
+#[test]
+fn pings_keep_an_idle_connection_and_a_slow_handshake_ends() {
+    let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+    (0..100).for_each(|_| pair.tick());
+    assert!(pair.carries(b"a"));
+    let mut slow = fed(&node(1, 1), &[]);
+    for byte in &hello(&node(1, 2), 1)[..17] {
+        assert_eq!(slow.phase(), Phase::Handshake);
+        slow.handle_input(slow.poll_timeout(), &[*byte]);
+        slow.handle_timeout(slow.poll_timeout());
+    }
+    assert_eq!(slow.closed(), Some(&Refusal::Slow.into()));
+}
+
+#[test]
+fn a_wiped_founder_stops_when_its_old_cluster_dials_and_no_other_node_does() {
+    let member = node(1, 2);
+    assert!(Pair::connect(&node(1, 1), &member).carries(b"a"));
+    let stop_of = |founder: Peers| {
+        assert!(!Pair::connect(&member, &founder).carries(b"b"));
+        founder.stop()
+    };
+    let (peer, cluster) = (id(2), ClusterId::new(1));
+    assert_eq!(stop_of(node(7, 1)), Some(Stop::Displaced { peer, cluster }));
+    let elsewhere = start(identity(7, 1), settings(9), History::default());
+    assert_eq!(
+        stop_of(elsewhere),
+        None,
+        "the member merely has a wrong address"
+    );
+    let restored = node(7, 1);
+    restored.settle();
+    assert_eq!(stop_of(restored), None);
+    let established = node(7, 1);
+    assert!(Pair::connect(&node(7, 3), &established).carries(b"c"));
+    assert_eq!(
+        stop_of(start(identity(7, 1), settings(1), established.history())),
+        None
+    );
+}
+
+#[test]
+fn strangers_cannot_push_a_member_out() {
+    let peer = node(1, 1);
+    peer.set_members([1, 2].map(id));
+    let mut pairs: Vec<_> = (2..100)
+        .map(|from| Pair::connect(&node(1, from), &peer))
+        .collect();
+    let open: Vec<bool> = pairs.iter_mut().map(|pair| pair.carries(b"a")).collect();
+    assert!(open[0] && open[97]);
+    assert_eq!(open.iter().filter(|it| **it).count(), 1 + 32);
+}
+
+#[test]
+fn the_legacy_protocol_is_spoken_until_every_member_has_spoken_the_new_one() {
+    let peer = with_legacy(1, 1, History::default());
+    let old_hello =
+        |from: u64| [&b"OLD"[..], &from.to_le_bytes(), &[0; 4], &[1, 0, 0, 0, 9]].concat();
+    let mut old = fed(&peer, &old_hello(3));
+    old.accept(Instant::now(), &[]);
+    assert_eq!(old.poll_frames(Instant::now()), Some(&[1, 0, 0, 0, 9][..]));
+    let second = with_legacy(1, 2, History::default());
+    let mut new = Pair::connect(&second, &peer);
+    assert!(new.carries(b"a") && !peer.is_upgraded());
+    assert_eq!(
+        fed(&peer, &old_hello(2)).closed(),
+        Some(&Refusal::Busy.into())
+    );
+
+    // A peer that hangs up gets the legacy hello once, and then the new one again.
+    let mut dialer = Dialer::new(&peer, Some(id(3)));
+    let mut first_bytes = || {
+        let mut connection = dialer.connect(Instant::now(), remote(), &[]);
+        connection.handle_lost(Instant::now(), std::io::ErrorKind::UnexpectedEof);
+        let pause = dialer.handle_closed(connection.closed().unwrap());
+        (connection.poll_output()[..3].to_vec(), pause.is_zero())
+    };
+    let expected = [
+        (b"nod", true),
+        (b"OLD", false),
+        (b"nod", true),
+        (b"OLD", false),
+    ];
+    expected
+        .iter()
+        .for_each(|(bytes, is_quick)| assert_eq!(first_bytes(), (bytes.to_vec(), *is_quick)));
+
+    assert!(Pair::connect(&with_legacy(1, 3, History::default()), &peer).carries(b"b"));
+    assert!(peer.is_upgraded());
+    assert!((0..3).all(|_| first_bytes() == (b"nod".to_vec(), false)));
+    old.handle_input(Instant::now(), &[1, 0, 0, 0, 9]);
+    assert_eq!(old.poll_frames(Instant::now()), None);
+    let restarted = with_legacy(1, 1, peer.history());
+    assert_eq!(
+        fed(&restarted, &old_hello(3)).closed(),
+        Some(&Refusal::LegacyEnded.into())
+    );
+}
+
+#[test]
+fn a_start_number_is_announced_only_when_it_is_stored() {
+    let directory = SimulatedDirectory::new();
+    let open = || Peers::open(directory.clone(), identity(1, 1), settings(1)).unwrap();
+    let peer = node(1, 2);
+    for round in 0..6 {
+        // Every other start finds the disk full.
+        let used = directory.files().values().map(|it| it.len() as u64).sum();
+        directory.set_capacity((round % 2 == 1).then_some(used));
+        assert!(Pair::connect(&open(), &peer).carries(b"a"), "start {round}");
+        directory.power_cycle(round);
+    }
+}
+
+#[test]
+fn what_a_node_has_seen_of_a_peer_is_stored() {
+    let directory = SimulatedDirectory::new();
+    let open = || Peers::open(directory.clone(), identity(1, 1), settings(1)).unwrap();
+    assert!(Pair::connect(&node(1, 2), &open()).carries(b"a"));
+    directory.power_cycle(1);
+    let forgetful = node(1, 2);
+    assert!(!Pair::connect(&forgetful, &open()).carries(b"b"));
+    assert_eq!(forgetful.stop(), Some(Stop::RolledBack { peer: id(1) }));
+}
+
+#[test]
+fn outside_loopback_a_node_needs_tls_or_an_opt_out() {
+    let (mut settings, anywhere) = (settings(1), ([0, 0, 0, 0], 1).into());
+    assert!(settings.check_listen(remote()).is_ok());
+    assert!(
+        settings
+            .check_listen(anywhere)
+            .unwrap_err()
+            .to_string()
+            .contains("configure TLS")
+    );
+    settings.security = Security::Insecure;
+    let (checked, lines) = warnings(|| settings.check_listen(anywhere));
+    assert!(checked.is_ok() && lines[0].contains("without TLS"));
+}
+
+#[test]
+fn version_1_of_the_handshake_and_of_the_file_keeps_its_bytes() {
+    let mut directory = SimulatedDirectory::new();
+    directory.put("peers", include_bytes!("../specimens/peers-1/peers"));
+    let history = History::load(&mut directory).unwrap().unwrap();
+    let mut stored = SimulatedDirectory::new();
+    history.store(&mut stored).unwrap();
+    assert_eq!(stored.files(), directory.files());
+
+    let dialer = Peers::new(identity(1, 1), settings(1), history, 0x77).unwrap();
+    let other = Peers::new(
+        identity(1, 2),
+        settings(2),
+        History::parse("own c").unwrap(),
+        0x88,
+    )
+    .unwrap();
+    let now = Instant::now();
+    let mut dialled = Dialer::new(&dialer, Some(id(2))).connect(now, remote(), b"hi");
+    let mut accepted = fed(&other, dialled.poll_output());
+    accepted.accept(now, b"ho");
+    dialled.handle_input(now, accepted.poll_output());
+    dialled.send(now, &mut vec![1, 0, 0, 0, 9]);
+    let hex = |it: &Connection| {
+        it.poll_output()
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect::<String>()
+    };
+    let text = format!("{}\n{}\n", hex(&dialled), hex(&accepted));
+    assert_eq!(text, include_str!("../specimens/peers-1/handshake.hex"));
+}

@@ -1,0 +1,425 @@
+//! The three transports over loopback sockets.
+
+use std::collections::BTreeMap;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use harness::peer_histories::OldHandshake;
+use node_io::NodeId;
+use node_io::peer::tokio::{Listener, dial};
+use node_io::peer::{
+    Dialer, Greeting, Handler, History, Peers, Security, Stop, frames, push_frame, tcp, udp,
+};
+
+use super::tls::Authority;
+use super::{id, identity, node, settings, start};
+
+type Book = Arc<Mutex<BTreeMap<NodeId, String>>>;
+
+struct Recorder(Book, Sender<(NodeId, Vec<u8>)>);
+
+impl Handler for Recorder {
+    fn address(&mut self, node: NodeId) -> Option<String> {
+        self.0.lock().unwrap().get(&node).cloned()
+    }
+
+    fn handle_hello(&mut self, _: &Greeting, _: SocketAddr) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn handle_frame(&mut self, from: NodeId, frame: &[u8]) {
+        let _ = self.1.send((from, frame.to_vec()));
+    }
+
+    fn handle_stop(&mut self, stop: Stop) {
+        let _ = self.1.send((id(0), stop.to_string().into_bytes()));
+    }
+}
+
+enum Transport {
+    Tcp(tcp::Transport),
+    Udp(udp::Transport),
+}
+
+struct Running {
+    transport: Transport,
+    peers: Peers,
+    address: SocketAddr,
+    inbox: Receiver<(NodeId, Vec<u8>)>,
+}
+
+type Start = fn(Peers, &Book) -> Running;
+
+fn over_tcp(peers: Peers, book: &Book) -> Running {
+    let (listener, (sender, inbox)) = (TcpListener::bind("127.0.0.1:0").unwrap(), channel());
+    let address = listener.local_addr().unwrap();
+    let transport = tcp::Transport::start(&peers, listener, |_| Recorder(book.clone(), sender));
+    let transport = Transport::Tcp(transport.unwrap());
+    Running {
+        transport,
+        peers,
+        address,
+        inbox,
+    }
+    .listed(book)
+}
+
+fn over_udp(peers: Peers, book: &Book) -> Running {
+    let (socket, (sender, inbox)) = (UdpSocket::bind("127.0.0.1:0").unwrap(), channel());
+    let address = socket.local_addr().unwrap();
+    let transport = udp::Transport::start(&peers, socket, |_| Recorder(book.clone(), sender));
+    let transport = Transport::Udp(transport.unwrap());
+    Running {
+        transport,
+        peers,
+        address,
+        inbox,
+    }
+    .listed(book)
+}
+
+impl Running {
+    /// By name, so that it is resolved, and `::1` is passed over where the name has it.
+    fn listed(self, book: &Book) -> Self {
+        let name = format!("localhost:{}", self.address.port());
+        book.lock()
+            .unwrap()
+            .insert(self.peers.identity().node, name);
+        self
+    }
+
+    fn send(&self, to: u64, frame: &[u8]) {
+        match &self.transport {
+            Transport::Tcp(transport) => transport.sender().send(id(to), frame),
+            Transport::Udp(transport) => transport.sender().send(id(to), frame),
+        }
+    }
+
+    /// Repeats a frame until it arrives.
+    fn reaches(&self, other: &Self, frame: &[u8]) {
+        let expected = (self.peers.identity().node, frame.to_vec());
+        eventually(|| {
+            self.send(other.peers.identity().node.value(), frame);
+            other.inbox.try_iter().any(|it| it == expected)
+        });
+    }
+}
+
+fn eventually(mut is_done: impl FnMut() -> bool) {
+    let is_done =
+        (0..12_000).any(|_| is_done() || (std::thread::sleep(Duration::from_millis(10)), false).1);
+    assert!(is_done, "it never happened");
+}
+
+fn secured(node: u64, security: Security) -> Peers {
+    let mut settings = settings(node);
+    settings.security = security;
+    start(identity(1, node), settings, History::default())
+}
+
+fn with_legacy(node: u64, handshake: OldHandshake) -> Peers {
+    let mut settings = settings(node);
+    settings.legacy = Some(Arc::new(handshake));
+    start(identity(1, node), settings, History::default())
+}
+
+#[test]
+fn frames_pass_both_ways_and_again_after_a_restart_at_another_address() {
+    for over in [over_tcp as Start, over_udp] {
+        let book = Book::default();
+        let (first, mut second) = (over(node(1, 1), &book), over(node(1, 2), &book));
+        for round in 0..3 {
+            first.reaches(&second, &[round; 1392]);
+            second.reaches(&first, &[round]);
+            let history = second.peers.history();
+            drop(second);
+            second = over(start(identity(1, 2), settings(2), history), &book);
+        }
+        assert_eq!(first.peers.stop(), None);
+    }
+}
+
+#[test]
+fn a_foreign_cluster_gets_nothing_through_and_a_second_process_stops() {
+    for over in [over_tcp as Start, over_udp] {
+        let book = Book::default();
+        let (first, second) = (over(node(1, 1), &book), over(node(1, 2), &book));
+        second.reaches(&first, b"ours");
+        let staging = over(node(2, 3), &book);
+        eventually(|| {
+            staging.send(1, b"theirs");
+            staging.peers.refusals() > 1 && first.peers.refusals() > 1
+        });
+        let twin = over(
+            start(identity(1, 2), settings(2), second.peers.history()),
+            &book,
+        );
+        eventually(|| {
+            twin.send(1, b"theirs");
+            twin.inbox
+                .try_iter()
+                .any(|(_, text)| text.starts_with(b"another process has the same id"))
+        });
+        assert!(first.inbox.try_iter().all(|(_, frame)| frame == b"ours"));
+        second.reaches(&first, b"still");
+    }
+}
+
+#[test]
+fn members_are_dialled_without_a_frame_and_a_dropped_transport_frees_the_directory() {
+    for over in [over_tcp as Start, over_udp] {
+        let (book, path) = (Book::default(), tempfile::tempdir().unwrap());
+        let folder = || node_io::Folder::open(path.path());
+        let first = over(
+            Peers::open(folder().unwrap(), identity(1, 1), settings(1)).unwrap(),
+            &book,
+        );
+        let _second = over(node(1, 2), &book);
+        first.peers.set_members([1, 2].map(id));
+        eventually(|| first.peers.is_upgraded());
+        assert!(folder().is_err());
+        drop(first);
+        let history = History::load(&mut folder().unwrap()).unwrap().unwrap();
+        assert!(start(identity(1, 1), settings(1), history).is_upgraded());
+    }
+}
+
+#[test]
+fn the_queue_for_a_peer_that_takes_nothing_is_bounded() {
+    let book = Book::default();
+    let (first, mute) = (
+        over_tcp(node(1, 1), &book),
+        TcpListener::bind("127.0.0.1:0").unwrap(),
+    );
+    book.lock()
+        .unwrap()
+        .insert(id(2), mute.local_addr().unwrap().to_string());
+    let Transport::Tcp(transport) = &first.transport else {
+        unreachable!()
+    };
+    eventually(|| {
+        (0..20).for_each(|_| first.send(2, &vec![0; 1 << 19]));
+        transport.sender().busy() == [id(2)]
+    });
+}
+
+/// Opens idle connections, and returns them once at most 64 are left open.
+fn flood(address: SocketAddr) -> Vec<TcpStream> {
+    let mut open = Vec::new();
+    for round in 0..1000 {
+        let mut stream = TcpStream::connect(address).unwrap();
+        stream.set_nonblocking(true).unwrap();
+        let _ = stream.write([&b""[..], b"node-io", b"GET / HTTP/1.1\r\n\r\n"][round % 3]);
+        open.push(stream);
+        if round % 50 == 49 {
+            eventually(|| {
+                let waits = |error: std::io::Error| error.kind() == std::io::ErrorKind::WouldBlock;
+                open.retain_mut(|it| it.read(&mut [0]).is_err_and(waits));
+                open.len() <= 64
+            });
+        }
+    }
+    open
+}
+
+/// No handshake times out while a test runs, so only the bound can end one.
+fn patient(node: u64) -> Peers {
+    let mut settings = settings(node);
+    settings.timeout = Duration::from_secs(600);
+    start(identity(1, node), settings, History::default())
+}
+
+#[test]
+fn a_thousand_idle_connections_keep_no_peer_out() {
+    let book = Book::default();
+    let first = over_tcp(patient(1), &book);
+    let _idle = flood(first.address);
+    over_tcp(node(1, 2), &book).reaches(&first, b"a");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_thousand_idle_connections_keep_no_peer_out_of_tokio() {
+    let (address, _echo) = echo(patient(1), None).await;
+    let _idle = flood(address);
+    dial(
+        &mut Dialer::new(&node(1, 2), Some(id(1))),
+        &address.to_string(),
+        &[],
+    )
+    .await
+    .unwrap();
+}
+
+/// A tokio node that sends all that it receives to a node at `back`.
+async fn echo(peers: Peers, back: Option<SocketAddr>) -> (SocketAddr, tokio::task::JoinHandle<()>) {
+    let socket = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = socket.local_addr().unwrap();
+    let mut listener = Listener::new(&peers, socket).unwrap();
+    let serve = async move {
+        loop {
+            let mut incoming = listener.next().await.unwrap();
+            incoming.accept(&[]);
+            let (mut dialer, mut outgoing) = (Dialer::new(&peers, None), None);
+            while let (Ok(arrived), Some(back)) = (incoming.receive().await, back) {
+                let mut queue = Vec::new();
+                frames(arrived).for_each(|frame| push_frame(&mut queue, &[frame]));
+                if outgoing.is_none() {
+                    outgoing = dial(&mut dialer, &back.to_string(), &[]).await.ok();
+                }
+                if let Some(link) = &mut outgoing
+                    && link.send(&mut queue).await.is_err()
+                {
+                    outgoing = None;
+                }
+            }
+        }
+    };
+    (address, tokio::spawn(serve))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn tokio_and_mio_talk_to_each_other_with_and_without_tls() {
+    let authority = Authority::new("ours");
+    let secure = [1, 2].map(|node| authority.security(node));
+    for [first, second] in [[Security::Loopback, Security::Loopback], secure] {
+        let book = Book::default();
+        let first = over_tcp(secured(1, first), &book);
+        let (address, _echo) = echo(secured(2, second), Some(first.address)).await;
+        book.lock().unwrap().insert(id(2), address.to_string());
+        for frame in [vec![1], vec![2; 1 << 20], vec![3]] {
+            let mut tries = 0;
+            eventually(|| {
+                tries += 1;
+                if tries % 50 == 1 {
+                    first.send(2, &frame);
+                }
+                first
+                    .inbox
+                    .try_iter()
+                    .any(|it| it == (id(2), frame.clone()))
+            });
+        }
+    }
+}
+
+/// An earlier release: it hangs up on the new hello, and returns the first frame after an old one.
+fn old_acceptor(answer: &'static [u8]) -> (String, std::thread::JoinHandle<Vec<u8>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let serve = move || {
+        let mut frames = listener.incoming().filter_map(|stream| {
+            let (mut stream, mut hello, mut frame) = (stream.unwrap(), [0; 11], [0; 5]);
+            stream
+                .read_exact(&mut hello)
+                .ok()
+                .filter(|()| hello.starts_with(b"OLD"))?;
+            stream.write_all(answer).ok()?;
+            stream.read_exact(&mut frame).ok().map(|()| frame.to_vec())
+        });
+        frames.next().unwrap()
+    };
+    (address, std::thread::spawn(serve))
+}
+
+#[tokio::test]
+async fn an_earlier_release_is_dialled_with_its_own_handshake() {
+    let cases = || {
+        [
+            (OldHandshake::Answered, &b"OLD\x02\0\0\0\0\0\0\0"[..]),
+            (OldHandshake::OneWay, b""),
+        ]
+    };
+    for (handshake, answer) in cases() {
+        let (book, (address, old)) = (Book::default(), old_acceptor(answer));
+        book.lock().unwrap().insert(id(2), address);
+        let first = over_tcp(with_legacy(1, handshake), &book);
+        eventually(|| (first.send(2, &[9]), old.is_finished()).1);
+        assert_eq!(old.join().unwrap(), [1, 0, 0, 0, 9]);
+    }
+    for (handshake, answer) in cases() {
+        let (address, old) = old_acceptor(answer);
+        let mut dialer = Dialer::new(&with_legacy(1, handshake), Some(id(2)));
+        let mut link = dial(&mut dialer, &address, &[]).await.unwrap();
+        assert!(link.peer().is_legacy());
+        link.send(&mut vec![1, 0, 0, 0, 9]).await.unwrap();
+        assert_eq!(old.join().unwrap(), [1, 0, 0, 0, 9]);
+    }
+}
+
+#[test]
+fn an_earlier_release_gets_its_own_datagrams_until_all_members_are_upgraded() {
+    let (book, old) = (Book::default(), UdpSocket::bind("127.0.0.1:0").unwrap());
+    old.set_nonblocking(true).unwrap();
+    book.lock()
+        .unwrap()
+        .insert(id(2), old.local_addr().unwrap().to_string());
+    let first = over_udp(with_legacy(1, OldHandshake::OneWay), &book);
+    let (mut buffer, from_old) = ([0; 2000], b"\x02\0\0\0\0\0\0\0old");
+    let len = (
+        first.send(2, b"new"),
+        eventually(|| old.peek(&mut buffer).is_ok()),
+        old.recv(&mut buffer),
+    )
+        .2;
+    assert!(buffer[..len.unwrap()].starts_with(b"\x01\0\0\0\0\0\0\0\xffnio\0"));
+    assert!(buffer[21..].starts_with(b"node-io\n\x01"));
+    eventually(|| {
+        first.send(2, b"new");
+        old.recv(&mut buffer)
+            .is_ok_and(|len| buffer[..len] == *b"\x01\0\0\0\0\0\0\0new")
+    });
+    eventually(|| {
+        old.send_to(from_old, first.address).unwrap();
+        first.inbox.try_recv() == Ok((id(2), b"old".to_vec()))
+    });
+    first.peers.set_members([1, 3].map(id));
+    over_udp(node(1, 3), &book).reaches(&first, b"a");
+    eventually(|| {
+        old.send_to(from_old, first.address).unwrap();
+        first.peers.refusals() > 0
+    });
+    assert!(first.inbox.try_iter().all(|(from, _)| from == id(3)));
+}
+
+#[test]
+fn a_link_survives_lost_and_duplicated_datagrams() {
+    let (book, relay) = (Book::default(), UdpSocket::bind("127.0.0.1:0").unwrap());
+    relay.set_nonblocking(true).unwrap();
+    let (first, second) = (over_udp(node(1, 1), &book), over_udp(node(1, 2), &book));
+    book.lock()
+        .unwrap()
+        .insert(id(2), relay.local_addr().unwrap().to_string());
+    let (mut buffer, mut seen, mut arrived) = ([0; 2000], [0; 2], 0);
+    eventually(|| {
+        first.send(2, b"a");
+        while let Ok((len, from)) = relay.recv_from(&mut buffer) {
+            let (side, to) = if from == first.address {
+                (0, second.address)
+            } else {
+                (1, first.address)
+            };
+            // The first of each direction is lost, and so is every third; the others arrive twice.
+            for _ in 0..[0, 2, 2][seen[side] % 3] {
+                relay.send_to(&buffer[..len], to).unwrap();
+            }
+            seen[side] += 1;
+        }
+        arrived += second
+            .inbox
+            .try_iter()
+            .filter(|it| *it == (id(1), b"a".to_vec()))
+            .count();
+        arrived > 50
+    });
+    assert_eq!(
+        (
+            first.peers.stop(),
+            first.peers.refusals(),
+            second.peers.refusals()
+        ),
+        (None, 0, 0)
+    );
+}
