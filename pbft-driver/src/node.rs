@@ -133,6 +133,7 @@ where
         let mut state = match loaded {
             Some(Ok(state)) => state,
             None | Some(Err(Failure::Restore(_))) => Saved::default(),
+            Some(Err(Failure::Disk(error))) if disk.is_damage(&error) => Saved::default(),
             Some(Err(failure)) => return Err(failure),
         };
         let replica = recovery
@@ -191,6 +192,15 @@ where
             }
             Ok(())
         })
+    }
+
+    /// Stops the node, and [closes](Disk::close) its disk.
+    ///
+    /// # Errors
+    ///
+    /// The disk failed. What was promised is still there.
+    pub fn close(mut self) -> Result<(), Failure<D::Error>> {
+        self.disk.close().map_err(Failure::Disk)
     }
 
     /// See [`Replica::suspect`].

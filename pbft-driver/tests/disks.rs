@@ -110,6 +110,29 @@ fn on_files() {
 }
 
 #[test]
+fn a_damaged_snapshot_file_is_fetched_again() {
+    let root = tempfile::tempdir().unwrap();
+    let start = |me: u8| start(me, Files::open(root.path().join(me.to_string())).unwrap());
+    let mut members: Vec<_> = (0..4).map(start).collect();
+    request(&mut members, 1..=10);
+    let member = members.pop().unwrap();
+    let expected = member.state().service().0.clone();
+    member.close().unwrap();
+    for file in std::fs::read_dir(root.path().join("3")).unwrap() {
+        let file = file.unwrap();
+        if file.file_name().to_string_lossy().starts_with("snapshot") {
+            let mut bytes = std::fs::read(file.path()).unwrap();
+            bytes[100] ^= 1;
+            std::fs::write(file.path(), bytes).unwrap();
+        }
+    }
+    members.push(start(3));
+    assert!(members[3].state().service().0.is_empty());
+    settle(&mut members, Vec::new());
+    assert_eq!(members[3].state().service().0, expected);
+}
+
+#[test]
 fn on_flash() {
     let chips = [(); 4].map(|()| RefCell::new(vec![0xff; 6 * Chip::ERASE_SIZE]));
     saves_fetches_and_restarts(|me| {

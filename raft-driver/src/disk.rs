@@ -117,6 +117,30 @@ pub trait Disk<S> {
     fn poll_keep(&mut self) -> Result<Stored, Self::Error> {
         Ok(Stored::Done(()))
     }
+
+    /// Whether the records take so much space that the node should make a snapshot, even though its
+    /// log window has room. It is asked often, and must be quick. A disk that wraps another one
+    /// passes the call on.
+    fn wants_snapshot(&self) -> bool {
+        false
+    }
+
+    /// Whether an error of [`read`](Disk::read) means that only the snapshot is damaged, so that a
+    /// node may fetch it again from its peers. A disk that wraps another one passes the call on.
+    fn is_damage(&self, _error: &Self::Error) -> bool {
+        false
+    }
+
+    /// Marks a clean stop, after which the disk can tell damage to its last record from a torn
+    /// write. Nothing is appended afterwards. Leaving it out is as safe as a crash. A disk that
+    /// wraps another one passes the call on.
+    ///
+    /// # Errors
+    ///
+    /// The storage failed. What was stored before is still there.
+    fn close(&mut self) -> Result<(), Self::Error> {
+        Ok(())
+    }
 }
 
 /// Gives the bytes of a snapshot of the state to `out`, and says its name.

@@ -143,11 +143,11 @@ pub use raft_core::{
     session,
 };
 
-#[cfg(feature = "std")]
-pub use serde;
 pub use {clocks, quorum, raft_core};
 #[cfg(feature = "flash")]
 pub use {embedded_storage, flashlog};
+#[cfg(feature = "std")]
+pub use {node_io, serde};
 
 /// The examples of the README run as doctests.
 #[cfg(all(doctest, feature = "std"))]

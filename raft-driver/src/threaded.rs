@@ -41,7 +41,9 @@ impl<J: Send + 'static, R: Send + 'static> Worker<J, R> {
             thread: Some(thread),
         }
     }
+}
 
+impl<J, R> Worker<J, R> {
     /// If the thread is gone, [`poll`](Worker::poll) says so.
     fn submit(&self, job: J) {
         let _ = self.jobs.as_ref().map(|jobs| jobs.send(job));
@@ -61,15 +63,20 @@ impl<J: Send + 'static, R: Send + 'static> Worker<J, R> {
         );
         result.ok()
     }
-}
 
-impl<J, R> Drop for Worker<J, R> {
-    fn drop(&mut self) {
+    /// Waits until all jobs are done, and ends the thread.
+    fn finish(&mut self) {
         drop(self.jobs.take());
         if let Some(thread) = self.thread.take() {
             // It has nothing to say any more.
             let _ = thread.join();
         }
+    }
+}
+
+impl<J, R> Drop for Worker<J, R> {
+    fn drop(&mut self) {
+        self.finish();
     }
 }
 
@@ -84,12 +91,39 @@ enum Kept<E> {
     Received(Result<Stored, E>),
 }
 
-type Journal<E> = Worker<(Vec<u8>, Option<Snapshot>), Result<Stored, E>>;
+/// What the thread for records does.
+enum Write {
+    Append(Vec<u8>, Option<Snapshot>),
+    Close,
+}
+
+type Journal<E> = Worker<Write, Result<Stored, E>>;
 type Snapshots<S, E> = Worker<Job<S>, Kept<E>>;
 
-type Workers<S, E> = (Journal<E>, Snapshots<S, E>);
+struct Workers<S, E> {
+    journal: Journal<E>,
+    snapshots: Snapshots<S, E>,
+}
+
+impl<S, E> Workers<S, E> {
+    /// Lets the last record be stored and closes the disk, unless that was done.
+    fn close(&mut self) -> Result<(), E> {
+        self.journal.submit(Write::Close);
+        self.journal.finish();
+        let mut results = self.journal.results.try_iter();
+        results.try_for_each(|result| result.map(drop))
+    }
+}
+
+impl<S, E> Drop for Workers<S, E> {
+    fn drop(&mut self) {
+        // A disk that was not closed is as safe as one after a crash.
+        let _ = self.close();
+    }
+}
 
 /// A disk whose clones are the same disk, with threads that append, and save a copy of the state.
+/// Dropping it waits for them, and [closes](Disk::close) the disk.
 pub struct Threaded<S, D: Disk<S>> {
     disk: D,
     wake: Arc<dyn Fn() + Send + Sync>,
@@ -125,14 +159,14 @@ where
     type Error = D::Error;
 
     fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> Result<(), Self::Error> {
+        // The threads of an earlier call must not write once the disk has been read.
+        self.workers = None;
         self.disk.open(each)?;
         let (mut appender, mut keeper) = (self.disk.clone(), self.disk.clone());
-        let journal = Worker::start(
-            &self.wake,
-            move |(record, anew): (Vec<u8>, Option<Snapshot>)| {
-                appender.append(&[&record], anew.as_ref())
-            },
-        );
+        let journal = Worker::start(&self.wake, move |write| match write {
+            Write::Append(record, anew) => appender.append(&[&record], anew.as_ref()),
+            Write::Close => appender.close().map(Stored::Done),
+        });
         let snapshots = Worker::start(&self.wake, move |job| match job {
             Job::Save(state, last) => Kept::Saved(keeper.save(&state, last)),
             Job::Keep(of, offset, bytes) => {
@@ -140,26 +174,26 @@ where
                 Kept::Received(keeper.keep(&Part { of, offset, bytes }))
             }
         });
-        self.workers = Some((journal, snapshots));
+        self.workers = Some(Workers { journal, snapshots });
         Ok(())
     }
 
     fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, Self::Error> {
-        if let Some((journal, _)) = &self.workers {
-            journal.submit((record.concat(), anew.copied()));
+        if let Some(Workers { journal, .. }) = &self.workers {
+            journal.submit(Write::Append(record.concat(), anew.copied()));
         }
         Ok(Stored::Later)
     }
 
     fn save(&mut self, state: &S, last: EntryId) -> Result<Stored<Snapshot>, Self::Error> {
-        if let Some((_, snapshots)) = &self.workers {
+        if let Some(Workers { snapshots, .. }) = &self.workers {
             snapshots.submit(Job::Save(state.clone(), last));
         }
         Ok(Stored::Later)
     }
 
     fn keep(&mut self, part: &Part<'_>) -> Result<Stored, Self::Error> {
-        if let Some((_, snapshots)) = &self.workers {
+        if let Some(Workers { snapshots, .. }) = &self.workers {
             snapshots.submit(Job::Keep(part.of, part.offset, part.bytes.to_vec()));
         }
         Ok(Stored::Later)
@@ -173,7 +207,7 @@ where
         let stored = self
             .workers
             .as_ref()
-            .and_then(|(journal, _)| journal.poll());
+            .and_then(|workers| workers.journal.poll());
         stored.unwrap_or(Ok(Stored::Later))
     }
 
@@ -181,7 +215,7 @@ where
         match self
             .workers
             .as_ref()
-            .and_then(|(_, snapshots)| snapshots.poll())
+            .and_then(|workers| workers.snapshots.poll())
         {
             Some(Kept::Saved(saved)) => saved,
             Some(Kept::Received(_)) | None => Ok(Stored::Later),
@@ -192,11 +226,23 @@ where
         match self
             .workers
             .as_ref()
-            .and_then(|(_, snapshots)| snapshots.poll())
+            .and_then(|workers| workers.snapshots.poll())
         {
             Some(Kept::Received(stored)) => stored,
             Some(Kept::Saved(_)) | None => Ok(Stored::Later),
         }
+    }
+
+    fn wants_snapshot(&self) -> bool {
+        self.disk.wants_snapshot()
+    }
+
+    fn is_damage(&self, error: &Self::Error) -> bool {
+        self.disk.is_damage(error)
+    }
+
+    fn close(&mut self) -> Result<(), Self::Error> {
+        self.workers.take().map_or(Ok(()), |mut it| it.close())
     }
 }
 

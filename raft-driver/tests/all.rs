@@ -2,6 +2,7 @@
 
 mod admission;
 mod contract;
+mod files;
 mod letters;
 mod lines;
 mod members;

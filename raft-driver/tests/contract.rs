@@ -1,7 +1,9 @@
 //! The driver, examined: power fails in every operation of its medium, on flash and on files.
 
-use raft_driver::{Disk, EntryId, Files, Flash, Part, Snapshot, Stored};
+use raft_driver::{Disk, EntryId, Flash, Part, Snapshot, Stored};
 use simulator::contract::{self, Applied, Options, Rig, WINDOW_BYTES, WithDisk, examine};
+
+use crate::files::small;
 
 /// Does later what it is asked for, as a disk behind a thread or a DMA channel does.
 struct Slow<D> {
@@ -60,6 +62,14 @@ impl<D: Disk<Applied>> Disk<Applied> for Slow<D> {
         let bytes = &bytes;
         self.disk.keep(&Part { of, offset, bytes })
     }
+
+    fn wants_snapshot(&self) -> bool {
+        self.disk.wants_snapshot()
+    }
+
+    fn close(&mut self) -> Result<(), D::Error> {
+        self.disk.close()
+    }
 }
 
 fn judge(mut node: impl Rig, options: &Options) {
@@ -95,10 +105,20 @@ fn on_files_nothing_promised_is_forgotten_whenever_power_fails() {
         decays_max: 100,
         ..Options::default()
     };
-    judge(
-        WithDisk::new(contract::Files::new(true), Files::within),
-        &options,
-    );
+    judge(WithDisk::new(contract::Files::new(true), small), &options);
+}
+
+#[test]
+fn on_files_a_zeroed_block_is_refused_or_harmless() {
+    let options = Options {
+        histories: 2,
+        stride: u64::MAX,
+        decays_max: 100,
+        ..Options::default()
+    };
+    let mut node = WithDisk::new(contract::Files::new(true).zeroing_blocks(), small);
+    let report = examine(&mut node, &options).unwrap_or_else(|breach| panic!("{breach}"));
+    assert!(0 < report.refused && report.refused < report.decays);
 }
 
 #[test]
@@ -110,7 +130,7 @@ fn disk_that_takes_its_time_is_waited_for() {
         ..Options::default()
     };
     let open = |files| Slow {
-        disk: Files::within(files),
+        disk: small(files),
         record: None,
         saved: None,
         part: None,

@@ -144,7 +144,7 @@ impl<D: Disk<List>> Cluster<D> {
     }
 }
 
-fn fixtures() -> PathBuf {
+pub(crate) fn fixtures() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens")
 }
 
@@ -201,7 +201,7 @@ fn reads_everything_and_keeps_writing<D: Disk<List>>(disk: impl Fn(u64) -> D) {
     }
     cluster.settle(LOGGED);
 
-    // First the old journal is appended to, then the old snapshot is replaced.
+    // First the migrated journal is appended to, then the old snapshot is replaced.
     cluster.execute(LOGGED + 1..=LOGGED + 2);
     drop(cluster);
     let mut cluster = Cluster::start(&MEMBERS, Origin::Before, &disk);

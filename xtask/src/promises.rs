@@ -30,9 +30,18 @@ const OFFERED_AGAIN: [(&str, &str); 3] = [
     ("proof_kit::clock", "simulator::world::clock"),
     ("proof_kit::random", "simulator::world::random"),
 ];
+/// `raft_driver::files` re-exports these items of node-io, and its list has them under its own paths.
+const DRIVER: &str = "raft-driver";
+const NODE_IO: &str = "node-io";
+const MOVED: [(&str, &str); 2] = [
+    ("node_io::Directory", "raft_driver::files::Directory"),
+    ("node_io::Folder", "raft_driver::files::Folder"),
+];
 /// Paths through private modules, which rustdoc prints although no program can write them, and what
 /// they count as.
-const PRIVATE_PATHS: [(&str, &str); 5] = [
+const PRIVATE_PATHS: [(&str, &str); 7] = [
+    ("node_io::directory::Directory", MOVED[0].1),
+    ("node_io::directory::Folder", MOVED[1].1),
     ("raft_core::durable::", "raft_core::types::"),
     ("hostile::begun::Begun", "hostile::Begun"),
     ("raft::changing::Move", "raft::Move"),
@@ -182,17 +191,13 @@ fn description(context: &Context, name: &str) -> PathBuf {
 /// What a library offers now: its items, its features, and the folders in which it can be found.
 fn offered(context: &Context, library: &Package) -> Result<BTreeSet<String>> {
     let mut lines = read(&description(context, &library.name))?;
-    if library.name == SIMULATOR {
-        let is_offered = |name: &str| lines.contains(&format!("pub use {name}"));
-        let names = OFFERED_AGAIN.into_iter();
-        let names: Vec<_> = names.filter(|(_, name)| is_offered(name)).collect();
-        let modules: Vec<_> = names.iter().map(|(_, name)| *name).collect();
-        let kit = read(&description(context, KIT))?;
-        let kit = kit.iter().map(|line| renamed(line, &names));
-        let own = lines.iter().map(|line| renamed(line, &names));
-        lines = own
-            .chain(kit.filter(|line| is_of(&modules, line)))
-            .collect();
+    let (origin, names) = match library.name.as_str() {
+        SIMULATOR => (KIT, OFFERED_AGAIN.as_slice()),
+        DRIVER => (NODE_IO, MOVED.as_slice()),
+        _ => ("", [].as_slice()),
+    };
+    if !names.is_empty() {
+        lines = with_reexports(&lines, &read(&description(context, origin))?, names);
     }
     lines.extend(features(library));
     for folder in [library.name.clone(), format!("examples/{}", library.name)] {
@@ -201,6 +206,21 @@ fn offered(context: &Context, library: &Package) -> Result<BTreeSet<String>> {
         }
     }
     Ok(lines)
+}
+
+/// A library's lines, and those of another one for each of these items that it does re-export.
+fn with_reexports(
+    own: &BTreeSet<String>,
+    origin: &BTreeSet<String>,
+    names: &[(&str, &str)],
+) -> BTreeSet<String> {
+    let is_offered = |(_, name): &(&str, &str)| own.contains(&format!("pub use {name}"));
+    let names: Vec<_> = names.iter().copied().filter(is_offered).collect();
+    let modules: Vec<_> = names.iter().map(|(_, name)| *name).collect();
+    let origin = origin.iter().map(|line| renamed(line, &names));
+    let own = own.iter().map(|line| renamed(line, &names));
+    own.chain(origin.filter(|line| is_of(&modules, line)))
+        .collect()
 }
 
 /// The line with the second name of each pair in place of the first.
@@ -216,8 +236,11 @@ fn is_of(modules: &[&str], line: &str) -> bool {
         true => line.split(" for ").last().unwrap_or(line),
         false => line,
     };
-    let path = owner.find("simulator::").map(|at| &owner[at..]);
-    path.is_some_and(|path| modules.iter().any(|module| path.starts_with(module)))
+    modules.iter().any(|module| {
+        let library = module.split_inclusive("::").next().unwrap_or(module);
+        let path = owner.find(library).map(|at| &owner[at..]);
+        path.is_some_and(|path| path.starts_with(module))
+    })
 }
 
 /// A line for each feature of a library, for each that is on by default, and for each that another
@@ -287,6 +310,20 @@ mod tests {
         for line in ["pub struct a::B(pub u8, _)", "pub struct a::B(_, pub u8)"] {
             assert_eq!(public(line), line);
         }
+    }
+
+    #[test]
+    fn a_moved_item_counts_only_while_it_is_reexported_and_unchanged() {
+        let set = |line: &str| BTreeSet::from([line.to_owned()]);
+        let promised = set("impl core::marker::Send for raft_driver::files::Folder");
+        let is_kept = |own: &str, origin: &str| {
+            missing(&promised, &with_reexports(&set(own), &set(origin), &MOVED)).is_empty()
+        };
+        let reexport = "pub use raft_driver::files::Folder";
+        let sent = "impl core::marker::Send for node_io::Folder";
+        assert!(is_kept(reexport, sent));
+        assert!(!is_kept("pub mod raft_driver::files", sent));
+        assert!(!is_kept(reexport, &sent.replace("impl ", "impl !")));
     }
 
     #[test]

@@ -156,6 +156,11 @@ impl<M: Medium + Clone, F: Fn(M) -> D, D: Disk<Applied>> Rig for WithDisk<M, F, 
         self.drive(now, Some(input));
     }
 
+    fn stop(&mut self) {
+        // A disk that fails here is examined like one after a crash.
+        let _ = self.node.take().map(Node::close);
+    }
+
     fn take_sent(&mut self) -> Option<(NodeId, Vec<u8>)> {
         self.sent.pop_front()
     }
@@ -192,11 +197,8 @@ impl raft_driver::files::Directory for super::Files {
     }
 
     fn read(&mut self, name: &str, offset: u64, into: &mut [u8]) -> std::io::Result<()> {
-        let bytes = super::Files::read(self, name).unwrap_or_default();
-        let rest = bytes.get(place(offset)..).unwrap_or_default();
-        let part = rest.get(..into.len());
-        into.copy_from_slice(part.ok_or(std::io::ErrorKind::UnexpectedEof)?);
-        Ok(())
+        let read = self.read_at(name, place(offset), into);
+        Ok(read.ok_or(std::io::ErrorKind::UnexpectedEof)?)
     }
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> std::io::Result<()> {

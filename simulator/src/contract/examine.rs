@@ -230,7 +230,10 @@ fn run(rig: &mut dyn Rig, point: Point, found: &mut Found) -> Result<(), Refused
     found.operations = medium.operations() - stage.origin;
     found.unsynced = medium.unsynced();
     found.reorders = medium.reorders();
-    medium.settle(&fate);
+    if let Blow::Decay(_) = point.blow {
+        stage.rig.stop();
+    }
+    stage.rig.medium().settle(&fate);
     stage.lose_flights();
     found.bits = stage.rig.medium().decaying_bits();
     if let Blow::Decay(bit) = point.blow {

@@ -13,6 +13,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use super::medium::{Failed, Fate, Fault, Medium, Rest, Torn};
 use super::power::Power;
 
+/// The unit in which a disk loses data.
+const BLOCK_BYTES: usize = 4096;
+
 #[derive(Clone, Debug)]
 enum Operation {
     Write {
@@ -119,6 +122,7 @@ struct State {
     pending: Vec<Operation>,
     power: Power,
     reorders: bool,
+    zeroes_blocks: bool,
     inodes: u32,
 }
 
@@ -190,6 +194,14 @@ impl Files {
         let files = Files::default();
         files.state().reorders = reorders;
         files
+    }
+
+    /// Makes decay worse: in place of a flipped bit, the whole block of 4,096 bytes around it reads
+    /// as zeros. A driver that takes zeros for the end of its journal fails then.
+    #[must_use]
+    pub fn zeroing_blocks(self) -> Self {
+        self.state().zeroes_blocks = true;
+        self
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -290,6 +302,15 @@ impl Files {
         Some(state.seen.contents.get(&inode).cloned().unwrap_or_default())
     }
 
+    /// Fills `into` from an offset, if the file has those bytes.
+    pub(super) fn read_at(&self, name: &str, offset: usize, into: &mut [u8]) -> Option<()> {
+        let state = self.state();
+        let contents = state.seen.contents.get(&state.inode(name)?);
+        let rest = contents.map_or(&[][..], Vec::as_slice).get(offset..)?;
+        into.copy_from_slice(rest.get(..into.len())?);
+        Some(())
+    }
+
     /// How long a file is, if there is one.
     pub fn len(&self, name: &str) -> Option<usize> {
         let state = self.state();
@@ -367,9 +388,11 @@ impl Medium for Files {
         };
         let state = &mut *state;
         for image in [&mut state.durable, &mut state.seen] {
-            let contents = image.contents.get_mut(&inode);
-            let byte = contents.and_then(|contents| contents.get_mut((bit / 8) as usize));
-            if let Some(byte) = byte {
+            let (contents, at) = (image.contents.entry(inode).or_default(), (bit / 8) as usize);
+            if state.zeroes_blocks {
+                let block = contents.chunks_mut(BLOCK_BYTES).nth(at / BLOCK_BYTES);
+                block.unwrap_or_default().fill(0);
+            } else if let Some(byte) = contents.get_mut(at) {
                 *byte ^= 1 << (bit % 8);
             }
         }
@@ -380,6 +403,7 @@ impl Medium for Files {
         *state = State {
             power: state.power,
             reorders: state.reorders,
+            zeroes_blocks: state.zeroes_blocks,
             ..State::default()
         };
     }

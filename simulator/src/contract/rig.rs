@@ -41,6 +41,10 @@ pub trait Rig {
     /// [`Refusal`]: why it does not start.
     fn restart(&mut self, seed: u64, now: Instant) -> Result<(), Refusal>;
 
+    /// Stops the node cleanly, as its operator would. The examiner does so before it damages the
+    /// storage, because after a crash a driver may take a damaged last record for a torn one.
+    fn stop(&mut self) {}
+
     /// Something happened. A node that is down does nothing.
     fn handle(&mut self, input: Input<'_>, now: Instant);
 

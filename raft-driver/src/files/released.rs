@@ -1,0 +1,135 @@
+//! Reads and migrates the files of commit a278bbd8.
+//!
+//! Its journal is one file of records. Each has its length and the complement of that (4 bytes
+//! each, little endian), its bytes, their checksum (FNV-1a, 8 bytes), and a last byte that is not
+//! zero. Each was synced before the next was written, so only the last one can be torn.
+//!
+//! The snapshots are copied first, and the old ones stay. Then the new journal replaces the old one
+//! in one rename. Before that the directory is whole for the old release, and afterwards that
+//! release takes the journal's first line for damage.
+
+use std::vec::Vec;
+use std::{format, vec};
+
+use node_io::journal::{Batch, Recovery};
+use node_io::snapshot::Writer;
+use node_io::{Directory, Error, Journal};
+
+use super::{JOURNAL, STREAM, snapshots};
+use crate::state::fnv1a;
+
+/// Ends a record. Where a crash has stored only the length of the file, there are zeros.
+const MARK: u8 = 0xa5;
+/// The size of the batches that are written, and of the reads of a snapshot.
+const COPY_BYTES: usize = 1 << 20;
+
+/// Replaces the journal that has these bytes, and gives its records to `each`.
+pub(super) fn migrate<D: Directory>(
+    journal: &mut Journal<D>,
+    bytes: &[u8],
+    each: &mut dyn FnMut(&[u8]),
+) -> Result<Recovery, Error> {
+    let (records, end) = records(bytes)?;
+    for file in snapshots::names(journal.directory())? {
+        if snapshots::is_released(&file) {
+            copy_snapshot(journal.directory(), &file)?;
+        }
+    }
+    journal.create(|journal| {
+        let mut batch = Batch::new();
+        for record in &records {
+            if batch.len() >= COPY_BYTES {
+                journal.append(&mut batch)?;
+            }
+            batch.push(STREAM, &[record]);
+        }
+        if !batch.is_empty() {
+            journal.append(&mut batch)?;
+        }
+        Ok::<(), Error>(())
+    })?;
+    records.into_iter().for_each(each);
+    tracing::info!("migrated the data directory; earlier releases can no longer open it");
+    if end < bytes.len() {
+        tracing::warn!("dropped the journal's incomplete last record, at byte {end} of {JOURNAL}");
+        return Ok(Recovery::Torn);
+    }
+    // The format does not say whether the node was stopped or has crashed.
+    Ok(Recovery::Crashed)
+}
+
+fn copy_snapshot(directory: &mut dyn Directory, file: &str) -> Result<(), Error> {
+    let len = directory.len(file).map_err(Error::io(file))?;
+    let len = len.ok_or_else(|| Error::damaged(file, 0, "it is missing"))?;
+    let mut writer = Writer::new(snapshots::SAVED);
+    while writer.size() < len {
+        let left = usize::try_from(len - writer.size()).unwrap_or(usize::MAX);
+        let mut bytes = vec![0; left.min(COPY_BYTES)];
+        let read = directory.read(file, writer.size(), &mut bytes);
+        read.map_err(Error::io(file))?;
+        writer.write(directory, &bytes)?;
+    }
+    writer.finish(directory, &format!("{file}{}", snapshots::ENDING))
+}
+
+/// What some bytes of a journal begin with.
+enum Found<'a> {
+    /// A record, and what follows it.
+    Whole(&'a [u8], &'a [u8]),
+    /// The end of the file, or a record that reaches it and lacks its last byte.
+    Unfinished,
+    /// A header that ends in a zero, which no length has.
+    NoHeader,
+    Wrong,
+}
+
+fn read_record(bytes: &[u8]) -> Found<'_> {
+    let Some(([a, b, c, d, inverse @ ..], rest)) = bytes.split_first_chunk::<8>() else {
+        return Found::Unfinished;
+    };
+    let len = u32::from_le_bytes([*a, *b, *c, *d]);
+    if matches!(inverse, [.., 0]) {
+        return Found::NoHeader;
+    }
+    if inverse != &(!len).to_le_bytes() {
+        return Found::Wrong;
+    }
+    let Some((record, tail)) = rest.split_at_checked(len as usize) else {
+        return Found::Unfinished;
+    };
+    match tail.split_first_chunk::<9>() {
+        None | Some(([.., 0], [])) => Found::Unfinished,
+        Some(([sum @ .., MARK], next)) if *sum == fnv1a(None, record).to_le_bytes() => {
+            Found::Whole(record, next)
+        }
+        Some(_) => Found::Wrong,
+    }
+}
+
+/// All records but a torn last one, and where they end.
+fn records(bytes: &[u8]) -> Result<(Vec<&[u8]>, usize), Error> {
+    let (mut records, mut rest) = (Vec::new(), bytes);
+    loop {
+        let end = bytes.len() - rest.len();
+        let cause = match read_record(rest) {
+            Found::Whole(record, next) => {
+                records.push(record);
+                rest = next;
+                continue;
+            }
+            Found::Wrong => "a record is wrong",
+            Found::NoHeader if has_record(rest) => "a record is wrong, and later ones follow it",
+            // A whole short journal may be gone. If only a first write was torn, the cure for
+            // damage loses nothing.
+            Found::NoHeader if end == 0 => "the first record is wrong",
+            Found::NoHeader | Found::Unfinished => return Ok((records, end)),
+        };
+        return Err(Error::damaged(JOURNAL, end as u64, cause));
+    }
+}
+
+/// Whether a whole record begins anywhere in these bytes.
+fn has_record(bytes: &[u8]) -> bool {
+    let mut tails = (0..bytes.len()).filter_map(|start| bytes.get(start..));
+    tails.any(|tail| matches!(read_record(tail), Found::Whole(..)))
+}

@@ -1,0 +1,92 @@
+//! The snapshot files of a directory: their names, and how they are written and removed.
+//!
+//! A file is called `snapshot-INDEX-TERM-CHECKSUM.blocks`. Without that ending it is one of commit
+//! a278bbd8, which holds the bare bytes.
+
+use std::format;
+use std::string::String;
+use std::vec::Vec;
+
+use node_io::snapshot::Writer;
+use node_io::{Directory, Error};
+use raft_core::{EntryId, Snapshot};
+
+use crate::State;
+
+pub(super) const ENDING: &str = ".blocks";
+/// The names of files that are not complete.
+pub(super) const SAVED: &str = "saved.new";
+pub(super) const RECEIVED: &str = "received.new";
+const RELEASED_JOURNAL: &str = "journal.new";
+
+pub(super) fn file_of(name: &Snapshot) -> String {
+    let EntryId { index, term } = name.last;
+    format!("snapshot-{index}-{term}-{:08x}{ENDING}", name.checksum)
+}
+
+/// The last index in the snapshot that a file without its ending is named after.
+fn index_of(stem: &str) -> Option<u64> {
+    let (index, rest) = stem.strip_prefix("snapshot-")?.split_once('-')?;
+    let (term, checksum) = rest.split_once('-')?;
+    term.parse::<u64>().ok()?;
+    u32::from_str_radix(checksum, 16).ok()?;
+    index.parse().ok()
+}
+
+fn index_of_current(file: &str) -> Option<u64> {
+    index_of(file.strip_suffix(ENDING)?)
+}
+
+pub(super) fn is_released(file: &str) -> bool {
+    index_of(file).is_some()
+}
+
+pub(super) fn names(directory: &mut dyn Directory) -> Result<Vec<String>, Error> {
+    directory.names().map_err(Error::io("the directory"))
+}
+
+/// Whether there is a snapshot in the current format. None is written before the journal exists.
+pub(super) fn exist(directory: &mut dyn Directory) -> Result<bool, Error> {
+    let names = names(directory)?;
+    Ok(names.iter().any(|file| index_of_current(file).is_some()))
+}
+
+pub(super) fn save<S: State>(
+    directory: &mut dyn Directory,
+    state: &S,
+    last: EntryId,
+) -> Result<Snapshot, Error> {
+    let (mut writer, mut written) = (Writer::new(SAVED), Ok(()));
+    let name = crate::save(state, last, |bytes| {
+        if written.is_ok() {
+            written = writer.write(directory, bytes);
+        }
+    });
+    written?;
+    writer.finish(directory, &file_of(&name))?;
+    Ok(name)
+}
+
+/// Removes all snapshots that are older than this one.
+pub(super) fn prune(directory: &mut dyn Directory, name: &Snapshot) {
+    let (kept, last) = (file_of(name), name.last.index.value());
+    remove(directory, |file| {
+        index_of_current(file).is_some_and(|index| index <= last) && file != kept
+    });
+}
+
+/// Removes what a crash left incomplete, and what a migration has copied.
+pub(super) fn remove_leftovers(directory: &mut dyn Directory) {
+    remove(directory, |file| {
+        [SAVED, RECEIVED, RELEASED_JOURNAL].contains(&file) || is_released(file)
+    });
+}
+
+/// What cannot be removed now is removed next time.
+fn remove(directory: &mut dyn Directory, is_obsolete: impl Fn(&str) -> bool) {
+    for file in directory.names().unwrap_or_default() {
+        if is_obsolete(&file) {
+            let _ = directory.remove(&file);
+        }
+    }
+}
