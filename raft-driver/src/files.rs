@@ -25,7 +25,7 @@ use raft_core::{EntryId, Snapshot};
 
 use crate::{Disk, Part, State, Stored};
 
-const JOURNAL: &str = "journal";
+pub(crate) const JOURNAL: &str = "journal";
 /// The journal's stream for all records.
 const STREAM: u32 = 0;
 /// A snapshot is due when the journal is as large as this many segments and as the last snapshot.

@@ -10,10 +10,12 @@
 //! 3  term 4  start 4  count 4  command           You lead in this term: please propose this.
 //! 4  start 4  count 4  index 8  term 4           I did: this is its place. Index 0: I did not. Index 2^64-1: I did, and forgot the place.
 //! 5  stamp 4                                     Me too. This was your stamp.
+//! 6  group 8  incarnation 4  term 4  index 8  term 4   In this term you have acknowledged the log up to this entry.
+//! 7  group 8  term 4  start 4  count 4  command  The same as 3, for the leader of this group only.
 //! ```
 //!
 //! A *stamp* is good for two seconds, and for the life that made it, see `node/admission.rs`. *Start* and *count* number the commands of a
-//! sender, see `node/forward.rs`. Unknown letters are dropped, so new kinds may come.
+//! sender, see `node/forward.rs`. Unknown letters are dropped, so new kinds may come: commit a278bbd8 drops 6 and 7.
 
 use heapless::VecView;
 use quorum::NodeId;
@@ -22,8 +24,8 @@ use raft_core::{EntryId, GroupId, Incarnation, LogIndex, Term};
 use crate::disk::low_half;
 
 /// The longest letter that carries no command.
-pub(crate) const BYTES_MAX: usize = 21;
-/// What stands before a command.
+pub(crate) const BYTES_MAX: usize = 29;
+/// What stands before a command, without the group.
 pub(crate) const COMMAND_HEADER_BYTES: usize = 13;
 
 /// Which command of a sender it is.
@@ -55,6 +57,7 @@ pub(crate) enum Letter<'a> {
         stamp: u32,
     },
     Command {
+        group: Option<GroupId>,
         term: Term,
         number: Number,
         command: &'a [u8],
@@ -62,6 +65,12 @@ pub(crate) enum Letter<'a> {
     Taken {
         number: Number,
         id: EntryId,
+    },
+    Acknowledged {
+        group: GroupId,
+        incarnation: Incarnation,
+        term: Term,
+        entry: EntryId,
     },
 }
 
@@ -77,6 +86,11 @@ impl Reader<'_> {
 
     fn long(&mut self) -> Option<u64> {
         Some(u64::from(self.word()?) | u64::from(self.word()?) << 32)
+    }
+
+    fn entry(&mut self) -> Option<EntryId> {
+        let index = LogIndex::new(self.long()?);
+        Some(EntryId::new(index, Term::new(self.word()?)))
     }
 
     fn number(&mut self) -> Option<Number> {
@@ -103,62 +117,94 @@ impl<'a> Letter<'a> {
                 life: Incarnation::new(from.word()?),
                 stamp: from.word()?,
             },
-            3 => Letter::Command {
+            3 | 7 => Letter::Command {
+                group: match kind {
+                    3 => None,
+                    _ => Some(GroupId::new(from.long()?)),
+                },
                 term: Term::new(from.word()?),
                 number: from.number()?,
                 command: from.0,
             },
             4 => Letter::Taken {
                 number: from.number()?,
-                id: EntryId::new(LogIndex::new(from.long()?), Term::new(from.word()?)),
+                id: from.entry()?,
             },
             5 => Letter::BlankToo {
                 stamp: from.word()?,
             },
-            6..16 => return None,
+            6 => Letter::Acknowledged {
+                group: GroupId::new(from.long()?),
+                incarnation: Incarnation::new(from.word()?),
+                term: Term::new(from.word()?),
+                entry: from.entry()?,
+            },
+            8..16 => return None,
             16.. => Letter::Frame(bytes),
         })
     }
 
     /// Adds the bytes to `out`, if there is room.
     pub(crate) fn write(&self, out: &mut VecView<u8>) -> Option<()> {
-        // All but what comes last are numbers of four bytes, so a loop writes them.
-        let (kind, numbers, count, rest) = match *self {
-            Letter::Frame(bytes) => return out.extend_from_slice(bytes).ok(),
-            Letter::Blank { stamp } => (0, [stamp, 0, 0, 0, 0], 1, [].as_slice()),
-            Letter::BlankToo { stamp } => (5, [stamp, 0, 0, 0, 0], 1, [].as_slice()),
+        match *self {
+            Letter::Frame(bytes) => out.extend_from_slice(bytes).ok(),
+            Letter::Blank { stamp } => put(out, 0, &[stamp]),
+            Letter::BlankToo { stamp } => put(out, 5, &[stamp]),
             Letter::Member {
                 group,
                 stamp,
                 leader,
             } => {
                 let ([low, high], [first, last]) = (halves(group.value()), halves(leader.value()));
-                (1, [low, high, stamp, first, last], 5, [].as_slice())
+                put(out, 1, &[low, high, stamp, first, last])
             }
             Letter::Newcomer { group, life, stamp } => {
                 let [low, high] = halves(group.value());
-                (2, [low, high, life.value(), stamp, 0], 4, [].as_slice())
+                put(out, 2, &[low, high, life.value(), stamp])
             }
             Letter::Command {
+                group,
                 term,
                 number,
                 command,
             } => {
-                let numbers = [term.value(), number.start, number.count, 0, 0];
-                (3, numbers, 3, command)
+                let [low, high] = halves(group.unwrap_or_default().value());
+                let numbers = [low, high, term.value(), number.start, number.count];
+                let [_, _, without_group @ ..] = &numbers;
+                match group {
+                    Some(_) => put(out, 7, &numbers)?,
+                    None => put(out, 3, without_group)?,
+                }
+                out.extend_from_slice(command).ok()
             }
             Letter::Taken { number, id } => {
                 let [low, high] = halves(id.index.value());
-                let numbers = [number.start, number.count, low, high, id.term.value()];
-                (4, numbers, 5, [].as_slice())
+                put(
+                    out,
+                    4,
+                    &[number.start, number.count, low, high, id.term.value()],
+                )
             }
-        };
-        out.push(kind).ok()?;
-        for number in numbers.iter().take(count) {
-            out.extend_from_slice(&number.to_le_bytes()).ok()?;
+            Letter::Acknowledged {
+                group,
+                incarnation,
+                term,
+                entry,
+            } => {
+                let ([a, b], [c, d]) = (halves(group.value()), halves(entry.index.value()));
+                let (incarnation, term) = (incarnation.value(), term.value());
+                put(out, 6, &[a, b, incarnation, term, c, d, entry.term.value()])
+            }
         }
-        out.extend_from_slice(rest).ok()
     }
+}
+
+/// All of a letter but a command are numbers of four bytes, so one loop writes them.
+#[inline(never)]
+fn put(out: &mut VecView<u8>, kind: u8, numbers: &[u32]) -> Option<()> {
+    out.push(kind).ok()?;
+    let put = |number: &u32| out.extend_from_slice(&number.to_le_bytes()).ok();
+    numbers.iter().try_for_each(put)
 }
 
 const fn halves(long: u64) -> [u32; 2] {
@@ -176,7 +222,7 @@ mod tests {
         let (group, life) = (GroupId::new(1), Incarnation::new(2));
         let (term, command) = (Term::new(4), b"go".as_slice());
         let frame = [16, 1, 2];
-        let letters: [(Letter<'_>, &[u8]); 7] = [
+        let letters: [(Letter<'_>, &[u8]); 9] = [
             (Letter::Blank { stamp: 6 }, &[0, 6, 0, 0, 0]),
             (Letter::BlankToo { stamp: 6 }, &[5, 6, 0, 0, 0]),
             (
@@ -199,11 +245,35 @@ mod tests {
             ),
             (
                 Letter::Command {
+                    group: None,
                     term,
                     number,
                     command,
                 },
                 &[3, 4, 0, 0, 0, 7, 0, 0, 0, 8, 0, 0, 0, b'g', b'o'],
+            ),
+            (
+                Letter::Command {
+                    group: Some(group),
+                    term,
+                    number,
+                    command,
+                },
+                &[
+                    7, 1, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 7, 0, 0, 0, 8, 0, 0, 0, b'g', b'o',
+                ],
+            ),
+            (
+                Letter::Acknowledged {
+                    group,
+                    incarnation: life,
+                    term,
+                    entry: id,
+                },
+                &[
+                    6, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 4, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 10,
+                    0, 0, 0,
+                ],
             ),
             (
                 Letter::Taken { number, id },

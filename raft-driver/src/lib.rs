@@ -92,7 +92,7 @@
 //! - The state lives in memory, and every snapshot writes all of it. With tens of megabytes of
 //!   state and steady writes, a new member may not catch up until the writes pause.
 //! - [`State::apply`] runs on the Raft thread, so a slow command delays heartbeats.
-//! - [`Member`] has no logs, metrics or events.
+//! - [`Member`] has no metrics or events. It logs warnings and its failure through `tracing`.
 //!
 //! The README describes membership changes, and lists the limits that matter in operation.
 
@@ -102,6 +102,8 @@ extern crate std;
 #[cfg(feature = "std")]
 mod book;
 mod clients;
+#[cfg(feature = "std")]
+mod data;
 mod disk;
 #[cfg(feature = "std")]
 pub mod files;
@@ -124,7 +126,7 @@ pub use clients::Place;
 pub use disk::{Disk, Part, Stored, load, save};
 #[cfg(feature = "flash")]
 pub use flash::Flash;
-pub use node::{Node, Origin};
+pub use node::{Forwarding, Node, Origin};
 pub use output::{Failure, Outcome, Output, Why};
 pub use state::{Sink, Source, State};
 #[cfg(feature = "std")]

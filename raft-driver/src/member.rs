@@ -1,11 +1,12 @@
 //! A node on files, with a thread of its own that any number of threads use.
 
+use std::any::Any;
 use std::boxed::Box;
 use std::collections::VecDeque;
-use std::hash::{BuildHasher as _, RandomState};
 use std::io::{Error, ErrorKind, Result};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::string::ToString as _;
+use std::string::String;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
@@ -16,7 +17,8 @@ use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::{Config, LogIndex, Raft, Ready};
 
-use crate::{Failure, Files, Node, Origin, Outcome, Output, Place, State, Threaded, Why};
+use crate::data::Data;
+use crate::{Files, Node, Origin, Outcome, Output, Place, State, Threaded, Why};
 
 /// The most members of a group.
 const MEMBERS_MAX: usize = 7;
@@ -110,7 +112,7 @@ pub(crate) struct Start<'a> {
 }
 
 /// A handle to a running node, which any number of threads can share. The node stops when the
-/// handle is dropped, and restarts from its directory.
+/// handle is dropped, closes its journal, and restarts from its directory.
 ///
 /// What cannot be taken now, because no leader is known or because too much is under way, is tried again for ten seconds.
 #[doc(alias = "handle")]
@@ -134,17 +136,20 @@ where
     ) -> Result<Self> {
         let (mail, letters) = channel();
         let wake = mail.clone();
-        let files = Files::open(start.path)?;
+        let mut data = Data::open(start.path, start.id)?;
+        let files = Files::within(data.folder.clone());
         let disk = Threaded::new(files, move || drop(wake.send(Mail::Stored)));
         let settings = Config::builder(start.id)
             .election_timeout(Duration::from_millis(500), Duration::from_millis(1000))
             .heartbeat_interval(Duration::from_millis(100));
         let places = (0..CLIENTS_MAX).map(|_| Place::default()).collect();
         let memory = (std::vec![0; WINDOW_BYTES], places);
-        let noise = RandomState::new().hash_one(std::process::id());
+        // The group id and the incarnation are drawn from it.
+        let seed = node_io::random()?;
         let origin = Origin::Seeds(start.seeds);
-        let node = Node::start(settings, origin, disk, memory, noise, Instant::ZERO);
-        let node = node.map_err(|failure| Error::other(failure.to_string()))?;
+        let node = Node::start(settings, origin, disk, memory, seed, Instant::ZERO);
+        let mut node = node.map_err(|failure| data.note_failure(failure))?;
+        data.note_group(node.stored_group())?;
 
         let frames = mail.clone();
         let inbox =
@@ -152,11 +157,17 @@ where
         let (post, network) = connect(Box::new(inbox))?;
         let failure = Arc::new(OnceLock::new());
         let told = Arc::clone(&failure);
-        let thread = thread::spawn(move || {
-            if let Err(error) = run::<S, P, F>(node, post, &letters) {
+        let thread = thread::Builder::new().spawn(move || {
+            // After a panic the node is only closed, and its state is not looked at again.
+            let work = AssertUnwindSafe(|| run::<S, P, F>(&mut node, &mut data, post, &letters));
+            if let Err(error) = catch_unwind(work).unwrap_or_else(|panic| Err(panicked(&*panic))) {
+                tracing::error!("the node has stopped: {error}");
+                // Before the clients in the node are dropped, so that their callers find it.
                 let _ = told.set(error);
+            } else if let Err(failure) = node.close() {
+                tracing::warn!("the journal was not closed: {}", data.note_failure(failure));
             }
-        });
+        })?;
         Ok(Member {
             mail,
             thread: Some(thread),
@@ -208,8 +219,8 @@ where
         result.recv().ok()
     }
 
-    /// Why the node has stopped, if it has. Start it again from its directory; if that fails too, its storage or its settings are at
-    /// fault.
+    /// Why the node has stopped, if it has, and what to do. A panic on the node's thread, such as
+    /// one in [`State::apply`], is reported here too.
     pub fn failure(&self) -> Option<&Error> {
         self.failure.get()
     }
@@ -227,10 +238,18 @@ impl<S: State> Drop for Member<S> {
     fn drop(&mut self) {
         let _ = self.mail.send(Mail::Stop);
         if let Some(thread) = self.thread.take() {
-            // If it has panicked, that was told where it happened.
+            // It catches the panics of the node.
             let _ = thread.join();
         }
     }
+}
+
+fn panicked(panic: &(dyn Any + Send)) -> Error {
+    let owned = panic.downcast_ref::<String>().map(String::as_str);
+    let text = owned.or(panic.downcast_ref().copied()).unwrap_or_default();
+    Error::other(std::format!(
+        "the node's thread has panicked with {text:?}; correct the program, and restart the node"
+    ))
 }
 
 type Driver<S, const F: usize> =
@@ -266,14 +285,14 @@ impl<S: State, P: Post> Desk<S, P> {
 }
 
 fn run<S, P: Post, const F: usize>(
-    mut node: Driver<S, F>,
+    node: &mut Driver<S, F>,
+    data: &mut Data,
     post: P,
     mail: &Receiver<Mail<S>>,
 ) -> Result<()>
 where
     S: State + Clone + Send + 'static,
 {
-    let stopped = |failure: Failure<_>| Error::other(failure.to_string());
     let began = time::Instant::now();
     let now = || Instant::ZERO.saturating_add(began.elapsed().into());
     let refused = Vec::new();
@@ -293,7 +312,8 @@ where
             match letter {
                 Mail::Frame(from, bytes) => {
                     let out = &mut |output: Output<'_, _, _>| desk.take(output);
-                    node.handle(now(), from, &bytes, out).map_err(stopped)?;
+                    let handled = node.handle(now(), from, &bytes, out);
+                    handled.map_err(|failure| data.note_failure(failure))?;
                 }
                 Mail::Client(client) => waiting.push_back(client),
                 Mail::Operator(act) => {
@@ -328,7 +348,8 @@ where
         let busy = desk.post.busy();
         let out = &mut |output: Output<'_, _, _>| desk.take(output);
         let served = node.serve_ready(now(), Ready::Except(&busy), out);
-        served.map_err(stopped)?;
+        served.map_err(|failure| data.note_failure(failure))?;
+        data.note_group(node.stored_group())?;
         for client in desk.refused.drain(..).rev() {
             waiting.push_front(client);
         }

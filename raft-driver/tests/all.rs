@@ -1,8 +1,11 @@
 //! All tests of the driver, as one program.
 
 mod admission;
+mod amnesia;
 mod contract;
+mod directories;
 mod files;
+mod forwarding;
 mod letters;
 mod lines;
 mod members;

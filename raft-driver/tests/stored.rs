@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use embedded_storage::nor_flash::{NorFlash as _, ReadNorFlash as _};
 use raft_core::Change;
+use raft_driver::files::Folder;
 use raft_driver::{
     Config, Disk, Duration, Files, Flash, Instant, Member, Node, NodeId, Origin, Outcome, Output,
     Place, tcp, udp,
@@ -51,7 +52,7 @@ pub(crate) struct Cluster<D> {
 }
 
 impl<D: Disk<List>> Cluster<D> {
-    fn start(ids: &[u64], origin: Origin<'_>, disk: impl Fn(u64) -> D) -> Self {
+    pub(crate) fn start(ids: &[u64], origin: Origin<'_>, disk: impl Fn(u64) -> D) -> Self {
         let now = Instant::ZERO;
         let node = |&id| (NodeId::new(id), start(id, origin, disk(id), now));
         Cluster {
@@ -102,7 +103,7 @@ impl<D: Disk<List>> Cluster<D> {
         self.run_until(|it| it.leader().is_some() && it.nodes.iter().all(|it| is_ready(&it.1)));
     }
 
-    fn execute(&mut self, commands: impl Iterator<Item = u32>) {
+    pub(crate) fn execute(&mut self, commands: impl Iterator<Item = u32>) {
         for command in commands {
             let leader = self.leader().unwrap();
             let node = &mut self.nodes[leader].1;
@@ -148,11 +149,11 @@ pub(crate) fn fixtures() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens")
 }
 
-fn copy_directories(to: &Path) {
+fn copy_directories(kind: &str, to: &Path) {
     for id in MEMBERS {
         let to = to.join(id.to_string());
         fs::create_dir(&to).unwrap();
-        for file in fs::read_dir(fixtures().join(format!("files/{id}"))).unwrap() {
+        for file in fs::read_dir(fixtures().join(format!("{kind}/{id}"))).unwrap() {
             let file = file.unwrap();
             fs::copy(file.path(), to.join(file.file_name())).unwrap();
         }
@@ -216,8 +217,31 @@ fn reads_everything_and_keeps_writing<D: Disk<List>>(disk: impl Fn(u64) -> D) {
 #[test]
 fn released_files_are_read_and_written_to() {
     let root = tempfile::tempdir().unwrap();
-    copy_directories(root.path());
+    copy_directories("files", root.path());
     reads_everything_and_keeps_writing(|id| Files::open(root.path().join(id.to_string())).unwrap());
+}
+
+#[test]
+fn directories_in_the_format_of_node_io_are_read_and_written_to() {
+    let root = tempfile::tempdir().unwrap();
+    copy_directories("node-io", root.path());
+    reads_everything_and_keeps_writing(|id| Files::open(root.path().join(id.to_string())).unwrap());
+}
+
+#[test]
+#[ignore = "writes the fixtures, which never change"]
+fn migrated_fixtures_are_written() {
+    let to = PathBuf::from(std::env::var_os("SPECIMENS").expect("where to write them"));
+    let to = to.join("node-io");
+    fs::create_dir(&to).unwrap();
+    copy_directories("files", &to);
+    for id in MEMBERS {
+        let path = to.join(id.to_string());
+        let disk = crate::files::small(Folder::open(&path).unwrap());
+        let node = start(id, Origin::Before, disk, Instant::ZERO);
+        node.close().unwrap();
+        fs::remove_file(path.join("reserve")).unwrap();
+    }
 }
 
 #[test]
@@ -228,7 +252,7 @@ fn released_flash_images_are_read_and_written_to() {
 
 fn members_serve_the_files(start: impl Fn(u64, &[(u64, String)], PathBuf) -> Member<List>) {
     let root = tempfile::tempdir().unwrap();
-    copy_directories(root.path());
+    copy_directories("files", root.path());
     let mut all = addresses(4);
     all.retain(|(id, _)| MEMBERS.contains(id));
     let members = MEMBERS.map(|id| start(id, &all, root.path().join(id.to_string())));
@@ -293,19 +317,4 @@ fn fixtures_are_written() {
         fs::write(to.join(format!("flash/{id}.bin")), image).unwrap();
     }
     fs::write(to.join("known.txt"), known).unwrap();
-}
-
-#[test]
-fn a_starting_child_process_kept_the_directory_locked() {
-    let directory = tempfile::tempdir().unwrap();
-    std::thread::scope(|scope| {
-        let children = scope.spawn(|| {
-            for _ in 0..200 {
-                std::process::Command::new("true").status().unwrap();
-            }
-        });
-        while !children.is_finished() {
-            drop(Files::open(directory.path()).unwrap());
-        }
-    });
 }

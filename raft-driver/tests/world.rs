@@ -96,6 +96,7 @@ pub(crate) struct World {
     seeds: Vec<NodeId>,
     air: Vec<Frame>,
     next: u32,
+    noise: u64,
     chance: u64,
 }
 
@@ -106,6 +107,11 @@ pub(crate) fn name(place: usize) -> NodeId {
 impl World {
     /// So many nodes, of which the first `seeds` are to found the group.
     pub(crate) fn new(nodes: usize, seeds: usize, chance: u64) -> Self {
+        Self::with_noise(nodes, seeds, chance, 7)
+    }
+
+    /// The same with another seed for the nodes, from which they draw the id of their group.
+    pub(crate) fn with_noise(nodes: usize, seeds: usize, chance: u64, noise: u64) -> Self {
         let mut world = World {
             now: Instant::ZERO,
             nodes: (0..nodes).map(|_| None).collect(),
@@ -119,6 +125,7 @@ impl World {
             seeds: (0..seeds).map(name).collect(),
             air: Vec::new(),
             next: 0,
+            noise,
             chance: chance.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1,
         };
         (0..nodes).for_each(|place| world.start(place));
@@ -149,7 +156,7 @@ impl World {
         let disk = Flash::new(self.flashes[place].clone(), vec![0; SNAPSHOT_BYTES + 1]);
         let memory = (vec![0; self.window_bytes], <[Place<Client>; 32]>::default());
         let origin = Origin::Seeds(&self.seeds);
-        let node = Node::start(settings, origin, disk, memory, 7, self.now);
+        let node = Node::start(settings, origin, disk, memory, self.noise, self.now);
         self.nodes[place] = Some(node.expect("a good flash"));
     }
 

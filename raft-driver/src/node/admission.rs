@@ -144,6 +144,11 @@ impl<const N: usize> Admission<N> {
         self.is_alone
     }
 
+    #[cfg(feature = "std")]
+    pub(super) const fn is_stored(&self) -> bool {
+        self.is_stored
+    }
+
     pub(super) const fn note_stored(&mut self) {
         self.is_stored = true;
     }

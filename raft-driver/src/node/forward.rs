@@ -10,7 +10,7 @@ use clocks::{Duration, Instant};
 use heapless::Vec;
 use quorum::NodeId;
 use raft_core::error::ProposeError;
-use raft_core::{EntryId, LogIndex, Raft, Term};
+use raft_core::{EntryId, GroupId, LogIndex, Raft, Term};
 
 use super::{Machine, Node, Out};
 use crate::disk::low_half;
@@ -26,8 +26,30 @@ const FORGOTTEN: LogIndex = LogIndex::new(u64::MAX);
 /// Also a group without stickiness takes its time.
 const STICKINESS_MIN: Duration = Duration::from_millis(200);
 
+/// Whether commands that a follower forwards to its leader name the group. Without that, a node of
+/// another cluster that has a member's id and the leader's address can get commands committed.
+///
+/// Commit a278bbd8 neither sends nor reads the group. So start a new cluster with
+/// [`RequireGroup`](Self::RequireGroup). In a running one, upgrade all nodes, then set
+/// [`SendGroup`](Self::SendGroup) on all, then `RequireGroup`. A command that names another group
+/// is dropped in every mode.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[non_exhaustive]
+pub enum Forwarding {
+    /// Sends commands without the group, and accepts both kinds.
+    #[default]
+    Compatible,
+    /// Sends commands with the group, and accepts both kinds.
+    SendGroup,
+    /// Sends commands with the group, and drops those without it.
+    RequireGroup,
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Forward<const N: usize> {
+    mode: Forwarding,
     /// Of the next command that leaves.
     next: Number,
     /// All else here belongs to this term.
@@ -139,6 +161,7 @@ impl Heard {
 impl<const N: usize> Forward<N> {
     pub(super) const fn new(start: u32) -> Self {
         Forward {
+            mode: Forwarding::Compatible,
             next: Number { start, count: 0 },
             term: Term::ZERO,
             repeat: None,
@@ -204,6 +227,19 @@ where
         answer(client, Outcome::Not(why), out);
     }
 
+    /// Chooses whether forwarded commands name the group. It is not stored: call it after each
+    /// start, before the first call of [`handle`](Node::handle).
+    pub const fn set_forwarding(&mut self, mode: Forwarding) {
+        self.forward.mode = mode;
+    }
+
+    /// The group and the term that a forwarded command names.
+    fn addressee(&self) -> (Option<GroupId>, Term) {
+        let group = self.raft().map(Raft::group);
+        let is_named = self.forward.mode != Forwarding::Compatible;
+        (group.filter(|_| is_named), self.forward.term)
+    }
+
     /// How long an answer of the leader may take.
     #[inline(never)]
     fn interval(&self) -> Duration {
@@ -222,7 +258,8 @@ where
             true => usize::MAX,
             false => raft.payload_bytes_max(),
         });
-        of_group.min(F.saturating_sub(COMMAND_HEADER_BYTES))
+        let group_bytes = self.addressee().0.map_or(0, |_| size_of::<u64>());
+        of_group.min(F.saturating_sub(COMMAND_HEADER_BYTES + group_bytes))
     }
 
     fn too_large(&self) -> Why {
@@ -240,7 +277,7 @@ where
             let why = self.too_large();
             return answer(client, Outcome::Not(why), out);
         }
-        let (number, term) = (self.forward.next, self.forward.term);
+        let (number, addressee) = (self.forward.next, self.addressee());
         // The leader must still know of each that may be asked for again.
         let oldest = number.count.wrapping_sub(SPAN as u32);
         if !self.clients.can_send(number.count) || self.clients.is_sent(oldest) {
@@ -249,7 +286,7 @@ where
         self.forward.next.count = number.count.wrapping_add(1);
         let repeat = now.saturating_add(self.interval());
         self.forward.repeat.get_or_insert(repeat);
-        send_command::<S, C, F>(to, (term, number), client.as_ref(), out);
+        send_command::<S, C, F>(to, addressee, number, client.as_ref(), out);
         self.clients.send(number.count, now, client);
     }
 
@@ -273,13 +310,13 @@ where
             return;
         }
         let leader = self.raft().and_then(Raft::leader);
-        let (term, start) = (self.forward.term, self.forward.next.start);
+        let (addressee, start) = (self.addressee(), self.forward.next.start);
         let mut is_waiting = false;
         self.clients.each_sent(|count, client| {
             is_waiting = true;
             if let Some(to) = leader {
                 let number = Number { start, count };
-                send_command::<S, C, F>(to, (term, number), client.as_ref(), out);
+                send_command::<S, C, F>(to, addressee, number, client.as_ref(), out);
             }
         });
         let next = now.saturating_add(self.interval());
@@ -290,7 +327,8 @@ where
     pub(super) fn take_command(
         &mut self,
         from: NodeId,
-        (term, number): (Term, Number),
+        (group, term): (Option<GroupId>, Term),
+        number: Number,
         command: &[u8],
         out: &mut Out<'_, S, C>,
     ) {
@@ -299,7 +337,11 @@ where
             return;
         };
         let is_member = raft.members().any(|seat| seat.identity.node == from);
-        if term != raft.term() || !raft.is_leader() || !is_member {
+        let is_ours = match group {
+            Some(group) => group == raft.group(),
+            None => self.forward.mode != Forwarding::RequireGroup,
+        };
+        if term != raft.term() || !raft.is_leader() || !is_member || !is_ours {
             return;
         }
         let (heard, now) = (&mut self.forward.heard, self.latest.now());
@@ -380,11 +422,13 @@ where
 #[inline(never)]
 fn send_command<S: State, C, const F: usize>(
     to: NodeId,
-    (term, number): (Term, Number),
+    (group, term): (Option<GroupId>, Term),
+    number: Number,
     command: &[u8],
     out: &mut Out<'_, S, C>,
 ) {
     let letter = Letter::Command {
+        group,
         term,
         number,
         command,

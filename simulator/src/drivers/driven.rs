@@ -242,15 +242,16 @@ impl<S: Asked> Process for Driven<S> {
                  its disk rejoins by itself.",
             ),
             Hazard::RolledBackDisk => Response::CallersDuty(
-                "Never restore a node from a backup; start it with empty storage.",
+                "Never restore a node from a backup; start it with empty storage. It stops with \
+                 `Failure::Amnesia` only if the current leader remembers what it has lost.",
             ),
             Hazard::DuplicateId => Response::CallersDuty(
                 "Run one process per node id, and never copy its storage. `Files` refuses a \
                  second process in one directory.",
             ),
             Hazard::ForeignCluster => Response::CallersDuty(
-                "Keep other clusters off the transport: forwarded commands carry no cluster id, \
-                 and an empty node joins the first cluster that answers.",
+                "Set `Forwarding::RequireGroup`, or keep other clusters off the transport. An empty \
+                 node with seeds joins the first cluster that answers; `Origin::Join` names one.",
             ),
             Hazard::Overload => Response::CallersDuty(
                 "Keep the load within the client slots and the log window. Beyond that, commands \
@@ -338,7 +339,8 @@ impl<S: Asked> Process for Driven<S> {
     }
 
     fn words(packet: &[u8]) -> String {
-        let mut letters = "blank member newcomer command taken blank-too".split(' ');
+        let mut letters =
+            "blank member newcomer command taken blank-too acknowledged command".split(' ');
         let letter = packet.first().and_then(|kind| letters.nth((*kind).into()));
         match (letter, wire::decode(packet)) {
             (Some(letter), _) => format!("{letter} {packet:?}"),

@@ -157,6 +157,7 @@ assert_all! { [Format + Serialize + DeserializeOwned]
     flashlog::Error<u8>,
     flashlog::Misfit,
     raft_driver::Failure<u8>,
+    raft_driver::Forwarding,
     raft_driver::Outcome<u32>,
     raft_driver::Stored<u32>,
     raft_driver::Why,

@@ -32,7 +32,7 @@ fn raft_core_keeps_its_forms() {
     let mut fixture = Fixture::open("raft-core");
     check_types!(fixture;
         LogIndex, Term, EntryId, GroupId, Incarnation, Identity, Round, Role, HardState, Snapshot,
-        Standing, Seat, Change, Survivor, Config, Capacity,
+        Standing, Seat, Change, Survivor, Config, Capacity, Acknowledged,
         PreVote, PreVoteReply, Vote, VoteReply, Ack, Reject, ChunkAck, ReadRequest, ReadReply,
         Quiet, QuietReply,
         Event, DropReason, Fault, ReadFailure, Status, MemberProgress, CatchingUp, InFlight,

@@ -148,6 +148,7 @@ const NODE: &[&str] = &[
     "replica",
     "state",
     "disk",
+    "close",
 ];
 
 pub(super) const PIECES: &[Piece] = &[

@@ -19,6 +19,8 @@ const NODE: &[&str] = &[
      as fn(&mut State, Instant, &[raft_core::Change]) -> bool",
     "state",
     "disk",
+    "set_forwarding",
+    "close",
 ];
 
 /// What a node calls of the machine and of its journal.
@@ -27,6 +29,8 @@ const LOOP: &[&str] = &[
     "join",
     "restore",
     "handle_frame",
+    "disputed",
+    "has_lost",
     "handle_timeout",
     "handle_persisted",
     "handle_persist_failed",

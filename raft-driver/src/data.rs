@@ -1,0 +1,117 @@
+//! The data directory of a [`Member`](crate::Member): whose it is, and whether it can be trusted.
+//!
+//! The journal is created first, then the file `identity`, and the cluster id is added to that when
+//! the journal names the group. So an identity without those records means that they were lost. A
+//! journal without an identity is whole: its records name the node and the group, and the identity
+//! is made from them again.
+
+use std::format;
+use std::io::{Error, ErrorKind, Result};
+use std::path::Path;
+use std::string::ToString as _;
+use std::sync::Arc;
+
+use node_io::{ClusterId, Directory as _, Folder, Identity, file};
+use quorum::NodeId;
+use raft_core::GroupId;
+use raft_core::error::RestoreError;
+
+use crate::Failure;
+use crate::files::JOURNAL;
+
+const PROGRAM: &str = "raft-driver";
+/// Exists once the node has learned that it has lost acknowledged entries. Without it, a node that
+/// a supervisor restarts could vote before it is told again.
+const LOST: &str = "lost-entries";
+const REJOIN: &str = "start it with an empty directory, and it joins again";
+
+/// A locked directory, and the identity of its node.
+#[derive(Debug)]
+pub(crate) struct Data {
+    pub(crate) folder: Folder,
+    pub(crate) identity: Identity,
+    is_stored: bool,
+}
+
+fn within(path: &Path, error: impl Into<Error>) -> Error {
+    let error = error.into();
+    Error::new(error.kind(), format!("{}: {error}", path.display()))
+}
+
+fn lost_entries() -> Error {
+    let why = "this node has lost entries that it had acknowledged, so its directory is an older \
+               copy, or the end of its journal was damaged";
+    Error::new(ErrorKind::InvalidData, format!("{why}; {REJOIN}"))
+}
+
+impl Data {
+    /// Locks the directory, and checks that this node may start from it. It writes no data.
+    pub(crate) fn open(path: &Path, id: NodeId) -> Result<Self> {
+        let folder = Folder::open(path)?;
+        Self::check(folder, id).map_err(|error| within(path, error))
+    }
+
+    fn check(mut folder: Folder, id: NodeId) -> Result<Self> {
+        let (wanted, stored) = (Identity::new(PROGRAM, id)?, Identity::load(&mut folder)?);
+        if let Some(stored) = &stored {
+            stored.check(&wanted)?;
+            if folder.len(JOURNAL)?.is_none() {
+                return Err(node_io::Error::damaged(JOURNAL, 0, "it is missing").into());
+            }
+        }
+        if folder.len(LOST)?.is_some() {
+            return Err(lost_entries());
+        }
+        Ok(Data {
+            folder,
+            is_stored: stored.is_some(),
+            identity: stored.unwrap_or(wanted),
+        })
+    }
+
+    /// Takes note of the group that the journal names, and stores the identity if that is news.
+    pub(crate) fn note_group(&mut self, group: Option<GroupId>) -> Result<()> {
+        let cluster = group.map(|group| ClusterId::new(group.value()));
+        if self.is_stored && cluster == self.identity.cluster {
+            return Ok(());
+        }
+        let stored = self.store(cluster);
+        stored.map_err(|error| within(self.folder.path(), error))
+    }
+
+    fn store(&mut self, cluster: Option<ClusterId>) -> std::result::Result<(), node_io::Error> {
+        if cluster.is_none() && self.identity.cluster.is_some() {
+            return Err(node_io::Error::damaged(JOURNAL, 0, "its records are gone"));
+        }
+        let mut found = self.identity.clone();
+        found.cluster = cluster;
+        found.check(&self.identity)?;
+        found.store(&mut self.folder)?;
+        (self.identity, self.is_stored) = (found, true);
+        Ok(())
+    }
+
+    /// Says why the node has stopped and what to do, and remembers a loss of entries.
+    pub(crate) fn note_failure(&mut self, failure: Failure<Arc<Error>>) -> Error {
+        let error = match failure {
+            Failure::Disk(error) => Error::new(error.kind(), error.to_string()),
+            Failure::Amnesia => {
+                if let Err(error) = file::store(&mut self.folder, LOST, b"") {
+                    tracing::error!("do not restart this node from its directory: {error}");
+                }
+                lost_entries()
+            }
+            Failure::Restore(RestoreError::ForeignRecord) => {
+                let (found, wanted) = ("another node".into(), self.identity.to_string());
+                node_io::Error::Foreign { found, wanted }.into()
+            }
+            Failure::Snapshot => Error::other(format!(
+                "{failure}; if the program can read its files `snapshot-*`, {REJOIN}"
+            )),
+            Failure::Config(_) | Failure::Full | Failure::Restore(_) | Failure::Machine(_) => {
+                Error::other(failure.to_string())
+            }
+        };
+        within(self.folder.path(), error)
+    }
+}
