@@ -1,4 +1,23 @@
-//! The I/O of a cluster node.
+#![forbid(unsafe_code)]
+//! The I/O of a cluster node: a data directory, a write-ahead journal, snapshot files, and peer
+//! connections with a cluster id and mutual TLS.
+//!
+//! The [`journal`] module has an example of storage, and the README one of two connected nodes.
+//!
+//! | For | See |
+//! |---|---|
+//! | a locked directory that knows whose it is | [`Folder`], [`Identity`] |
+//! | durable records, with one write and one sync for each batch | [`Journal`] |
+//! | large files with checksums, as streams | [`snapshot`] |
+//! | small files that are replaced atomically | [`file`](mod@file) |
+//! | connections that refuse strangers, duplicates and older copies | [`peer`] |
+//! | an operator's passwords and certificates, as editors save them | [`text`] |
+//!
+//! The features `tcp` and `tokio` add the TCP transports, `tls` adds mutual TLS, and `testing` a
+//! directory that loses power. Warnings are logged through `tracing`.
+//!
+//! Recovery cannot tell damage to the last batch before a crash from a torn write, and drops that
+//! batch. The [`journal`] and [`peer`] modules state their other limits.
 
 mod complaints;
 mod directory;
@@ -34,3 +53,7 @@ pub fn random() -> Result<u64, Error> {
         .map_err(Error::io("the random number generator"))?
         .max(1))
 }
+
+#[cfg(all(doctest, feature = "tcp"))]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -1,6 +1,7 @@
 //! What all connections of one node share, and the rules by which it judges a peer.
 
 use std::collections::BTreeSet;
+use std::ops::DerefMut;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
@@ -67,7 +68,7 @@ impl Peers {
         let (changed, changes) = sync_channel(1);
         let state = Arc::clone(&shared.state);
         lock(&state).changed = Some(changed);
-        let mut is_stored = store(&state, &mut directory, Some(random()?), true);
+        let mut is_stored = store(|| lock(&state), &mut directory, Some(random()?), true);
         let mut renewed = is_stored.then(Instant::now);
         let keep = move || {
             loop {
@@ -81,7 +82,7 @@ impl Peers {
                 }
                 let is_due = renewed.is_none_or(|at| at.elapsed() >= RENEWAL_TIME);
                 let start = random().ok().filter(|_| is_due);
-                is_stored = store(&state, &mut directory, start, is_stored);
+                is_stored = store(|| lock(&state), &mut directory, start, is_stored);
                 if is_stored && is_due {
                     renewed = Some(Instant::now());
                 }
@@ -185,18 +186,18 @@ impl Peers {
 }
 
 /// Stores the history, with a new start number if one is given, and says whether that worked.
-fn store(
-    state: &Mutex<State>,
+fn store<Guard: DerefMut<Target = State>>(
+    lock: impl Fn() -> Guard,
     directory: &mut dyn Directory,
     start: Option<u64>,
     was_stored: bool,
 ) -> bool {
-    let mut history = lock(state).history.clone();
+    let mut history = lock().history.clone();
     start.into_iter().for_each(|start| history.add_start(start));
     let stored = history.store(directory);
     match &stored {
         Ok(()) => {
-            let mut state = lock(state);
+            let mut state = lock();
             state.start = history.starts.last().copied();
             state.history.starts = history.starts;
         }
@@ -218,19 +219,7 @@ impl Shared {
             let rule = "an announced address has at most 255 bytes, and no blanks";
             return Err(Error::Misuse(rule));
         }
-        let state = State {
-            identity,
-            announce: settings.announce.clone(),
-            process,
-            start: history.starts.last().copied(),
-            history,
-            changed: None,
-            members: BTreeSet::new(),
-            upgraded: BTreeSet::new(),
-            speakers: Speakers::default(),
-            refusals: 0,
-            stop: None,
-        };
+        let state = State::new(identity, &settings.announce, history, process);
         Ok(Self {
             settings,
             complaints: Complaints::default(),
@@ -251,6 +240,22 @@ impl Drop for Shared {
 }
 
 impl State {
+    fn new(identity: Identity, announce: &str, history: History, process: u64) -> Self {
+        Self {
+            identity,
+            announce: announce.to_owned(),
+            process,
+            start: history.starts.last().copied(),
+            history,
+            changed: None,
+            members: BTreeSet::new(),
+            upgraded: BTreeSet::new(),
+            speakers: Speakers::default(),
+            refusals: 0,
+            stop: None,
+        }
+    }
+
     /// What this node says to a peer, whose incarnation it knows if it answers a hello.
     pub(super) fn greeting(
         &self,
@@ -375,5 +380,38 @@ impl State {
     fn note_change(&self) {
         // If one notice is waiting, the thread will see this change too.
         let _ = self.changed.as_ref().map(|changed| changed.try_send(()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::SimulatedDirectory;
+
+    #[test]
+    fn a_start_is_stored_before_it_is_announced_and_no_sighting_is_lost_in_any_interleaving() {
+        loom::model(|| {
+            let cluster = Some(ClusterId::new(1));
+            let [own, peer] = [1, 2].map(|id| Greeting::new("test", cluster, NodeId::new(id), id));
+            let state = State::new(own.identity, "host:1", History::default(), 1);
+            let state = loom::sync::Arc::new(loom::sync::Mutex::new(state));
+            let mut directory = SimulatedDirectory::new();
+            let (shared, mut stored) = (state.clone(), directory.clone());
+            let keep = move || store(|| shared.lock().unwrap(), &mut stored, Some(7), true);
+            let keeper = loom::thread::spawn(keep);
+            state.lock().unwrap().meet(&peer, Some(9));
+            if let Some(start) = state.lock().unwrap().greeting(None, None, &[]).start {
+                assert_eq!(
+                    History::load(&mut directory).unwrap().unwrap().starts,
+                    [start]
+                );
+            }
+            assert!(keeper.join().unwrap());
+            let greeting = state.lock().unwrap().greeting(Some(peer.node()), None, &[]);
+            assert_eq!(
+                (greeting.start, greeting.remembers.map(|it| it.start)),
+                (Some(7), Some(9))
+            );
+        });
     }
 }

@@ -4,6 +4,7 @@
 //! node that it is given frames for.
 
 mod outgoing;
+mod queues;
 mod socket;
 
 use std::collections::BTreeMap;
@@ -17,14 +18,11 @@ use mio::{Events, Interest, Poll, Token, Waker};
 use quorum::NodeId;
 
 use super::handler::{HANDSHAKES_MAX, UNUSED_TIMEOUTS};
-use super::{Connection, Greeting, Handler, Peers, Phase, frames, lock, push_frame};
+use super::{Connection, Greeting, Handler, Peers, Phase, frames, lock};
 use outgoing::Outgoing;
+use queues::Queues;
 use socket::Socket;
 
-/// Frames for a peer that has this much waiting are dropped.
-const QUEUE_BYTES_MAX: usize = 4 << 20;
-/// Nodes other than members that frames can wait for.
-const STRANGERS_MAX: usize = 64;
 const READ_BYTES: usize = 256 << 10;
 /// Connections that are accepted before the others get their turn.
 const ACCEPTS_MAX: usize = 16;
@@ -46,14 +44,6 @@ pub struct Sender(Arc<Shared>);
 struct Shared {
     waker: Waker,
     queues: Mutex<Queues>,
-}
-
-#[derive(Debug, Default)]
-struct Queues {
-    frames: BTreeMap<NodeId, Vec<u8>>,
-    members: usize,
-    is_woken: bool,
-    is_over: bool,
 }
 
 impl Transport {
@@ -118,29 +108,15 @@ impl Sender {
     /// Queues a frame, and never waits. The frame is lost if the next attempt to connect fails, if
     /// the connection ends, or if 4 MiB already wait for that node.
     pub fn send(&self, to: NodeId, frame: &[u8]) {
-        let mut queues = lock(&self.0.queues);
-        let has_room = queues.frames.len() < queues.members + STRANGERS_MAX;
-        if queues.is_over || !(has_room || queues.frames.contains_key(&to)) {
-            return;
-        }
-        let queue = queues.frames.entry(to).or_default();
-        if queue.len() < QUEUE_BYTES_MAX {
-            push_frame(queue, &[frame]);
-        }
-        if !std::mem::replace(&mut queues.is_woken, true) {
-            drop(queues);
+        let must_wake = lock(&self.0.queues).push(to, frame);
+        if must_wake {
             self.wake();
         }
     }
 
     /// The nodes whose queue is half full. Make no more frames for them for now.
     pub fn busy(&self) -> Vec<NodeId> {
-        let queues = lock(&self.0.queues);
-        let busy = queues
-            .frames
-            .iter()
-            .filter(|(_, it)| it.len() >= QUEUE_BYTES_MAX / 2);
-        busy.map(|(node, _)| *node).collect()
+        lock(&self.0.queues).busy()
     }
 
     fn wake(&self) {
@@ -279,20 +255,16 @@ impl Worker {
         };
         let unused_time_max = peers.settings().timeout.saturating_mul(UNUSED_TIMEOUTS);
         let mut queues = lock(&self.context.sender.0.queues);
-        (queues.is_woken, queues.members) = (false, members.len());
-        for member in &members {
-            queues.frames.entry(*member).or_default();
-        }
-        queues.frames.retain(|node, frames| {
-            let add = || Outgoing::new(now, &peers, *node);
-            let outgoing = self.outgoing.entry(*node).or_insert_with(add);
-            if !frames.is_empty() || members.contains(node) {
+        queues.visit(members.iter().copied(), |node, frames| {
+            let add = || Outgoing::new(now, &peers, node);
+            let outgoing = self.outgoing.entry(node).or_insert_with(add);
+            if !frames.is_empty() || members.contains(&node) {
                 outgoing.used = now;
             }
             outgoing.fetch(frames);
-            let is_wanted = *node != own && now - outgoing.used < unused_time_max;
+            let is_wanted = node != own && now - outgoing.used < unused_time_max;
             if !is_wanted {
-                self.outgoing.remove(node);
+                self.outgoing.remove(&node);
             }
             is_wanted
         });

@@ -191,8 +191,7 @@ impl Outgoing {
         if self.addresses.is_empty() {
             self.deadline += self.dialer.handle_closed(closed);
             // They would only grow old.
-            let mut queues = lock(&context.sender.0.queues);
-            queues.frames.insert(self.node, Vec::new());
+            lock(&context.sender.0.queues).clear(self.node);
         }
     }
 }

@@ -1,0 +1,118 @@
+//! The frames that other threads have queued, and when they have to wake the transport's thread.
+
+use std::collections::BTreeMap;
+
+use quorum::NodeId;
+
+use crate::peer::push_frame;
+
+/// Frames for a peer that has this much waiting are dropped.
+const QUEUE_BYTES_MAX: usize = 4 << 20;
+/// Nodes other than members that frames can wait for.
+const STRANGERS_MAX: usize = 64;
+
+#[derive(Debug, Default)]
+pub(super) struct Queues {
+    frames: BTreeMap<NodeId, Vec<u8>>,
+    members: usize,
+    /// The thread was woken, and has not looked at the frames since.
+    is_woken: bool,
+    pub(super) is_over: bool,
+}
+
+impl Queues {
+    /// Queues a frame if there is room. Says whether the caller has to wake the thread.
+    pub(super) fn push(&mut self, to: NodeId, frame: &[u8]) -> bool {
+        let has_room = self.frames.len() < self.members + STRANGERS_MAX;
+        if self.is_over || !(has_room || self.frames.contains_key(&to)) {
+            return false;
+        }
+        let queue = self.frames.entry(to).or_default();
+        if queue.len() < QUEUE_BYTES_MAX {
+            push_frame(queue, &[frame]);
+        }
+        !std::mem::replace(&mut self.is_woken, true)
+    }
+
+    /// Shows the thread the queue of each member and of each other node that has one. A queue for
+    /// which `visit` returns false is removed.
+    pub(super) fn visit(
+        &mut self,
+        members: impl ExactSizeIterator<Item = NodeId>,
+        mut visit: impl FnMut(NodeId, &mut Vec<u8>) -> bool,
+    ) {
+        (self.is_woken, self.members) = (false, members.len());
+        for member in members {
+            self.frames.entry(member).or_default();
+        }
+        self.frames.retain(|node, frames| visit(*node, frames));
+    }
+
+    pub(super) fn clear(&mut self, node: NodeId) {
+        self.frames.insert(node, Vec::new());
+    }
+
+    pub(super) fn busy(&self) -> Vec<NodeId> {
+        let busy = self
+            .frames
+            .iter()
+            .filter(|(_, it)| it.len() >= QUEUE_BYTES_MAX / 2);
+        busy.map(|(node, _)| *node).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use loom::sync::{Arc, Condvar, Mutex};
+
+    use super::*;
+
+    /// loom reports a deadlock if the thread sleeps while a frame waits.
+    #[test]
+    fn no_wake_up_is_lost_in_any_interleaving() {
+        loom::model(|| {
+            let shared = Arc::new((
+                Mutex::new(Queues::default()),
+                Mutex::new(false),
+                Condvar::new(),
+            ));
+            for node in [1, 2] {
+                let shared = Arc::clone(&shared);
+                loom::thread::spawn(move || {
+                    let (queues, is_signalled, waker) = &*shared;
+                    let must_wake = queues.lock().unwrap().push(NodeId::new(node), b"a");
+                    if must_wake {
+                        *is_signalled.lock().unwrap() = true;
+                        waker.notify_one();
+                    }
+                });
+            }
+            let ((queues, is_signalled, waker), mut taken) = (&*shared, Vec::new());
+            while taken.len() < 10 {
+                let mut signal = is_signalled.lock().unwrap();
+                while !std::mem::take(&mut *signal) {
+                    signal = waker.wait(signal).unwrap();
+                }
+                drop(signal);
+                queues.lock().unwrap().visit([].into_iter(), |_, frames| {
+                    taken.append(frames);
+                    true
+                });
+            }
+            assert_eq!(taken, b"\x01\0\0\0a".repeat(2));
+        });
+    }
+
+    #[test]
+    fn neither_one_queue_nor_their_number_grows_without_bound() {
+        let mut queues = Queues::default();
+        for node in (0..1000).chain([0; 100]) {
+            queues.push(NodeId::new(node), &[0; 1 << 16]);
+        }
+        assert_eq!(
+            (queues.frames.len(), queues.busy()),
+            (STRANGERS_MAX, vec![NodeId::new(0)])
+        );
+        assert!(queues.frames[&NodeId::new(0)].len() < QUEUE_BYTES_MAX + (1 << 17));
+    }
+}
