@@ -111,6 +111,11 @@ pub(crate) trait Program: Sync {
     /// The full members that the node knows, each with its incarnation if the program tells that.
     fn members(&self, node: &Node) -> Result<Vec<String>>;
 
+    /// A number that changes with the leader, if only the leader knows what a member has stored.
+    fn term(&self, _: &Node) -> Result<u64> {
+        Ok(0)
+    }
+
     /// Does at `member` what an operator has to do before the stopped node with the id `lost` can
     /// join again with an empty directory. Returns the id with which it joins.
     fn release(&self, _member: &Node, lost: u64) -> Result<u64> {

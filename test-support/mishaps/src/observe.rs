@@ -20,6 +20,8 @@ pub(crate) enum CarryOn {
     Freely,
     /// Only as a new incarnation, or after it has logged the cause.
     IfNoticed,
+    /// The same while this term lasts. A later leader does not know what the node had stored.
+    IfNoticedInTerm(u64),
     Never,
 }
 
@@ -125,7 +127,12 @@ impl Watch<'_> {
         if members.iter().any(|it| !self.members.contains(it)) {
             return Ok(Outcome::Rejoins);
         }
-        if self.carry_on == CarryOn::IfNoticed {
+        let must_notice = match self.carry_on {
+            CarryOn::IfNoticed => true,
+            CarryOn::IfNoticedInTerm(term) => cluster.program.term(self.healthy)? == term,
+            CarryOn::Freely | CarryOn::Never => false,
+        };
+        if must_notice {
             let log = self.node.log();
             let mention = self.causes.iter().find_map(|cause| cause.mention(&log));
             (cluster.cell).note(mention.context("it carries on and has noticed nothing")?);

@@ -1,7 +1,7 @@
 //! A replicated map on the public API of `raft-driver`, for its column of the mishap table.
 //!
-//! It serves `SET`, `MGET`, `DBSIZE` and `VOTERS` over RESP. When its node stops, it prints the
-//! reason and exits with 1. On SIGTERM, or when its input is closed, it shuts the node down.
+//! It serves `SET`, `MGET`, `DBSIZE`, `VOTERS` and `TERM` over RESP. When its node stops, it prints
+//! the reason and exits with 1. On SIGTERM, or when its input is closed, it shuts the node down.
 
 #![forbid(unsafe_code)]
 
@@ -148,6 +148,11 @@ fn answer(node: &Member<Map>, mut words: Vec<String>, out: &mut Encoder<'_>) -> 
                 .map(|it| Some(format!("{:?}", it.identity)))
                 .collect()
         })?,
+        ("TERM", []) => vec![Some(
+            node.operate(|raft, _| raft.status().term)?
+                .value()
+                .to_string(),
+        )],
         _ => return None,
     };
     out.array(items.len());

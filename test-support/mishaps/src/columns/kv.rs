@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 
 use super::{Bootstrap, Column, Contents, Port, Program, Write, redis};
 use crate::node::{Entry, Node};
@@ -74,6 +74,12 @@ impl Program for Kv {
             Some(format!("{id} {}", rest.split(' ').next()?))
         };
         Ok(status.lines().filter_map(voter).collect())
+    }
+
+    fn term(&self, node: &Node) -> Result<u64> {
+        let status = redis::call(node.contact.client, &["RAFT.STATUS"])?;
+        let term = status.lines().skip_while(|line| *line != "term").nth(1);
+        Ok(term.context("the status has no term")?.parse()?)
     }
 
     fn release(&self, member: &Node, lost: u64) -> Result<u64> {

@@ -53,6 +53,10 @@ impl Program for Service {
         Ok(voters.lines().map(String::from).collect())
     }
 
+    fn term(&self, node: &Node) -> Result<u64> {
+        Ok(redis::call(node.contact.client, &["TERM"])?.parse()?)
+    }
+
     /// The port for clients belongs to the harness, not to the library.
     fn ports(&self, node: &Node) -> Result<Vec<Port>> {
         Ok(vec![Port::Tcp(node.contact.peer)])

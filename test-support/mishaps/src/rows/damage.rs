@@ -206,7 +206,13 @@ pub(super) fn last_write(cell: &Cell) -> Result<Outcome> {
     files.write(&node.directory)?;
     cluster.program.start(node)?;
     let causes = [Cause::TORN_TAIL, Cause::LOST_STATE, Cause::DAMAGE];
-    recover(cluster, cell.column.nodes - 1, &causes, &members)
+    recover(
+        cluster,
+        cell.column.nodes - 1,
+        &causes,
+        &members,
+        CarryOn::IfNoticed,
+    )
 }
 
 /// The file with the next version in its first line, if it has such a line.

@@ -47,7 +47,7 @@ fn wiped<'a>(
         cluster.program.start(node)?;
     }
     let causes = [Cause::LOST_STATE, Cause::EMPTY_DIRECTORY];
-    recover(cluster, index, &causes, &members)
+    recover(cluster, index, &causes, &members, CarryOn::IfNoticed)
 }
 
 /// Watches a node that has lost state, and replaces it unless it comes back by itself.
@@ -56,12 +56,13 @@ pub(super) fn recover(
     index: usize,
     causes: &[Cause],
     members: &[String],
+    carry_on: CarryOn,
 ) -> Result<Outcome> {
     let watch = Watch {
         node: &cluster.nodes[index],
         healthy: &cluster.nodes[(index + 1) % cluster.nodes.len()],
         causes,
-        carry_on: CarryOn::IfNoticed,
+        carry_on,
         members,
     };
     let outcome = watch.outcome(&cluster)?;
@@ -79,14 +80,17 @@ pub(super) fn older_copy(cell: &Cell) -> Result<Outcome> {
     cluster.shut_down(node)?;
     let copy = Files::read(&node.directory)?;
     cluster.program.start(node)?;
-    roll_back(cluster, &copy)
+    roll_back(cluster, &copy, CarryOn::IfNoticed)
 }
 
 /// The image is from the node's latest start, so only its contents can give it away.
 pub(super) fn older_image(cell: &Cell) -> Result<Outcome> {
     let cluster = Cluster::start(cell)?;
     let copy = image(cell, cluster.last_node())?;
-    roll_back(cluster, &copy)
+    let term = cell.until("a node tells its term", || {
+        Ok(cluster.program.term(&cluster.nodes[0]).into())
+    })?;
+    roll_back(cluster, &copy, CarryOn::IfNoticedInTerm(term))
 }
 
 /// The directory of a running node at one instant, as a snapshot of its volume would have it.
@@ -98,7 +102,7 @@ pub(super) fn image(cell: &Cell, node: &Node) -> Result<Files> {
     image
 }
 
-fn roll_back(cluster: Cluster<'_>, copy: &Files) -> Result<Outcome> {
+fn roll_back(cluster: Cluster<'_>, copy: &Files, carry_on: CarryOn) -> Result<Outcome> {
     let node = cluster.last_node();
     cluster.write_many(node, 20)?;
     cluster.verify_whole()?;
@@ -111,7 +115,7 @@ fn roll_back(cluster: Cluster<'_>, copy: &Files) -> Result<Outcome> {
     copy.write(&node.directory)?;
     cluster.program.start(node)?;
     let index = cluster.nodes.len() - 1;
-    recover(cluster, index, &[Cause::LOST_STATE], &members)
+    recover(cluster, index, &[Cause::LOST_STATE], &members, carry_on)
 }
 
 /// A program that reads its id from the directory becomes a second process with that id.

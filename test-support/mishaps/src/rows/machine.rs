@@ -15,11 +15,23 @@ fn start(cell: &Cell) -> Result<Cluster<'_>> {
     Cluster::plan(cell, PRODUCTION)?.with_shims()?.bootstrap()
 }
 
+/// First the node may use what it frees, such as its reserve. Then something else takes that too.
 pub(super) fn disk_full(cell: &Cell) -> Result<Outcome> {
     let cluster = start(cell)?;
-    let members = cluster.members(cluster.last_node())?;
+    let node = cluster.last_node();
+    let members = cluster.members(node)?;
     fill(&cluster)?;
-    make_room(&cluster, &members)
+    let watch = watch(&cluster, &members);
+    let mut outcome = watch.outcome(&cluster)?;
+    node.shim()?.set(Field::CapacityBlocks, 1)?;
+    cell.until_true("the node has used up its files", || {
+        if outcome < Outcome::Waits {
+            (0..20).for_each(|_| drop(cluster.try_ballast(&cluster.nodes[0])));
+            outcome = watch.outcome(&cluster)?;
+        }
+        Ok(outcome >= Outcome::Waits)
+    })?;
+    make_room(&cluster, &watch, outcome)
 }
 
 pub(super) fn disk_full_restart(cell: &Cell) -> Result<Outcome> {
@@ -27,7 +39,18 @@ pub(super) fn disk_full_restart(cell: &Cell) -> Result<Outcome> {
     let members = cluster.members(cluster.last_node())?;
     fill(&cluster)?;
     cluster.program.start(cluster.last_node())?;
-    make_room(&cluster, &members)
+    let watch = watch(&cluster, &members);
+    make_room(&cluster, &watch, watch.outcome(&cluster)?)
+}
+
+fn watch<'a>(cluster: &'a Cluster<'_>, members: &'a [String]) -> Watch<'a> {
+    Watch {
+        node: cluster.last_node(),
+        healthy: &cluster.nodes[0],
+        causes: &[Cause::DISK_FULL],
+        carry_on: CarryOn::Freely,
+        members,
+    }
 }
 
 /// Leaves the last node no free block, and writes until it needs one.
@@ -48,27 +71,19 @@ fn fill(cluster: &Cluster<'_>) -> Result<()> {
     })
 }
 
-fn make_room(cluster: &Cluster<'_>, members: &[String]) -> Result<Outcome> {
-    let node = cluster.last_node();
-    let watch = Watch {
-        node,
-        healthy: &cluster.nodes[0],
-        causes: &[Cause::DISK_FULL],
-        carry_on: CarryOn::Freely,
-        members,
-    };
-    let mut outcome = watch.outcome(cluster)?;
+fn make_room(cluster: &Cluster<'_>, watch: &Watch<'_>, before: Outcome) -> Result<Outcome> {
     cluster.verify_without(cluster.nodes.len() - 1)?;
-    node.shim()?.set(Field::CapacityBlocks, 0)?;
-    if outcome < Outcome::Stops && cluster.verify([node]).is_err() {
-        // It had some room left at first, and has run out of it since.
-        outcome = outcome.max(watch.outcome(cluster)?);
-    }
-    if outcome == Outcome::Stops {
-        cluster.program.start(node)?;
+    watch.node.shim()?.set(Field::CapacityBlocks, 0)?;
+    // A node that still ran may have stopped during those writes.
+    let now = cluster.cell.until("the node goes on with room", || {
+        let outcome = Some(watch.outcome(cluster)?).filter(|it| *it != Outcome::Waits);
+        Ok(outcome.context("it still waits").into())
+    })?;
+    if now == Outcome::Stops {
+        cluster.program.start(watch.node)?;
     }
     cluster.verify_whole().context("after the cure")?;
-    Ok(outcome)
+    Ok(before.max(now))
 }
 
 /// The first node is the leader, unless there has been an election.
