@@ -4,15 +4,13 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::UdpSocket;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver};
 use std::{env, thread, time};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use pbft_core::{Client, Duration, Outcome};
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
+use crate::Interruption;
 use crate::lie::Lie;
 use treasury::keys::{Keyring, place};
 use treasury::ledger::{FORTUNE, Ledger, PAYEES, REFUSED, RELEASED, order};
@@ -44,24 +42,6 @@ struct Clerk {
     socket: UdpSocket,
     clock: Clock,
     roster: Roster,
-}
-
-/// Turns a signal into an error, so that the members are stopped and their files are removed.
-struct Interruption(Arc<AtomicBool>);
-
-impl Interruption {
-    fn watch() -> Result<Interruption> {
-        let flag = Arc::default();
-        for signal in [SIGINT, SIGTERM, SIGHUP] {
-            signal_hook::flag::register(signal, Arc::clone(&flag))?;
-        }
-        Ok(Interruption(flag))
-    }
-
-    fn check(&self) -> Result<()> {
-        ensure!(!self.0.load(Ordering::Relaxed), "interrupted");
-        Ok(())
-    }
 }
 
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {

@@ -18,6 +18,8 @@ pub(crate) enum Lie {
     Thief,
     /// Says nothing at all.
     Silent,
+    /// Tells each member that it has lost state, to make it stop.
+    Accuser,
 }
 
 impl Lie {
@@ -36,6 +38,7 @@ impl Lie {
             Lie::TwoFaced => two_faces(group, keys, parties, truth),
             Lie::Thief => vec![theft(group, keys, truth)],
             Lie::Silent => Vec::new(),
+            Lie::Accuser => vec![truth],
         };
         let encode = |message: &Message<'_>| {
             Frame::encode(group, keys, parties, message, &mut [0; FRAME_BYTES]).map(<[u8]>::to_vec)

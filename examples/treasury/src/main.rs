@@ -9,7 +9,12 @@ mod demo;
 mod lie;
 mod member;
 
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use clap::Parser;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 /// Four processes that release money only together, while one of them lies.
 #[derive(Parser, Debug)]
@@ -20,12 +25,41 @@ enum Word {
     /// One member, as the demo starts it.
     #[command(hide = true)]
     Member(member::Arguments),
+    /// Prepares a directory that holds only a copy of a member's secret to replace its lost one.
+    #[command(hide = true)]
+    Rejoin { directory: PathBuf },
 }
 
 fn main() -> anyhow::Result<()> {
+    tracing_subscriber::fmt()
+        .with_max_level(tracing::Level::WARN)
+        .with_writer(std::io::stderr)
+        .with_ansi(false)
+        // A log on a full disk must not end the process.
+        .log_internal_errors(false)
+        .init();
     match Word::parse() {
         Word::Demo(arguments) => demo::main(&arguments),
         Word::Member(arguments) => member::main(&arguments),
+        Word::Rejoin { directory } => member::rejoin(&directory),
+    }
+}
+
+/// Turns a signal into an error, so that a process cleans up before it ends.
+struct Interruption(Arc<AtomicBool>);
+
+impl Interruption {
+    fn watch() -> anyhow::Result<Interruption> {
+        let flag = Arc::default();
+        for signal in [SIGINT, SIGTERM, SIGHUP] {
+            signal_hook::flag::register(signal, Arc::clone(&flag))?;
+        }
+        Ok(Interruption(flag))
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(!self.0.load(Ordering::Relaxed), "interrupted");
+        Ok(())
     }
 }
 

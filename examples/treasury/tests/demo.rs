@@ -1,6 +1,8 @@
 //! The demo as people run it. It fails by itself if a ledger differs from what the clerk was told.
 
+mod refusals;
 mod stored;
+mod support;
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Output, Stdio};
@@ -50,6 +52,12 @@ fn a_backup_that_lies_changes_no_ledger() {
     for (liar, lie) in [("1", "two-faced"), ("3", "thief")] {
         rows(liar, lie);
     }
+}
+
+/// Member 3 is killed and restarted half-way, so it needs its peers' answers twice.
+#[test]
+fn a_member_that_accuses_all_others_of_lost_state_stops_none() {
+    rows("1", "accuser");
 }
 
 #[test]
