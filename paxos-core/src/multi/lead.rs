@@ -77,13 +77,23 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     }
 
     /// On a leader: the first slot that another member has not acknowledged in this ballot. It
-    /// never moves back, so a member whose log ends before it has lost acknowledged votes.
+    /// never moves back. A driver can send it to that member, which asks [`has_lost`](Self::has_lost).
     #[doc(alias = "matchIndex")]
     #[must_use]
     pub fn held(&self, member: Member) -> Option<Slot> {
         let is_leading = matches!(self.phase, Phase::Leading { .. });
         let peer = self.peers.get(member.index())?;
         (is_leading && self.others.contains(member) && peer.is_known).then_some(peer.held)
+    }
+
+    /// Whether a leader's [`held`](Self::held) for this member, in this epoch, proves that the member
+    /// has lost acknowledged votes: its storage is an older copy, or has dropped its last record.
+    /// Then stop it for good. The answer is right however late the number arrives.
+    #[doc(alias = "amnesia")]
+    #[must_use]
+    pub fn has_lost(&self, held: Slot) -> bool {
+        // A vote may be replaced, but is only dropped once its slot is known to be chosen.
+        (self.log.chosen().number()..held.number()).any(|it| self.log.vote(Slot::new(it)).is_none())
     }
 
     /// Whose state this member needs: it is to lead, and what it lacks is compacted there. The driver fetches a copy and

@@ -90,7 +90,9 @@ fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &s
     };
     // A new leader knows no match index, and lets the node catch up. Then the test begins again.
     let (index, status) = wait_for("the end of a follower", || {
-        let index = (leader(&nodes)? + 1) % 3;
+        let leading = leader(&nodes)?;
+        let term = |nodes: &[Node]| nodes[leading].field("raft_term").unwrap();
+        let (index, before) = ((leading + 1) % 3, term(&nodes));
         write(&nodes, index);
         signal(&nodes[index], "STOP");
         let copied = Command::new("cp")
@@ -103,20 +105,19 @@ fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &s
         nodes[index].kill();
         fs::remove_dir_all(&nodes[index].directory).unwrap();
         fs::rename(&image, &nodes[index].directory).unwrap();
-        let term = |nodes: &[Node]| nodes[(index + 1) % 3].field("raft_term").unwrap();
-        let before = term(&nodes);
         nodes[index].start();
         wait_for("its end, or a new leader", || {
+            // With Paxos the node accepts these, so its log has a gap instead of an early end.
+            nodes[leading].connect().call(&["SET", "later", "write"]);
             let status = nodes[index].process.as_mut()?.try_wait().unwrap();
-            let has_caught_up = || nodes[index].leads() || term(&nodes) != before;
-            (status.is_some() || has_caught_up()).then(|| Some((index, status?)))
+            (status.is_some() || term(&nodes) != before).then(|| Some((index, status?)))
         })
     });
     assert_eq!(status.code(), Some(1));
     nodes[index].process = None;
     let log = nodes[index].log();
     let last = log.lines().find(|line| line.starts_with("kv: ")).unwrap();
-    assert!(last.starts_with("kv: this node has lost entry "), "{log}");
+    assert!(last.starts_with("kv: this node has lost entries "), "{log}");
     assert!(
         last.ends_with("join again with an empty directory"),
         "{log}"

@@ -13,7 +13,7 @@ use crate::io::storage::Storage;
 /// error with which the node stops.
 pub(crate) fn stop(storage: &Storage, own: NodeId, leader: NodeId, index: u64) -> anyhow::Error {
     let reason = format!(
-        "this node has lost entry {index}, which it had acknowledged to node {leader}: its directory \
+        "this node has lost entries up to {index} that it had acknowledged to node {leader}: its directory \
          is an older copy, or the end of its journal was damaged; remove it with `RAFT.NODE REMOVE \
          {own}`, and let it join again with an empty directory"
     );

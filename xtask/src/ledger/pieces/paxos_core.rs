@@ -210,6 +210,7 @@ pub(super) const PIECES: &[Piece] = &[
             "enter",
             "lagging",
             "held",
+            "has_lost",
             "ahead",
             "install",
             "multi::Recovered::<[u8; 16], 8>::enter",

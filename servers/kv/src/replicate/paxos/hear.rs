@@ -69,9 +69,8 @@ impl Engine {
             }
             Body::TakeOver => {}
             Body::Acknowledged { incarnation, held } => {
-                // The end of the log never moves back below a slot that was acknowledged.
                 let is_meant = incarnation == self.own.incarnation.value() && there.epoch == epoch;
-                if is_meant && self.machine.window().end.number() < held {
+                if is_meant && self.machine.has_lost(Slot::new(held)) {
                     return Err(amnesia::stop(&self.storage, self.own.node, from, held - 1));
                 }
             }
