@@ -1,6 +1,7 @@
 //! What a node writes to its disk, how much of it stays there, and what it does when that is full.
 
 use std::fs;
+use std::process::Command;
 
 use crate::group::{has_prlimit, limited, make_room};
 use crate::stored::has_snapshot;
@@ -10,6 +11,7 @@ for_both! {
     #[cfg(target_os = "linux")] a_lone_set_writes_one_block_on_each_node;
     lone_writes_do_not_grow_the_journal_without_bound;
     the_reserve_of_a_full_disk_is_kept_for_deletions;
+    a_write_in_place_that_finds_the_disk_full_is_repeated;
     a_torn_last_batch_is_dropped_and_logged;
 }
 
@@ -98,6 +100,37 @@ fn the_reserve_of_a_full_disk_is_kept_for_deletions(protocol: &str) {
     assert_eq!(client.call(&["SET", "c", "3"]), "+OK");
     assert_eq!(client.call(&["DBSIZE"]), ":2");
     assert!(node.directory.join("reserve").exists());
+}
+
+/// As on a file system that copies on write, where a zeroed segment promises no room.
+fn a_write_in_place_that_finds_the_disk_full_is_repeated(protocol: &str) {
+    if !has_prlimit() {
+        return;
+    }
+    let root = tempfile::tempdir().unwrap();
+    let mut node = Node::new(root.path(), 1);
+    node.found(protocol);
+    node.start_as(limited(), &[]);
+    wait_for("a leader", || node.leads().then_some(()));
+    let process = node.process.as_ref().unwrap().id().to_string();
+    let mut client = node.connect();
+    // With the first limit no file can be written, and with the second none beyond its first block.
+    for (count, limit) in [(1, "--fsize=0:"), (3, "--fsize=4096:")] {
+        assert_eq!(client.call(&["INCR", "count"]), format!(":{count}"));
+        let limited = Command::new("prlimit")
+            .args(["--pid", &process, limit])
+            .status();
+        assert!(limited.unwrap().success());
+        client.push(&["INCR", "count"]);
+        wait_for("the failure", || {
+            (node.field("aof_last_write_status")? == "err").then_some(())
+        });
+        make_room(&node);
+        assert_eq!(client.answer(), format!(":{}", count + 1));
+    }
+    node.kill();
+    node.start();
+    assert_eq!(ask_leader(&[node], &["GET", "count"]), "4");
 }
 
 fn a_torn_last_batch_is_dropped_and_logged(protocol: &str) {

@@ -6,7 +6,9 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::support::{Node, ask_leader, for_both, leader, refusal, run, signal, trio, wait_for};
+use crate::support::{
+    Client, Node, ask_leader, for_both, leader, refusal, run, signal, trio, wait_for,
+};
 
 for_both! {
     a_node_from_the_past_ends_and_nothing_acknowledged_is_lost;
@@ -91,8 +93,7 @@ fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &s
     // A new leader knows no match index, and lets the node catch up. Then the test begins again.
     let (index, status) = wait_for("the end of a follower", || {
         let leading = leader(&nodes)?;
-        let term = |nodes: &[Node]| nodes[leading].field("raft_term").unwrap();
-        let (index, before) = ((leading + 1) % 3, term(&nodes));
+        let index = (leading + 1) % 3;
         write(&nodes, index);
         signal(&nodes[index], "STOP");
         let copied = Command::new("cp")
@@ -105,12 +106,19 @@ fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &s
         nodes[index].kill();
         fs::remove_dir_all(&nodes[index].directory).unwrap();
         fs::rename(&image, &nodes[index].directory).unwrap();
+        let count = ask_leader(&nodes, &["GET", "count"]);
+        let has_caught_up = |node: &Node| {
+            Client::connect(node.client).is_some_and(|mut client| {
+                client.call(&["READONLY"]);
+                client.call(&["GET", "count"]) == count
+            })
+        };
         nodes[index].start();
         wait_for("its end, or a new leader", || {
             // With Paxos the node accepts these, so its log has a gap instead of an early end.
             nodes[leading].connect().call(&["SET", "later", "write"]);
             let status = nodes[index].process.as_mut()?.try_wait().unwrap();
-            (status.is_some() || term(&nodes) != before).then(|| Some((index, status?)))
+            (status.is_some() || has_caught_up(&nodes[index])).then(|| Some((index, status?)))
         })
     });
     assert_eq!(status.code(), Some(1));

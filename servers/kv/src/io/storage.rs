@@ -16,6 +16,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 mod trouble;
+mod watched;
 
 use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicBool, AtomicU64};
@@ -164,7 +165,7 @@ impl Storage {
                 |work: fn(&mut Journal)| journal.upgrade().map(|it| work(&mut lock(&it)));
             usage.is_saving.store(true, Relaxed);
             let mut saved = snapshots.save(&frozen, last);
-            if saved.as_ref().is_err_and(is_full) {
+            if saved.as_ref().is_err_and(journal::is_full) {
                 with_journal(Journal::release_space);
                 saved = snapshots.save(&frozen, last);
                 if saved.is_err() {
@@ -220,11 +221,6 @@ impl Storage {
         drop(self.jobs);
         let _ = self.thread.join();
     }
-}
-
-fn is_full(error: &io::Error) -> bool {
-    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
-    cause.is_some_and(node_io::Error::is_full)
 }
 
 /// What the storage thread owns.

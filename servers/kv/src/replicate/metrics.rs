@@ -57,7 +57,7 @@ pub struct Metrics {
     pub snapshots_installed: IntCounter,
     /// From when a write is taken until it is applied here.
     pub commit_time: Histogram,
-    /// What writing and syncing a batch of the journal takes.
+    /// What a sync of the journal takes.
     pub sync_time: Histogram,
     snapshots: IntCounterVec,
 }
@@ -95,10 +95,7 @@ impl Metrics {
                 "kv_commit_seconds",
                 "From when a write of a client is taken until it is applied.",
             )?,
-            sync_time: times(
-                "kv_sync_seconds",
-                "What writing and syncing a batch of the journal takes.",
-            )?,
+            sync_time: times("kv_sync_seconds", "What a sync of the journal takes.")?,
             snapshots,
         })
     }

@@ -12,6 +12,7 @@ use tracing::info;
 
 use super::layout::{self, ADDRESSES, AMNESIA, Layout, SETTINGS};
 use super::released::{self, Released};
+use super::watched::Watched;
 use super::{Journal, Snapshots};
 
 const PROGRAM: &str = "kv";
@@ -169,7 +170,7 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
             }
         );
         let settings = file::load(directory, SETTINGS)?.ok_or_else(|| missing(SETTINGS))?;
-        let journal = node_io::Journal::new(directory.clone(), options);
+        let journal = node_io::Journal::new(Watched::new(directory.clone()), options);
         let journal = Box::new(Journal::new(journal, identity));
         Ok((Contents::Current(journal), settings))
     }
@@ -246,7 +247,8 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
                 .map_err(anyhow::Error::from),
             Contents::Released(released) => {
                 let node = (&identity, self.settings.as_slice());
-                let migrated = layout::migrate(self.directory, self.options, node, &released);
+                let migrated =
+                    layout::migrate(Watched::new(self.directory), self.options, node, &released);
                 migrated
                     .map(|journal| Journal::new(journal, identity))
                     .inspect(|_| info!("migrated {shown}: earlier releases cannot run on it now"))

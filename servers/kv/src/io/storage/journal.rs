@@ -1,16 +1,17 @@
 //! The journal of a running node: each write of the engine is one batch, with one sync.
 
-use std::time::Instant;
-
-use node_io::journal::Batch;
+use node_io::journal::{BLOCK_BYTES, Batch};
 use node_io::{Directory, Error, Folder, Identity};
 use prometheus::Histogram;
 use tracing::{error, info, warn};
 
 use super::layout;
+use super::watched::Watched;
 
 /// The stream of all records: a node runs one group.
 pub(super) const STREAM: u32 = 0;
+/// A file that is written only to find out whether the disk has room.
+const PROBE: &str = "probe.tmp";
 
 /// A write that failed.
 #[derive(Debug)]
@@ -32,25 +33,31 @@ impl From<Error> for Failure {
     }
 }
 
+/// Whether an error of the system says that the disk is full.
+pub(super) fn is_full(error: &std::io::Error) -> bool {
+    Error::io("")(error.kind().into()).is_full()
+}
+
 /// The journal and the identity of a node. Dropping it closes the journal cleanly.
 #[derive(Debug)]
 pub struct Journal<D: Directory = Folder> {
-    journal: node_io::Journal<D>,
+    journal: node_io::Journal<Watched<D>>,
     identity: Identity,
     batch: Batch,
-    sync_time: Option<Histogram>,
+    /// A write in place has found the disk full, and the journal has to be opened again.
+    is_interrupted: bool,
     /// The size of the journal when it last began anew.
     base_bytes: u64,
     is_on_reserve: bool,
 }
 
 impl<D: Directory> Journal<D> {
-    pub(super) fn new(journal: node_io::Journal<D>, identity: Identity) -> Self {
+    pub(super) fn new(journal: node_io::Journal<Watched<D>>, identity: Identity) -> Self {
         Self {
             journal,
             identity,
             batch: Batch::new(),
-            sync_time: None,
+            is_interrupted: false,
             base_bytes: 0,
             is_on_reserve: false,
         }
@@ -92,7 +99,7 @@ impl<D: Directory> Journal<D> {
     /// Stores a record, which is durable when this returns. On a full disk it uses the reserve.
     ///
     /// # Errors
-    /// Unless the failure is final, the record is not stored.
+    /// Whether the record is stored is unknown. Unless the failure is final, write it again.
     pub fn append(&mut self, record: &[u8]) -> Result<(), Failure> {
         self.write(record, node_io::Journal::append)
     }
@@ -127,21 +134,50 @@ impl<D: Directory> Journal<D> {
     fn write<T>(
         &mut self,
         record: &[u8],
-        store: impl Fn(&mut node_io::Journal<D>, &mut Batch) -> Result<T, Error>,
+        store: impl Fn(&mut node_io::Journal<Watched<D>>, &mut Batch) -> Result<T, Error>,
     ) -> Result<(), Failure> {
         self.batch.clear();
         self.batch.push(STREAM, &[record]);
-        let start = Instant::now();
-        let mut stored = store(&mut self.journal, &mut self.batch);
+        let mut stored = self.attempt(&store);
         if stored.as_ref().is_err_and(Error::is_full) {
             self.set_on_reserve(true);
             self.journal.release_space();
-            stored = store(&mut self.journal, &mut self.batch);
+            stored = self.attempt(&store);
         }
-        if let (Ok(_), Some(sync_time)) = (&stored, &self.sync_time) {
-            sync_time.observe(start.elapsed().as_secs_f64());
+        Ok(stored?)
+    }
+
+    /// On a file system that copies on write, such as Btrfs or ZFS, even a write into a zeroed
+    /// segment can find the disk full. `node-io` then takes no more writes until it has recovered.
+    fn attempt<T>(
+        &mut self,
+        store: impl Fn(&mut node_io::Journal<Watched<D>>, &mut Batch) -> Result<T, Error>,
+    ) -> Result<(), Error> {
+        let stored = self
+            .resume()
+            .and_then(|()| store(&mut self.journal, &mut self.batch));
+        match stored {
+            Err(Error::Failed(Some(source)))
+                if is_full(&source) && !self.journal.directory().has_sync_failed =>
+            {
+                self.is_interrupted = true;
+                Err(Error::io("the journal")(source))
+            }
+            stored => stored.map(drop),
         }
-        Ok(stored.map(drop)?)
+    }
+
+    fn resume(&mut self) -> Result<(), Error> {
+        if self.is_interrupted {
+            // Recovery reads the whole journal, which is in vain while there is no room.
+            let directory = self.journal.directory();
+            let probed = directory.write(PROBE, 0, &[0; BLOCK_BYTES as usize]);
+            let _ = directory.remove(PROBE);
+            probed.map_err(Error::io("the journal"))?;
+            self.recover(|_| {})?;
+            self.is_interrupted = false;
+        }
+        Ok(())
     }
 
     /// Frees the reserve and the spare segments for a snapshot.
@@ -177,9 +213,9 @@ impl<D: Directory> Journal<D> {
         self.journal.bytes().saturating_sub(self.base_bytes)
     }
 
-    /// From now on records how long each batch takes to write and sync.
+    /// From now on records how long each sync takes.
     pub fn measure(&mut self, sync_time: Histogram) {
-        self.sync_time = Some(sync_time);
+        self.journal.directory().sync_time = Some(sync_time);
     }
 }
 

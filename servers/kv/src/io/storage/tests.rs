@@ -9,6 +9,7 @@ use node_io::{ClusterId, Directory, Identity, NodeId};
 use redb::{Database, TableDefinition};
 
 use super::layout::{self, Layout};
+use super::watched::Watched;
 use super::{DataDirectory, Journal, NewDirectory};
 
 const SETTINGS: &[u8] = b"settings\naddresses\n";
@@ -30,7 +31,12 @@ fn member_of(cluster: u64) -> Identity {
 
 pub(super) fn create<D: Directory>(mut disk: D, record: &[u8]) -> anyhow::Result<Journal<D>> {
     layout::begin_creation(&mut disk)?;
-    let journal = layout::create(disk, options(), (&member_of(1), SETTINGS), record)?;
+    let journal = layout::create(
+        Watched::new(disk),
+        options(),
+        (&member_of(1), SETTINGS),
+        record,
+    )?;
     Ok(Journal::new(journal, member_of(1)))
 }
 

@@ -1,0 +1,65 @@
+//! The journal's directory, with its syncs watched: how long they take, and whether one has failed.
+
+use std::io::Result;
+use std::time::Instant;
+
+use node_io::Directory;
+use prometheus::Histogram;
+
+#[derive(Clone, Debug)]
+pub(super) struct Watched<D> {
+    directory: D,
+    pub(super) sync_time: Option<Histogram>,
+    /// The last sync of a file has failed, so the system may show data that it will never store.
+    pub(super) has_sync_failed: bool,
+}
+
+impl<D> Watched<D> {
+    pub(super) fn new(directory: D) -> Self {
+        Self {
+            directory,
+            sync_time: None,
+            has_sync_failed: false,
+        }
+    }
+}
+
+impl<D: Directory> Directory for Watched<D> {
+    fn sync(&mut self, name: &str) -> Result<()> {
+        let start = Instant::now();
+        let synced = self.directory.sync(name);
+        if let Some(sync_time) = &self.sync_time {
+            sync_time.observe(start.elapsed().as_secs_f64());
+        }
+        self.has_sync_failed = synced.is_err();
+        synced
+    }
+
+    fn names(&mut self) -> Result<Vec<String>> {
+        self.directory.names()
+    }
+
+    fn len(&mut self, name: &str) -> Result<Option<u64>> {
+        self.directory.len(name)
+    }
+
+    fn read(&mut self, name: &str, offset: u64, into: &mut [u8]) -> Result<()> {
+        self.directory.read(name, offset, into)
+    }
+
+    fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> Result<()> {
+        self.directory.write(name, offset, bytes)
+    }
+
+    fn rename(&mut self, from: &str, to: &str) -> Result<()> {
+        self.directory.rename(from, to)
+    }
+
+    fn remove(&mut self, name: &str) -> Result<()> {
+        self.directory.remove(name)
+    }
+
+    fn sync_names(&mut self) -> Result<()> {
+        self.directory.sync_names()
+    }
+}
