@@ -5,13 +5,23 @@ use resp::decode::Request;
 
 use crate::frame::Bytes;
 use crate::node::{Node, Outcome};
+use crate::peers::Peers;
 use crate::roster::Id;
+use crate::scan::{COUNT_MAX, Items, PATTERN_LEN_MAX};
 use crate::value::{Answer, Operation};
 
 /// Of a key, and of a member of a set.
 pub const NAME_LEN_MAX: usize = 4096;
-/// Of the values that one `MGET` reads here.
-const REPLY_LEN_MAX: usize = 64 << 20;
+/// Of the values that one `MGET` reads.
+pub const REPLY_LEN_MAX: usize = 64 << 20;
+/// The reply to a larger one.
+pub const TOO_LARGE: &str = "ERR the reply is too large; ask for fewer keys";
+/// How many records a `SCAN` examines unless it is told. Each step asks all nodes.
+const SCAN_COUNT: u32 = 100;
+/// The commands that read or write keys.
+const KEYED: &str = "SET GET INCR DEL SADD SREM MSET MGET DECR INCRBY DECRBY TYPE SMEMBERS SCARD \
+    SISMEMBER UNLINK EXISTS SCAN MESH.SIBLINGS MESH.DUMP";
+const UNKEYED: &str = "PING ECHO SELECT READONLY READWRITE DBSIZE MESH.NODES MESH.REMOVE";
 
 /// How the answers to the operations of a command make its reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -24,14 +34,31 @@ pub enum Shape {
     Values(usize),
     /// So many are `OK`.
     AllOk(usize),
+    /// So many nodes have each taken a step through their keys.
+    Keys(usize),
+    /// The same through their records.
+    Records(usize),
     /// There are none; the connection speaks this version from here on.
     Hello(Option<Protocol>),
     /// There are none; the connection ends.
     Quit,
 }
 
+/// Whether a command has to wait for the [barrier](Node::barrier).
+pub fn needs_barrier(request: Request<'_>) -> bool {
+    let name = request.args.at(0).unwrap_or_default();
+    KEYED
+        .split(' ')
+        .any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
+}
+
 /// Carries a command out, and appends the outcomes that its reply needs.
-pub fn run(node: &mut Node, request: Request<'_>, outcomes: &mut Vec<Outcome>) -> Shape {
+pub fn run(
+    node: &mut Node,
+    peers: &Peers,
+    request: Request<'_>,
+    outcomes: &mut Vec<Outcome>,
+) -> Shape {
     let mut buffer = [0; 16];
     let typed = request.args.at(0).unwrap_or_default();
     let name = buffer.get_mut(..typed.len()).unwrap_or_default();
@@ -40,6 +67,7 @@ pub fn run(node: &mut Node, request: Request<'_>, outcomes: &mut Vec<Outcome>) -
         .for_each(|(upper, it)| *upper = it.to_ascii_uppercase());
     let mut call = Call {
         node,
+        peers,
         name,
         request,
         outcomes,
@@ -50,6 +78,7 @@ pub fn run(node: &mut Node, request: Request<'_>, outcomes: &mut Vec<Outcome>) -
 
 struct Call<'a> {
     node: &'a mut Node,
+    peers: &'a Peers,
     /// In capitals; empty if it is too long to be known.
     name: &'a [u8],
     request: Request<'a>,
@@ -91,6 +120,8 @@ impl<'a> Call<'a> {
                 }
                 return Ok(Shape::AllOk(count / 2));
             }
+            (b"SCAN", 1..) => return self.scan(count),
+            (b"MESH.DUMP", 1) => return self.step(COUNT_MAX, Items::Records).map(Shape::Records),
             _ => return self.without_key(count),
         };
         let key = check_len(self.word(1))?;
@@ -102,13 +133,6 @@ impl<'a> Call<'a> {
         let answer = match (self.name, count) {
             (b"PING", 0) => Answer::Status("PONG".into()),
             (b"PING" | b"ECHO", 1) => Answer::Value(Some(self.word(1).to_vec())),
-            (b"QUIT", _) => return Ok(Shape::Quit),
-            (b"HELLO", 0) => return Ok(Shape::Hello(None)),
-            (b"HELLO", _) => match self.word(1) {
-                b"2" => return Ok(Shape::Hello(Some(Protocol::Resp2))),
-                b"3" => return Ok(Shape::Hello(Some(Protocol::Resp3))),
-                _ => return Err("NOPROTO unsupported protocol version".into()),
-            },
             (b"SELECT", 1) if self.number(1)? != 0 => {
                 return Err("ERR DB index is out of range".into());
             }
@@ -117,7 +141,7 @@ impl<'a> Call<'a> {
             (b"CLIENT", 2..) if self.word(1).to_ascii_uppercase().starts_with(b"SET") => Answer::Ok,
             (b"COMMAND", _) => Answer::List(Vec::new()),
             (b"DBSIZE", 0) => Answer::Integer(self.node.store.live() as i64),
-            (b"INFO", _) => Answer::Value(Some(info(self.node).into_bytes())),
+            (b"INFO", _) => Answer::Value(Some(info(self.node, self.peers).into_bytes())),
             (b"MESH.NODES", 0) => Answer::List(nodes(self.node).map(String::into_bytes).collect()),
             (b"MESH.REMOVE", 1) => {
                 let id = Id::try_from(u8::try_from(self.number(1)?).unwrap_or(0));
@@ -131,12 +155,48 @@ impl<'a> Call<'a> {
         Ok(self.say(answer))
     }
 
+    fn scan(&mut self, words: usize) -> Result<Shape, String> {
+        let (mut count, mut pattern, mut type_name) = (SCAN_COUNT, None, None);
+        for index in (2..=words).step_by(2) {
+            let value = self.word(index + 1);
+            match &self.word(index).to_ascii_uppercase()[..] {
+                _ if index == words => return Err("ERR syntax error".into()),
+                b"MATCH" | b"TYPE" if value.len() > PATTERN_LEN_MAX => {
+                    return Err(format!("ERR a pattern has at most {PATTERN_LEN_MAX} bytes"));
+                }
+                b"MATCH" => pattern = Some(Bytes(value)),
+                b"TYPE" => type_name = Some(Bytes(value)),
+                b"COUNT" if self.number(index + 1)? > 0 => {
+                    count = u32::try_from(self.number(index + 1)?).unwrap_or(COUNT_MAX);
+                }
+                _ => return Err("ERR syntax error".into()),
+            }
+        }
+        self.step(count, Items::Keys { pattern, type_name })
+            .map(Shape::Keys)
+    }
+
+    /// Begins a step of a scan, and returns how many nodes take it.
+    fn step(&mut self, count: u32, items: Items<'_>) -> Result<usize, String> {
+        let cursor = str::from_utf8(self.word(1))
+            .ok()
+            .and_then(|it| it.parse().ok());
+        let mut outcomes = self
+            .node
+            .scan(cursor.ok_or("ERR invalid cursor")?, count, items)?;
+        let nodes = outcomes.len();
+        self.outcomes.append(&mut outcomes);
+        Ok(nodes)
+    }
+
     fn misuse(&self) -> String {
-        const KNOWN: &str = "SET GET MESH.SIBLINGS INCR DECR INCRBY DECRBY TYPE SADD SREM SMEMBERS SCARD SISMEMBER DEL UNLINK EXISTS \
-            MGET MSET PING ECHO SELECT READONLY READWRITE DBSIZE MESH.NODES MESH.REMOVE";
         let typed = self.word(0);
         let typed = typed[..typed.len().min(64)].escape_ascii();
-        match KNOWN.split(' ').any(|it| it.as_bytes() == self.name) {
+        match KEYED
+            .split(' ')
+            .chain(UNKEYED.split(' '))
+            .any(|it| it.as_bytes() == self.name)
+        {
             true => format!("ERR wrong number of arguments for '{typed}' command"),
             false => format!("ERR unknown command '{typed}'"),
         }
@@ -147,11 +207,13 @@ impl<'a> Call<'a> {
         let (first, mut bytes) = (self.outcomes.len(), 0);
         for key in self.names(1, 1)? {
             let outcome = self.node.perform(key, operation.clone());
-            bytes += outcome.bytes();
+            if let Outcome::Here(answer) = &outcome {
+                bytes += answer.bytes();
+            }
             self.outcomes.push(outcome);
             if bytes > REPLY_LEN_MAX {
                 self.outcomes.truncate(first);
-                return Err("ERR the reply is too large; ask for fewer keys".into());
+                return Err(TOO_LARGE.into());
             }
         }
         Ok(shape)
@@ -196,7 +258,7 @@ fn check_len(name: &[u8]) -> Result<&[u8], String> {
 
 /// A line for each node: id, address, and how it stands with this one.
 fn nodes(node: &Node) -> impl Iterator<Item = String> {
-    node.roster.0.iter().map(|(id, entry)| {
+    node.meta.roster.0.iter().map(|(id, entry)| {
         let state = match node.links.get(id) {
             _ if *id == node.id => "myself",
             None => "unreachable",
@@ -205,16 +267,29 @@ fn nodes(node: &Node) -> impl Iterator<Item = String> {
             Some(_) => "repairing",
         };
         let removed = if entry.is_removed { " removed" } else { "" };
-        format!("{} {} {state}{removed}", id.number(), entry.address.1)
+        let address = if entry.is_expelled() {
+            "-"
+        } else {
+            &entry.address.1
+        };
+        format!("{} {address} {state}{removed}", id.number())
     })
 }
 
-fn info(node: &Node) -> String {
+fn info(node: &Node, peers: &Peers) -> String {
     let reached = node.links.keys().filter(|it| node.reaches(**it)).count();
-    let (id, nodes, store) = (node.id.number(), node.roster.0.len(), &node.store);
-    format!(
-        "# Mesh\r\nmesh_id:{id}\r\nmesh_nodes:{nodes}\r\nmesh_peers_reached:{reached}\r\nmesh_keys:{}\r\nmesh_bytes:{}\r\n",
-        store.live(),
-        store.bytes()
-    )
+    let fields = [
+        ("id", node.id.number().into()),
+        ("nodes", node.meta.roster.0.len()),
+        ("peers_reached", reached),
+        ("peer_refusals", peers.refusals() as usize),
+        ("keys", node.store.live()),
+        ("bytes", node.store.bytes()),
+        ("tombstones", node.store.tombstones()),
+        ("strays", node.store.strays()),
+        ("caught_up", node.is_caught_up().into()),
+        ("disk_full", node.storage.is_full().into()),
+    ];
+    let lines = fields.map(|(name, value)| format!("mesh_{name}:{value}\r\n"));
+    format!("# Mesh\r\n{}", lines.concat())
 }

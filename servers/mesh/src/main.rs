@@ -1,12 +1,13 @@
-//! The `mesh` command: a node, and a demonstration.
+//! The `mesh` command: a node, its backups, and a demonstration.
 
 #![forbid(unsafe_code)]
 
-use std::io;
+use std::io::{self, Write};
 use std::process::ExitCode;
 
 use clap::Parser;
-use mesh::{demo, server};
+use mesh::options::Options;
+use mesh::{backup, demo, server};
 use tokio::runtime::Builder;
 use tokio::task::LocalSet;
 
@@ -15,7 +16,11 @@ use tokio::task::LocalSet;
 #[command(version, next_line_help = true)]
 enum Command {
     /// Run a node.
-    Serve(server::Options),
+    Serve(Options),
+    /// Copy all keys of a running mesh into one file.
+    Backup(backup::Backup),
+    /// Bootstrap a new mesh from a backup: make the data directory of its first node.
+    Restore(backup::Restore),
     /// Cut three nodes in two while clients write; then the same with kv.
     Demo(demo::Options),
 }
@@ -23,9 +28,19 @@ enum Command {
 fn run(command: Command) -> anyhow::Result<()> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     match command {
-        Command::Serve(options) => LocalSet::new().block_on(&runtime, server::serve(options)),
+        Command::Serve(options) => {
+            let log = tracing_subscriber::fmt().with_writer(io::stderr);
+            log.with_ansi(false).with_target(false).init();
+            LocalSet::new().block_on(&runtime, server::serve(options))
+        }
+        Command::Backup(options) => say(&runtime.block_on(backup::save(options))?),
+        Command::Restore(options) => say(&backup::restore(&options)?),
         Command::Demo(options) => runtime.block_on(demo::run(options)),
     }
+}
+
+fn say(text: &str) -> anyhow::Result<()> {
+    Ok(writeln!(io::stdout(), "{text}")?)
 }
 
 fn main() -> ExitCode {

@@ -1,167 +1,149 @@
-//! One node, without sockets: its records, its journal, and what it owes to its peers.
+//! One node, without sockets: its records, its journal, and what it has to send to its peers.
 //!
-//! One rule keeps the CRDTs sound across crashes: **nothing leaves while a change of this node is not durable**, neither an answer
-//! nor a frame. Otherwise a restarted node could give the number of a forgotten change to another one. What peers send is
-//! durable where it came from, so it is synced a little later.
+//! Two rules keep the CRDTs sound when a node crashes or its disk decays:
+//!
+//! - An answer leaves only when all changes of this node are durable.
+//! - A record leaves only when one more batch is durable after that, which *seals* those changes.
+//!   Recovery may drop the last batch, and the node then uses its dots again, but no peer has seen
+//!   them. Damage to an earlier batch keeps the node from starting.
+//!
+//! What peers send is sealed where it came from, so it is synced a little later.
 
+mod barrier;
+mod hello;
 mod link;
+mod receive;
+mod route;
+mod sweep;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
-use std::path::Path;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use hashring::Key;
-use membership_core::swim::{self, Swim};
-use replication_core::{Duration, Instant};
-use tokio::sync::oneshot;
+use membership_core::swim::{self, Event, Swim};
+use node_io::{Directory, Folder};
+use replication_core::{Duration, Instant, MemberSet};
 
-use crate::frame::{self, Bytes, Damaged, Frame, Message, Record, VERSION};
-use crate::journal::Journal;
-use crate::roster::{Entry, Id, NODES_MAX, Owners, Roster};
-use crate::store::{SEGMENTS, Store};
-use crate::value::{self, Answer, Operation, Slot};
+use crate::frame::{self, Bytes, Frame, Message, Note, Status};
+use crate::meta::Meta;
+use crate::roster::{Entry, Id, NODES_MAX, Owners, Roster, View};
+use crate::storage::{BATCH_BYTES_MAX, Contents, Storage};
+use crate::store::Store;
+use crate::value::{Answer, Change, Operation, Slot};
 
-pub use link::{Link, Wake};
+use barrier::Barrier;
+pub use hello::Refusal;
+pub use link::{Link, Protocol};
+use route::Forwards;
+pub use route::Outcome;
+pub use sweep::EXPULSION_DELAY;
+use sweep::Sweep;
 
 /// How often the failure detector asks one other node.
 const PROBE_INTERVAL: Duration = Duration::from_millis(300);
-/// The journal is rewritten when it holds this much more than twice the records.
-const JOURNAL_SLACK: u64 = 64 << 20;
+/// How often a node with a full disk looks for room.
+const ROOM_INTERVAL: Duration = Duration::from_secs(2);
+/// How a node that can be no member any more is replaced.
+const REPLACE: &str = "run MESH.REMOVE for its id at another node, and start it with a new --id, \
+                       an empty directory and --join";
 
-/// An answer, or where it will arrive from an owner of the key.
-#[derive(Debug)]
-pub enum Outcome {
-    /// Send it when the node is [synced](Node::is_dirty).
-    Here(Answer),
-    /// If the sender is dropped, the owner was lost before it answered.
-    Forwarded(oneshot::Receiver<Answer>),
-}
-
-impl Outcome {
-    /// About how large its reply is, as far as that is known.
-    pub fn bytes(&self) -> usize {
-        match self {
-            Self::Here(Answer::Value(Some(value))) => value.len(),
-            Self::Here(Answer::List(values) | Answer::Set(values)) => {
-                values.iter().map(Vec::len).sum()
-            }
-            Self::Here(_) | Self::Forwarded(_) => 0,
-        }
-    }
+/// What a node does as long as it knows no other one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Start {
+    /// It is a mesh of its own.
+    Bootstrap,
+    /// It asks to be added to a mesh.
+    Join,
 }
 
 /// The state of a node.
 #[derive(Debug)]
-pub struct Node {
+pub struct Node<D = Folder> {
     /// Its number.
     pub id: Id,
-    /// All nodes.
-    pub roster: Roster,
+    /// What it stores of itself.
+    pub meta: Meta,
     /// Its records.
     pub store: Store,
-    /// The connections on which it sends.
+    /// Its journal.
+    pub storage: Storage<D>,
+    /// The peers that are connected.
     pub links: BTreeMap<Id, Link>,
+    /// The wait for the writes that other nodes have acknowledged.
+    pub barrier: Barrier,
     owners: Owners,
-    journal: Journal,
+    /// Whether it has a change of its own that is not durable; one that is not sealed.
     is_dirty: bool,
-    /// The next segment to write again, while the journal is rewritten.
-    rewriting: Option<usize>,
+    is_unsealed: bool,
+    /// Whether this run has stored a position yet.
+    has_position: bool,
+    /// See [`Status::is_current`].
+    is_current: bool,
+    /// Set while the disk is full: when to look for room.
+    next_probe: Option<Instant>,
+    failure: Option<String>,
     swim: Box<Swim<u8, NODES_MAX>>,
-    /// Operations at other nodes, by number.
-    forwarded: HashMap<u64, (Id, oneshot::Sender<Answer>)>,
-    forwards: u64,
-    /// The records that one operation or join has made.
-    changed: Vec<u8>,
+    forwards: Forwards,
+    sweep: Sweep,
+    change: Change,
 }
 
-impl Node {
+impl<D: Directory> Node<D> {
     /// The node in this directory, or a new one. Other nodes reach it at `address`.
     ///
     /// # Errors
     /// The directory cannot be used, is damaged, or belongs to a node with another id.
-    pub fn open(directory: &Path, id: Id, address: &str) -> anyhow::Result<Self> {
-        let (mut roster, mut store) = (Roster::default(), Store::new(id.member()));
-        let mut owner = id;
-        let journal = Journal::open(directory, |mut frames| {
-            while let Some(frame) = frame::take(&mut frames)? {
-                match frame {
-                    Frame::Record(record) => {
-                        store.put(Key::of(record.key), Default::default(), record)
-                    }
-                    Frame::Message(Message::Hello {
-                        from,
-                        roster: stored,
-                        ..
-                    }) => {
-                        (owner, roster) = (from, stored);
-                    }
-                    Frame::Message(_) => return Err(Damaged.into()),
-                }
-            }
-            Ok(())
-        });
-        let journal = journal.with_context(|| format!("cannot use {}", directory.display()))?;
-        if owner != id {
-            // A node whose id was refused has only made its directory, and may try another.
-            let is_blank = roster.0.len() == 1 && store.bytes() == 0;
-            ensure!(
-                is_blank,
-                "{} belongs to node {}",
-                directory.display(),
-                owner.number()
-            );
-            roster = Roster::default();
-        }
-        let random = |salt: u8| RandomState::new().hash_one(salt);
-        let own = roster.0.entry(id).or_insert_with(|| Entry {
-            incarnation: random(0),
-            address: (0, address.into()),
-            is_removed: false,
-        });
-        if own.address.1 != address {
-            own.address = (own.address.0 + 1, address.into());
-        }
+    pub fn open(directory: D, id: Id, address: &str, start: Start) -> anyhow::Result<Self> {
+        let complete = |contents: &mut Contents| complete(contents.meta.take(), id, address, start);
+        let (storage, meta, mut store) = Storage::open(directory, id, complete)?;
+        let owners = meta.roster.owners();
+        store.place(&owners);
         let config = swim::Config {
             group: 0,
             interval: PROBE_INTERVAL,
         };
-        let mut node = Self {
+        let random = |salt: u8| RandomState::new().hash_one(salt);
+        Ok(Self {
             id,
-            owners: roster.owners(),
-            roster,
+            is_current: meta.settled == MemberSet::single(id.member()),
+            meta,
             store,
+            storage,
             links: BTreeMap::new(),
-            journal,
+            barrier: Barrier::default(),
+            owners,
             is_dirty: false,
-            rewriting: None,
+            is_unsealed: false,
+            has_position: false,
+            next_probe: None,
+            failure: None,
             swim: Box::new(Swim::new(Instant::ZERO, id.number(), [], config, random(1))),
-            forwarded: HashMap::new(),
-            // A late answer to an earlier life must not fit.
-            forwards: random(2),
-            changed: Vec::new(),
-        };
-        node.on_roster_changed();
-        node.sync()?;
-        Ok(node)
+            // A late answer to an earlier run must not fit.
+            forwards: Forwards::new(random(2)),
+            sweep: Sweep::default(),
+            change: Change::default(),
+        })
     }
 
-    /// Carries out a client's operation: here if this node owns the key or reaches no owner, otherwise at an owner.
-    pub fn perform(&mut self, key: &[u8], operation: Operation<'_>) -> Outcome {
-        let hash = Key::of(key);
-        let is_owner = self.owners.of(hash).contains(self.id.member());
-        let owner = || self.owners.in_order(hash).find(|it| self.reaches(*it));
-        let Some(owner) = (!is_owner).then(owner).flatten() else {
-            return Outcome::Here(self.perform_here(hash, key, &operation));
-        };
-        let (sender, receiver) = oneshot::channel();
-        self.forwards = self.forwards.wrapping_add(1);
-        self.forwarded.insert(self.forwards, (owner, sender));
-        self.send(
-            owner,
-            &Message::Forward(self.forwards, Bytes(key), operation),
-        );
-        Outcome::Forwarded(receiver)
+    /// Which nodes there are.
+    pub fn view(&self) -> View {
+        self.owners.view
+    }
+
+    /// Why the node has to stop, with the cure. It acknowledges and sends nothing any more.
+    pub fn failure(&self) -> Option<&str> {
+        self.failure.as_deref()
+    }
+
+    /// Lets the node stop for a reason that the caller has found.
+    pub fn fail(&mut self, why: String) {
+        self.failure.get_or_insert(why);
+    }
+
+    /// Whether it has never known another node, and holds nothing.
+    pub fn is_blank(&self) -> bool {
+        self.meta.roster.is_alone() && self.store.bytes() == 0
     }
 
     /// Takes a node's keys from it, for good.
@@ -169,118 +151,347 @@ impl Node {
     /// # Errors
     /// There is no such node, or it is the last one.
     pub fn remove(&mut self, id: Id) -> Result<(), &'static str> {
-        if self.owners.all.iter().eq([id.member()]) {
+        if self.view().members.iter().eq([id.member()]) {
             return Err("this is the last node");
         }
-        self.roster
-            .0
-            .get_mut(&id)
-            .ok_or("there is no such node")?
-            .is_removed = true;
+        let entry = self.meta.roster.0.get_mut(&id);
+        entry.ok_or("there is no such node")?.is_removed = true;
         self.on_roster_changed();
         Ok(())
     }
 
     /// Whether a change of this node is not durable yet. Answers wait for [`sync`](Self::sync) then.
     pub fn is_dirty(&self) -> bool {
-        self.is_dirty
+        self.is_dirty || self.failure.is_some()
+    }
+
+    /// Whether copies wait for one more [`sync`](Self::sync).
+    pub fn is_unsealed(&self) -> bool {
+        self.is_unsealed
+    }
+
+    /// Whether the next batch is large enough. Further requests wait for a sync then.
+    pub fn is_batch_full(&self) -> bool {
+        self.storage.pending.len() >= BATCH_BYTES_MAX
+    }
+
+    /// Whether a client or a peer waits for a sync.
+    pub fn wants_sync(&self) -> bool {
+        let is_awaited = self.is_unsealed && self.links.values().any(Link::is_awaited);
+        self.is_dirty() || is_awaited || self.is_batch_full()
     }
 
     /// Makes everything durable, and lets the frames go that have waited for it.
+    ///
+    /// # Errors
+    /// The journal cannot be written, or the node has a [`failure`](Self::failure).
     pub fn sync(&mut self) -> anyhow::Result<()> {
-        self.journal.sync().context("cannot write the journal")?;
-        self.is_dirty = false;
+        self.sync_and_compact(0)
+    }
+
+    /// As [`sync`](Self::sync), with a larger step in compacting the journal if that is due.
+    ///
+    /// # Errors
+    /// As [`sync`](Self::sync).
+    pub fn tidy(&mut self) -> anyhow::Result<()> {
+        self.sync_and_compact(BATCH_BYTES_MAX)
+    }
+
+    /// Lets the frames go that need no sync.
+    pub fn release(&mut self) {
+        if !self.is_dirty() {
+            for link in self.links.values_mut() {
+                link.release_answers();
+                if !self.is_unsealed {
+                    link.release_all();
+                }
+            }
+        }
+    }
+
+    /// Lets the failure detector, the repairs, the barrier and the sweep do what is due.
+    pub fn advance(&mut self, now: Instant) {
+        self.swim.handle_timeout(now);
+        let mut buffer = [0; 256];
+        while let Some((to, frame)) = self.swim.poll_transmit(&mut buffer) {
+            if let Some(link) = Id::try_from(to).ok().and_then(|to| self.links.get_mut(&to)) {
+                link.send_now(&Message::Swim(Bytes(frame)));
+            }
+        }
+        let mut lost = Vec::new();
+        while let Some(event) = self.swim.poll_event() {
+            if let Event::Failed(peer) = event {
+                lost.extend(Id::try_from(peer));
+            }
+        }
+        for (peer, link) in &mut self.links {
+            link.advance(now, &self.store, self.owners.view);
+            lost.extend(link.is_stuck(now).then_some(*peer));
+        }
+        lost.into_iter().for_each(|peer| self.disconnect(peer));
+        self.watch_disk(now);
+        self.settle();
+        self.barrier.advance(now, &mut self.links);
+        self.advance_forwards(now);
+        self.advance_sweep(now);
+        let status = self.status();
+        self.links.values_mut().for_each(|link| link.tell(&status));
+    }
+
+    /// A peer is connected in both directions, and has passed [`handle_hello`](Self::handle_hello).
+    /// Frames of an earlier connection must not be handled any more.
+    pub fn handle_connected(&mut self, now: Instant, peer: Id, protocol: Protocol) {
+        self.disconnect(peer);
+        let mut link = Link::new((self.id, peer), protocol);
+        link.tell(&self.status());
+        // The roster may have changed since the hello.
+        link.begin_again(&self.meta.roster);
+        self.links.insert(peer, link);
+        let joined = self.swim.join(now, peer.number());
+        joined.expect("there is room for every other id");
+    }
+
+    /// Ends the connection to a peer. What was not sent is left to the repair.
+    pub fn disconnect(&mut self, peer: Id) {
+        if self.links.remove(&peer).is_some() {
+            self.is_current &= !self.links.is_empty();
+            self.sweep.abandon();
+            self.retry_forwards(|owner| owner == peer, route::Writes::Abandon);
+        }
+    }
+
+    /// Whether a peer is connected, answers in time, and is not suspected of having failed.
+    pub fn reaches(&self, peer: Id) -> bool {
+        let member = self.swim.member(peer.number());
+        let is_responsive = |link: &Link| link.is_open() && !link.flush.is_stalled;
+        self.links.get(&peer).is_some_and(is_responsive)
+            && !member.is_some_and(|it| it.is_suspected())
+    }
+
+    /// Whether it has all that its peers had for it when they connected.
+    pub fn is_caught_up(&self) -> bool {
+        self.is_current && self.meta.settled == self.view().members
+    }
+
+    fn status(&self) -> Status {
+        let mut positions = self.meta.positions.latest;
+        // Peers must not hear of a position before this node has checked what they remember.
+        positions[self.id.member().index()] = 0;
+        Status {
+            cluster: self.meta.cluster,
+            settled: self.meta.settled,
+            is_current: self.is_current,
+            totals_floor: self.meta.floor.totals,
+            positions,
+        }
+    }
+
+    fn sync_and_compact(&mut self, step_bytes: usize) -> anyhow::Result<()> {
+        if let Some(failure) = &self.failure {
+            anyhow::bail!("{failure}");
+        }
+        if self.is_dirty && !core::mem::replace(&mut self.has_position, true) {
+            self.meta.positions.begin_run(self.id);
+            self.store_meta();
+        }
+        let position = self.is_dirty.then(|| self.meta.positions.advance(self.id));
+        if self.is_dirty || self.is_unsealed {
+            let latest = self.meta.positions.latest[self.id.member().index()];
+            Note::Position(self.id, latest).write(&mut self.storage.pending);
+        }
+        if let Err(error) = self.storage.sync(&self.meta, &self.store, step_bytes) {
+            self.failure = Some(error.to_string());
+            return Err(error.into());
+        }
+        self.is_unsealed = core::mem::take(&mut self.is_dirty);
+        for link in self.links.values_mut() {
+            link.handle_synced(position, &self.store);
+        }
         self.release();
         Ok(())
     }
 
-    /// Syncs what peers have sent, and takes one step in rewriting the journal if that is due.
-    pub fn tidy(&mut self) -> anyhow::Result<()> {
-        if self.journal.written() > 2 * self.store.bytes() as u64 + JOURNAL_SLACK
-            && self.rewriting.is_none()
-        {
-            self.journal.begin_file()?;
-            self.journal.push(&self.hello(None));
-            self.rewriting = Some(0);
+    /// A node with a full disk takes no records from peers, so it has to catch up afterwards.
+    fn watch_disk(&mut self, now: Instant) {
+        if !self.storage.is_full() {
+            return;
         }
-        // At least one segment, and several if they are small.
-        while let Some(segment) = self.rewriting {
-            self.store
-                .segment(segment)
-                .for_each(|it| self.journal.push(&it.frame));
-            self.rewriting = Some(segment + 1).filter(|next| *next < SEGMENTS);
-            if self.rewriting.is_none() {
-                self.journal.drop_older_files()?;
-            } else if self.journal.unsynced() > 4 << 20 {
-                break;
-            }
+        if self.next_probe.is_none() {
+            tracing::warn!(
+                "the disk is full, so this node only reads and deletes; free some space"
+            );
         }
-        self.sync()
+        self.is_current = false;
+        if self.next_probe.is_none_or(|next| now >= next) {
+            self.next_probe = Some(now.saturating_add(ROOM_INTERVAL));
+            self.storage.probe();
+        }
+        if !self.storage.is_full() {
+            tracing::info!("the disk has room again");
+            self.next_probe = None;
+            let peers: Vec<Id> = self.links.keys().copied().collect();
+            peers.into_iter().for_each(|peer| self.disconnect(peer));
+        }
     }
 
-    /// The frame that begins a connection to the node with this incarnation.
-    pub fn hello(&self, to: Option<u64>) -> Vec<u8> {
-        let (mut frame, roster) = (Vec::new(), self.roster.clone());
-        Message::Hello {
-            version: VERSION,
-            from: self.id,
-            to,
-            roster,
+    /// Takes note when the node has caught up with the peers that it reaches, and with all members.
+    fn settle(&mut self) {
+        let view = self.view();
+        let is_joining = self.meta.settled.is_empty() && self.meta.roster.is_alone();
+        let is_behind = self.links.values().any(|link| !link.has_sent_all(view));
+        if is_joining || is_behind || self.storage.is_full() {
+            return;
         }
-        .write(&mut frame);
-        frame
+        let has_all = view.members.is_subset(self.connected());
+        self.is_current |= has_all || !self.links.is_empty();
+        if has_all && self.meta.settled != view.members {
+            self.meta.settled = view.members;
+            self.store_meta();
+        }
+        let is_first = view.members.iter().next() == Some(self.id.member());
+        let is_upgraded = self
+            .links
+            .values()
+            .all(|it| it.protocol == Protocol::Current);
+        if has_all && is_first && is_upgraded && self.meta.cluster.is_none() {
+            self.meta.cluster = Some(self.meta.incarnation());
+            self.store_meta();
+        }
+    }
+
+    /// This node and its connected peers.
+    fn connected(&self) -> MemberSet {
+        let nodes = self.links.keys().chain([&self.id]);
+        nodes.map(|id| id.member()).collect()
     }
 
     fn perform_here(&mut self, hash: Key, key: &[u8], operation: &Operation<'_>) -> Answer {
+        if self.storage.is_full() && operation.may_grow() {
+            let id = self.id.number();
+            return Answer::Error(format!(
+                "OOM the disk of node {id} is full; free some space"
+            ));
+        }
         let slot = Slot {
             me: self.id.member(),
+            floor: self.meta.floor,
             key,
             held: self.store.held(hash, key),
-            out: &mut self.changed,
+            out: &mut self.change,
         };
         let answer = slot.perform(operation);
-        if !self.changed.is_empty() {
-            self.is_dirty = true;
-            let owners = self.owners.of(hash);
-            for (_, link) in self
-                .links
-                .iter_mut()
-                .filter(|(id, _)| owners.contains(id.member()))
-            {
-                link.staged.extend_from_slice(&self.changed);
-            }
-            self.keep_changed(hash);
-        }
+        self.publish_change(hash);
         answer
     }
 
-    fn on_record(&mut self, record: Record<'_>) -> Result<(), Damaged> {
-        let hash = Key::of(record.key);
-        value::join(
-            &self.store.held(hash, record.key),
-            record,
-            &mut self.changed,
-        )?;
-        self.keep_changed(hash);
-        Ok(())
+    /// Keeps a change of this node, and stages its copies for the other owners.
+    fn publish_change(&mut self, hash: Key) {
+        if self.change.records.is_empty() {
+            return;
+        }
+        self.is_dirty = true;
+        let owners = self.owners.of(hash);
+        for (peer, link) in &mut self.links {
+            if owners.contains(peer.member()) {
+                link.send_copy(hash, &self.change);
+            }
+        }
+        self.keep_change(hash);
     }
 
-    fn keep_changed(&mut self, hash: Key) {
-        let mut frames = &self.changed[..];
-        while let Ok(Some(Frame::Record(record))) = frame::take(&mut frames) {
+    fn keep_change(&mut self, hash: Key) {
+        for frames in self.change.compact() {
+            self.storage.pending.extend_from_slice(frames);
+        }
+        self.put_change(hash);
+    }
+
+    /// Puts the changed records into the store only.
+    fn put_change(&mut self, hash: Key) {
+        for record in frame::records(&self.change.records) {
             self.store.put(hash, self.owners.of(hash), record);
         }
-        self.journal.push(&self.changed);
-        self.changed.clear();
+        self.change.clear();
+    }
+
+    fn store_meta(&mut self) {
+        Note::Meta(Box::new(self.meta.clone())).write(&mut self.storage.pending);
+    }
+
+    fn on_roster(&mut self, roster: &Roster) {
+        let mut joined = self.meta.roster.clone();
+        if !joined.join(roster) {
+            return;
+        }
+        match hello::expulsion(self.id, &joined.0[&self.id]) {
+            Some(why) => self.failure = Some(why),
+            None => {
+                self.meta.roster = joined;
+                self.on_roster_changed();
+            }
+        }
     }
 
     fn on_roster_changed(&mut self) {
-        self.owners = self.roster.owners();
-        self.store.place(&self.owners);
-        self.journal.push(&self.hello(None));
-        self.is_dirty = true;
-        for link in self.links.values_mut() {
-            link.begin_again(&self.roster);
+        let before = core::mem::replace(&mut self.owners, self.meta.roster.owners()).view;
+        let view = self.view();
+        if view.members != before.members {
+            self.store.place(&self.owners);
         }
+        // New members only take keys away, and this node gets no more copies of those.
+        if !self.meta.settled.is_empty() {
+            self.meta.settled = self.meta.settled | view.members;
+        }
+        self.store_meta();
+        self.is_dirty = true;
+        self.sweep.abandon();
+        let expelled = self
+            .links
+            .keys()
+            .filter(|it| !view.admitted.contains(it.member()));
+        let expelled: Vec<Id> = expelled.copied().collect();
+        expelled.into_iter().for_each(|peer| self.disconnect(peer));
+        for link in self.links.values_mut() {
+            link.begin_again(&self.meta.roster);
+        }
+    }
+
+    /// Stops the node, because a peer has proved that it has lost changes of its own.
+    fn fail_with_amnesia(&mut self, witness: Id) {
+        let (id, witness) = (self.id.number(), witness.number());
+        self.failure = Some(format!(
+            "node {id} has lost changes that node {witness} remembers, so its directory is an \
+             older copy or damaged; {REPLACE}"
+        ));
+    }
+}
+
+/// What a node stores of itself, given what it has stored and how it is started.
+fn complete(stored: Option<Meta>, id: Id, address: &str, start: Start) -> anyhow::Result<Meta> {
+    let mut meta = stored.unwrap_or(Meta::new(id, Roster::default(), MemberSet::EMPTY));
+    let fresh = Entry::new(address)?;
+    let own = meta.roster.0.entry(id).or_insert(fresh);
+    ensure!(!own.is_expelled(), "its node was expelled; {REPLACE}");
+    if own.address.1 != address {
+        own.address = (own.address.0 + 1, address.into());
+    }
+    if meta.roster.is_alone() {
+        ensure!(
+            start == Start::Bootstrap || meta.roster.0.len() == 1,
+            "it holds a restored mesh, which cannot join another; leave out --join"
+        );
+        (meta.settled, meta.cluster) = match start {
+            Start::Bootstrap => (MemberSet::single(id.member()), Some(meta.incarnation())),
+            Start::Join => (MemberSet::EMPTY, None),
+        };
+    }
+    Ok(meta)
+}
+
+/// The frame at the front of bytes that this node has encoded itself.
+fn reread(mut frame: &[u8]) -> Option<Message<'_>> {
+    match frame::take(&mut frame) {
+        Ok(Some(Frame::Message(message))) => Some(message),
+        _ => None,
     }
 }

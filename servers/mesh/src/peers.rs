@@ -1,141 +1,459 @@
-//! The connections between nodes. Each node dials every other one and only sends there; it reads what the others dial.
+//! The connections between nodes, which `node-io` makes and checks.
+//!
+//! Each node dials every other one and only sends there. A node takes a peer to be connected only
+//! while both directions are, and ends both together. So every request that it reads can be
+//! answered, and no frame of an earlier connection arrives after one of a later connection.
 
+mod released;
+
+use core::cell::{Cell, RefCell};
+use core::future::pending;
+use core::pin::pin;
 use core::time::Duration;
+use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
-use anyhow::{Context, bail};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use anyhow::{anyhow, bail};
+use node_io::peer::tokio::{Link, Listener, dial};
+use node_io::peer::{self, Closed, Dialer, Security, Settings, Stop};
+use node_io::{ClusterId, NodeId};
+use tokio::net::TcpListener;
 use tokio::select;
-use tokio::time::{sleep, timeout};
+use tokio::sync::{Notify, mpsc};
+use tokio::task::{spawn_local, yield_now};
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{info, warn};
 
-use crate::frame::{self, Message};
-use crate::roster::Id;
+use crate::frame::{self, Damaged};
+use crate::node::{Node, Protocol, Refusal};
+use crate::roster::{Id, View};
 use crate::server::Server;
+use crate::storage;
 
-/// For a connection and both hellos.
-const HELLO_TIME_MAX: Duration = Duration::from_secs(2);
-/// Before a node is dialled again.
-const PAUSE: Duration = Duration::from_millis(200);
-/// After a send, copies of further writes are gathered for so long. Each send costs both nodes a system call.
-const GATHER_TIME: Duration = Duration::from_millis(10);
-const READ_LEN: usize = 256 << 10;
+/// How long a starting node waits for its peers before it serves clients.
+const MEETING_TIME_MAX: Duration = Duration::from_secs(3);
+/// Of what a peer sends before this node has reached it.
+const EARLY_BYTES_MAX: usize = 1 << 20;
 
-/// The other node has answered, and the two must not talk.
+/// The connections of a node.
 #[derive(Debug)]
-pub struct Refused(pub String);
+pub struct Peers {
+    shared: peer::Peers,
+    tasks: RefCell<BTreeMap<Id, Rc<Task>>>,
+    /// What `shared` was last told.
+    told: Cell<Option<(View, Option<u64>)>>,
+}
 
-/// Keeps a connection to this peer, for ever.
-pub async fn dial(server: Rc<Server>, peer: Id) {
-    let mut complaint = String::new();
-    loop {
-        let entry = server.node.borrow().roster.0[&peer].clone();
-        match greet(&server, &entry.address.1, Some(entry.incarnation)).await {
-            Ok(Ok(stream)) => {
-                eprintln!("mesh: node {} is reached", peer.number());
-                send(&server, peer, stream).await;
-                server.node.borrow_mut().disconnect(peer);
-                eprintln!("mesh: node {} is lost", peer.number());
-            }
-            Ok(Err(Refused(why))) if why != complaint => {
-                eprintln!("mesh: node {}: {why}", peer.number());
-                complaint = why;
-            }
-            Ok(Err(_)) | Err(_) => {}
+/// What the task of one peer is told, and tells.
+#[derive(Debug)]
+struct Task {
+    accepted: mpsc::Sender<Link>,
+    /// The outbox has frames, or the node has dropped the peer.
+    wake: Notify,
+    /// Whether the latest attempt to dial has failed.
+    is_unreachable: Cell<bool>,
+}
+
+impl Peers {
+    /// For a node that its peers reach at `announce`.
+    ///
+    /// # Errors
+    /// The node's file `peers` is damaged, or the address is not valid.
+    pub fn open(node: &mut Node, announce: &str, security: Security) -> anyhow::Result<Self> {
+        let mut settings = Settings::new(announce);
+        (settings.security, settings.frame_bytes_max) = (security, frame::LEN_MAX);
+        settings.legacy = Some(Arc::new(released::Handshake));
+        let directory = node.storage.directory().clone();
+        let shared = peer::Peers::open(directory, storage::identity(&node.meta), settings)?;
+        if node.meta.is_restored && node.meta.roster.is_alone() {
+            shared.settle();
         }
-        sleep(PAUSE).await;
+        let (tasks, told) = Default::default();
+        let peers = Self {
+            shared,
+            tasks,
+            told,
+        };
+        peers.update(node);
+        Ok(peers)
+    }
+
+    /// Wakes the tasks that have something to do, and passes on the roster and the cluster id.
+    pub fn update(&self, node: &Node) {
+        let known = (node.view(), node.meta.cluster);
+        if self.told.replace(Some(known)) != Some(known) {
+            let ids = known
+                .0
+                .admitted
+                .iter()
+                .map(|it| NodeId::new(it.index() as u64 + 1));
+            self.shared.set_members(ids);
+            if let Some(cluster) = known.1 {
+                self.shared.set_cluster(ClusterId::new(cluster));
+            }
+        }
+        for (peer, task) in self.tasks.borrow().iter() {
+            if node
+                .links
+                .get(peer)
+                .is_none_or(|link| !link.outbox.is_empty())
+            {
+                task.wake.notify_one();
+            }
+        }
+    }
+
+    /// How many connections this node has refused or was refused.
+    pub fn refusals(&self) -> u64 {
+        self.shared.refusals()
+    }
+
+    /// Lets the node fail if a handshake has shown that it has to stop.
+    pub fn check(&self, node: &mut Node) {
+        if let Some(stop) = self.shared.stop() {
+            node.fail(explain(stop));
+        }
     }
 }
 
-/// Connects and exchanges hellos. An outer error may pass; a refusal does not.
-pub async fn greet(
+fn explain(stop: Stop) -> String {
+    format!("{stop} (MESH.REMOVE removes a node, and it joins again with a new --id and --join)")
+}
+
+/// Starts a task for each peer that has none yet.
+pub fn dial_new(server: &Rc<Server>) {
+    let (node, mut tasks) = (server.node.borrow(), server.peers.tasks.borrow_mut());
+    for &peer in node.meta.roster.0.keys().filter(|it| **it != node.id) {
+        tasks.entry(peer).or_insert_with(|| {
+            let (accepted, incoming) = mpsc::channel(2);
+            let (wake, is_unreachable) = Default::default();
+            let task = Rc::new(Task {
+                accepted,
+                wake,
+                is_unreachable,
+            });
+            spawn_local(keep(Rc::clone(server), peer, Rc::clone(&task), incoming));
+            task
+        });
+    }
+}
+
+/// Returns when the node may serve clients: when the mesh has accepted its id, and its running
+/// peers have had the chance to say that its directory is not the one that they know.
+///
+/// # Errors
+/// The node at `contact` refuses this one.
+pub async fn meet(server: &Rc<Server>, contact: Option<&str>) -> anyhow::Result<()> {
+    match contact {
+        Some(contact) => greet_contact(server, contact).await?,
+        None if server.node.borrow().is_blank() => {
+            sleep(server.peers.shared.settings().redial_time_max() * 5 / 2).await;
+        }
+        None => {}
+    }
+    dial_new(server);
+    let deadline = Instant::now() + MEETING_TIME_MAX;
+    let is_met = |(peer, task): (&Id, &Rc<Task>)| {
+        task.is_unreachable.get() || server.node.borrow().reaches(*peer)
+    };
+    while !server.peers.tasks.borrow().iter().all(is_met) && Instant::now() < deadline {
+        sleep(Duration::from_millis(5)).await;
+    }
+    server.peers.check(&mut server.node.borrow_mut());
+    server.synced().await;
+    Ok(())
+}
+
+/// A new node asks until it is answered. Any other only makes sure that it is of the same mesh.
+async fn greet_contact(server: &Server, contact: &str) -> anyhow::Result<()> {
+    let (mut dialer, mut has_complained) = (Dialer::new(&server.peers.shared, None), false);
+    if !server.node.borrow().meta.roster.is_alone() {
+        let is_known = server
+            .node
+            .borrow()
+            .meta
+            .roster
+            .0
+            .values()
+            .any(|it| it.address.1 == contact);
+        if !is_known
+            && let Ok(Err(closed)) =
+                timeout(MEETING_TIME_MAX, greet(server, &mut dialer, contact, None)).await
+            && closed.to_string().contains("belongs to another")
+        {
+            bail!(
+                "the directory is that of another mesh than the one at --join {contact}; start the \
+                 node with its own directory, or correct that address"
+            );
+        }
+        return Ok(());
+    }
+    while server.node.borrow().meta.roster.is_alone() {
+        match greet(server, &mut dialer, contact, None).await {
+            Ok(_) => break,
+            Err(Closed::RefusedByPeer(why)) => bail!("cannot join {contact}: {why}"),
+            Err(Closed::Refused(why)) => bail!("cannot join {contact}: {why}"),
+            Err(Closed::Stop(why)) => bail!("cannot join {contact}: {why}"),
+            Err(closed) => {
+                if !core::mem::replace(&mut has_complained, true) {
+                    info!("waiting for a node with --peer-listen {contact}: {closed}");
+                }
+                sleep(dialer.handle_closed(&closed)).await;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Dials, and exchanges hellos with the node of this incarnation.
+async fn greet(
     server: &Server,
+    dialer: &mut Dialer,
     address: &str,
     to: Option<u64>,
-) -> anyhow::Result<Result<TcpStream, Refused>> {
-    let greeting = async {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        let hello = server.node.borrow().hello(to);
-        stream.write_all(&hello).await?;
-        Ok(hear(server, &mut stream).await?.map(|_| stream))
-    };
-    timeout(HELLO_TIME_MAX, greeting)
-        .await
-        .context("no answer")?
-}
-
-/// Reads a hello. Nothing follows it before it is answered.
-async fn hear(server: &Server, stream: &mut TcpStream) -> anyhow::Result<Result<Id, Refused>> {
-    let mut input = Vec::new();
-    loop {
-        if stream.read_buf(&mut input).await? == 0 {
-            bail!("the connection was closed");
+) -> Result<Link, Closed> {
+    server.synced().await;
+    let hello = server.node.borrow().hello(to, Protocol::Current);
+    let link = dial(dialer, address, &hello).await?;
+    match hear(server, &link).await {
+        Ok(_) => Ok(link),
+        Err(refusal) => {
+            link.refuse(&refusal.why).await;
+            Err(Closed::Refused(peer::Refusal::Application(refusal.why)))
         }
-        let heard = match frame::take(&mut &input[..]) {
-            Ok(None) => continue,
-            Ok(Some(frame)) => server.node.borrow_mut().handle_hello(frame),
-            Err(_) => Err("this is not the port on which a node of mesh listens for nodes".into()),
-        };
-        server.synced().await;
-        return Ok(heard.map_err(Refused));
     }
 }
 
-/// Sends what the node has for the peer, until either of them ends the connection.
-async fn send(server: &Server, peer: Id, mut stream: TcpStream) {
-    let (wake, ended) = server
+/// Lets the node check the hello in a handshake, and store what it learns.
+async fn hear(server: &Server, link: &Link) -> Result<Id, Refusal> {
+    let (greeting, damaged) = (link.peer(), || Refusal::new(Damaged.to_string()));
+    let frame = frame::take(&mut &greeting.application[..])
+        .ok()
+        .flatten()
+        .ok_or_else(damaged)?;
+    // The certificate proves the id in the handshake, and not that in the hello.
+    if frame
+        .sender()
+        .is_some_and(|it| u64::from(it.number()) != greeting.node().value())
+    {
+        return Err(damaged());
+    }
+    let heard = server.node.borrow_mut().handle_hello(frame);
+    let cluster = greeting.identity.cluster.filter(|_| heard.is_ok());
+    server
         .node
         .borrow_mut()
-        .handle_connected(server.now(), peer);
-    server.advance();
-    let (mut reader, mut writer) = stream.split();
+        .adopt_cluster(cluster.map(ClusterId::value));
+    server.release();
+    server.synced().await;
+    heard
+}
+
+fn protocol(link: &Link) -> Protocol {
+    match link.peer().is_legacy() {
+        true => Protocol::Released,
+        false => Protocol::Current,
+    }
+}
+
+/// Accepts peers.
+///
+/// # Errors
+/// The address needs certificates, or a handshake has shown that this node has to stop.
+pub async fn accept(server: &Rc<Server>, listener: TcpListener) -> anyhow::Result<()> {
+    let mut listener = Listener::new(&server.peers.shared, listener)?;
+    loop {
+        let mut link = listener.next().await.map_err(|it| anyhow!(explain(it)))?;
+        match hear(server, &link).await {
+            Ok(peer) => {
+                link.accept(&server.node.borrow().hello(None, protocol(&link)));
+                dial_new(server);
+                // If its task is that far behind, the peer dials again.
+                let _ = server.peers.tasks.borrow()[&peer].accepted.try_send(link);
+            }
+            // A refusal in the handshake is only text, on which no node stops.
+            Err(refusal) if refusal.is_final() && protocol(&link) == Protocol::Current => {
+                link.accept(&refusal.frame(Protocol::Current));
+                spawn_local(async move { drop(timeout(MEETING_TIME_MAX, link.receive()).await) });
+            }
+            Err(refusal) => link.refuse(&refusal.why).await,
+        }
+    }
+}
+
+/// Both connections with a peer, and what it has sent before they were both there.
+struct Pair {
+    outgoing: Link,
+    incoming: Link,
+    early: Vec<u8>,
+}
+
+/// Keeps this node connected with a peer, for ever.
+async fn keep(server: Rc<Server>, peer: Id, task: Rc<Task>, mut accepted: mpsc::Receiver<Link>) {
+    let mut dialer = Dialer::new(
+        &server.peers.shared,
+        Some(NodeId::new(peer.number().into())),
+    );
+    let (mut incoming, mut pause) = (None, Duration::ZERO);
+    loop {
+        let hurry = Notify::new();
+        let dialing = async {
+            sleep(pause).await;
+            reach(&server, &mut dialer, peer, (&task, &hurry)).await
+        };
+        let closed = match pair(dialing, incoming.take(), &mut accepted, &hurry).await {
+            Ok(pair) => {
+                info!("node {} is reached", peer.number());
+                let closed = select! {
+                    biased;
+                    newer = accepted.recv() => { incoming = newer; Closed::Replaced }
+                    closed = talk(&server, peer, &task, pair) => closed,
+                };
+                server.node.borrow_mut().disconnect(peer);
+                server.advance();
+                info!("node {} is lost: {closed}", peer.number());
+                closed
+            }
+            Err(closed) => closed,
+        };
+        pause = dialer.handle_closed(&closed);
+    }
+}
+
+/// Dials until that succeeds. `hurry` cuts a pause short.
+async fn reach(
+    server: &Server,
+    dialer: &mut Dialer,
+    peer: Id,
+    (task, hurry): (&Task, &Notify),
+) -> Link {
+    loop {
+        let entry = server.node.borrow().meta.roster.0[&peer].clone();
+        if entry.is_expelled() {
+            task.is_unreachable.set(true);
+            return pending().await;
+        }
+        let greeted = greet(server, dialer, &entry.address.1, Some(entry.incarnation)).await;
+        server.peers.check(&mut server.node.borrow_mut());
+        // A deferred node may be about to learn that its id is in use.
+        task.is_unreachable
+            .set(greeted.as_ref().is_err_and(|it| *it != Closed::Deferred));
+        match greeted {
+            Ok(link) => return link,
+            Err(closed) => _ = timeout(dialer.handle_closed(&closed), hurry.notified()).await,
+        }
+    }
+}
+
+/// Waits until there is a connection in each direction.
+async fn pair(
+    dialing: impl Future<Output = Link>,
+    mut incoming: Option<Link>,
+    accepted: &mut mpsc::Receiver<Link>,
+    hurry: &Notify,
+) -> Result<Pair, Closed> {
+    let (mut dialing, mut outgoing, mut early) = (pin!(dialing), None::<Link>, Vec::new());
+    loop {
+        (outgoing, incoming) = match (outgoing, incoming) {
+            (Some(outgoing), Some(incoming))
+                if outgoing.peer().process == incoming.peer().process =>
+            {
+                return Ok(Pair {
+                    outgoing,
+                    incoming,
+                    early,
+                });
+            }
+            // The peer has restarted in between.
+            (Some(_), Some(_)) => return Err(Closed::Replaced),
+            links => links,
+        };
+        let dialled = async {
+            match &mut outgoing {
+                Some(link) => Err(link.idle().await),
+                None => Ok(dialing.as_mut().await),
+            }
+        };
+        let received = async {
+            match &mut incoming {
+                Some(link) if early.len() < EARLY_BYTES_MAX => {
+                    link.receive().await.map(|it| early.extend(it))
+                }
+                Some(_) | None => pending().await,
+            }
+        };
+        select! {
+            biased;
+            newer = accepted.recv() => {
+                (incoming, early) = (newer, Vec::new());
+                hurry.notify_one();
+            }
+            received = received => if received.is_err() {
+                (incoming, early) = (None, Vec::new());
+            },
+            dialled = dialled => outgoing = Some(dialled?),
+        }
+    }
+}
+
+/// Carries frames in both directions, until either end gives up.
+async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> Closed {
+    let Pair {
+        mut outgoing,
+        mut incoming,
+        early,
+    } = pair;
+    if server.node.borrow().meta.roster.0[&peer].is_expelled() {
+        return Closed::Replaced;
+    }
+    server
+        .node
+        .borrow_mut()
+        .handle_connected(server.now(), peer, protocol(&outgoing));
+    let handle = |mut frames: &[u8]| {
+        let handled = server
+            .node
+            .borrow_mut()
+            .handle_frames(server.now(), peer, &mut frames);
+        server.advance();
+        handled
+            .inspect_err(|why| warn!("node {}: {why}", peer.number()))
+            .or(Err(peer::Refusal::Frame))
+    };
+    let receiving = async {
+        handle(&early)?;
+        loop {
+            handle(incoming.receive().await?)?;
+            // A peer with much to say must not keep clients and the journal waiting.
+            let is_batch_full = server.node.borrow().is_batch_full();
+            match is_batch_full {
+                true => server.next_sync().await,
+                false => yield_now().await,
+            }
+        }
+    };
     let sending = async {
         let mut frames = Vec::new();
         loop {
-            wake.filled.notified().await;
-            core::mem::swap(
-                &mut frames,
-                &mut server.node.borrow_mut().links.get_mut(&peer)?.outbox,
-            );
-            writer.write_all(&frames).await.ok()?;
-            frames.clear();
-            server.advance();
-            let _ = timeout(GATHER_TIME, wake.urgent.notified()).await;
+            select! {
+                biased;
+                () = task.wake.notified() => {}
+                closed = outgoing.idle() => return Err(closed),
+            }
+            match server.node.borrow_mut().links.get_mut(&peer) {
+                Some(link) => core::mem::swap(&mut frames, &mut link.outbox),
+                None => return Err(Closed::Silent),
+            }
+            if !frames.is_empty() {
+                outgoing.send(&mut frames).await?;
+                server.advance();
+            }
         }
     };
-    select! {
-        Option::<()>::None = sending => {}
-        _ = ended => {}
-        _ = reader.read_u8() => {}
-    }
-}
-
-/// Takes what a peer sends, until it is gone.
-pub async fn receive(server: &Server, mut stream: TcpStream) -> anyhow::Result<()> {
-    let from = match timeout(HELLO_TIME_MAX, hear(server, &mut stream)).await?? {
-        Ok(from) => from,
-        Err(Refused(why)) => {
-            let mut refusal = Vec::new();
-            Message::Refused(&why).write(&mut refusal);
-            return Ok(stream.write_all(&refusal).await?);
-        }
+    let Err::<core::convert::Infallible, _>(closed) = select! {
+        ended = receiving => ended,
+        ended = sending => ended,
     };
-    let hello = server.node.borrow().hello(None);
-    stream.write_all(&hello).await?;
-    let mut input = Vec::new();
-    loop {
-        input.reserve(READ_LEN);
-        // A peer asks something every few seconds. A connection that was cut would stay open for ever.
-        if timeout(15 * HELLO_TIME_MAX, stream.read_buf(&mut input)).await?? == 0 {
-            return Ok(());
-        }
-        let (mut rest, now) = (&input[..], server.now());
-        let handled = server.node.borrow_mut().handle_frames(now, from, &mut rest);
-        handled.inspect_err(|why| eprintln!("mesh: node {}: {why}", from.number()))?;
-        input.drain(..input.len() - rest.len());
-        server.advance();
-        // A peer with much to say must not keep clients and the journal waiting.
-        tokio::task::yield_now().await;
-    }
+    closed
 }

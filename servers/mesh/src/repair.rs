@@ -8,6 +8,7 @@ use replication_core::reconcile::{Session, Side, Step};
 use replication_core::{Duration, Instant, Member};
 
 use crate::frame::{Bytes, Damaged, Message};
+use crate::node::Protocol;
 use crate::store::{Store, hash_of, range_of};
 
 /// Of a question and of an answer.
@@ -35,11 +36,24 @@ pub struct Repair {
     pub asked: Option<Instant>,
     /// Whether the last comparison found no difference.
     pub is_level: bool,
+    /// How many rounds are complete.
+    pub rounds: u32,
+    protocol: Protocol,
+    phase: Phase,
+    /// How many answers will still arrive for comparisons under an earlier roster.
+    stale_answers: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Phase {
+    Resting,
+    Comparing,
+    Walking,
 }
 
 impl Repair {
-    /// For a new connection or a new roster.
-    pub fn new(me: Member, peer: Member) -> Self {
+    /// For a new connection.
+    pub fn new(me: Member, peer: Member, protocol: Protocol) -> Self {
         Self {
             me,
             peer,
@@ -49,26 +63,41 @@ impl Repair {
             next: Instant::ZERO,
             asked: None,
             is_level: false,
+            rounds: 0,
+            protocol,
+            phase: Phase::Resting,
+            stale_answers: 0,
         }
+    }
+
+    /// Begins again, because the roster has changed.
+    pub fn restart(&mut self) {
+        let is_due = self.protocol == Protocol::Current && self.phase == Phase::Comparing;
+        *self = Self {
+            stale_answers: self.stale_answers + u32::from(is_due),
+            ..Self::new(self.me, self.peer, self.protocol)
+        };
     }
 
     /// The peer says which segments differ.
     pub fn handle_differing(&mut self, now: Instant, segments: u64) {
-        if self.asked.is_none() || self.session.is_some() {
+        if self.stale_answers > 0 || self.phase != Phase::Comparing {
             // It answers a question that was repeated, or one from before the roster changed.
+            self.stale_answers = self.stale_answers.saturating_sub(1);
             return;
         }
+        self.phase = Phase::Walking;
         (self.differing, self.is_level, self.asked) = (segments, segments == 0, None);
         self.next = now.saturating_add(REST);
     }
 
     /// The peer answers a question.
     pub fn handle_answer(&mut self, frame: &[u8]) -> Result<(), Damaged> {
+        let Some(session) = &mut self.session else {
+            return Ok(());
+        };
         self.asked = None;
-        match &mut self.session {
-            Some(session) => session.handle_frame(frame).map_err(|_| Damaged),
-            None => Ok(()),
-        }
+        session.handle_frame(frame).map_err(|_| Damaged)
     }
 
     /// Appends what is to be sent now.
@@ -86,8 +115,15 @@ impl Repair {
             } else if let Some(segment) = pop(&mut self.differing) {
                 let seed = now.as_micros() << 6 | segment as u64;
                 self.session = Some(Box::new(Session::new(range_of(segment), seed, PATIENCE)));
+            } else if self.phase == Phase::Walking {
+                (self.phase, self.asked) = (Phase::Resting, None);
+                self.rounds = self.rounds.saturating_add(1);
+                return;
             } else {
-                if now >= self.next {
+                // A node of a278bbd8 drops its answer if it has not dialled this one yet.
+                let may_ask = self.phase == Phase::Resting || self.protocol == Protocol::Released;
+                if may_ask && now >= self.next {
+                    self.phase = Phase::Comparing;
                     Message::Compare(store.summaries(self.peer).to_vec()).write(out);
                     self.next = now.saturating_add(PATIENCE);
                     self.asked.get_or_insert(now);
@@ -113,8 +149,8 @@ impl Repair {
             }
             Some(Step::Differs(_, Side::OnlyThere)) => {}
             Some(Step::Differs(hash, Side::OnlyHere | Side::Both)) => {
-                let entries = store.with_hash(hash_of(&hash));
-                entries.for_each(|it| out.extend_from_slice(&it.frame));
+                let frames = store.sendable(hash_of(&hash));
+                frames.for_each(|it| out.extend_from_slice(it));
             }
             None if session.is_done() => self.session = None,
             None => return false,

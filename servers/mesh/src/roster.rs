@@ -3,6 +3,7 @@
 //! The roster is itself a CRDT, and every node stores it. It says who belongs, not who is reachable: a node that is down keeps
 //! its keys, so that a network cut moves no data.
 
+use core::str::FromStr;
 use std::collections::BTreeMap;
 
 use hashring::rendezvous::Rendezvous;
@@ -43,6 +44,14 @@ impl TryFrom<u8> for Id {
     }
 }
 
+impl FromStr for Id {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        Self::try_from(text.trim().parse().unwrap_or(0))
+    }
+}
+
 /// What is known of a node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Entry {
@@ -54,12 +63,69 @@ pub struct Entry {
     pub is_removed: bool,
 }
 
+impl Entry {
+    /// What an id joins to if two nodes were given it. No directory draws this incarnation.
+    const CONFLICT: Self = Self {
+        incarnation: 0,
+        address: NO_ADDRESS,
+        is_removed: true,
+    };
+
+    /// An id that no node may take, because restored data uses its slot.
+    pub const RESERVED: Self = Self {
+        incarnation: 1,
+        address: NO_ADDRESS,
+        is_removed: true,
+    };
+
+    /// Of a node with a new directory.
+    ///
+    /// # Errors
+    /// The operating system has no random numbers.
+    pub fn new(address: &str) -> Result<Self, node_io::Error> {
+        Ok(Self {
+            incarnation: node_io::random()?.max(Self::RESERVED.incarnation + 1),
+            address: (0, address.into()),
+            is_removed: false,
+        })
+    }
+
+    /// Bars the node for good. Its data may be older than deletions that the mesh has forgotten.
+    pub fn expel(&mut self) {
+        (self.address, self.is_removed) = (NO_ADDRESS, true);
+    }
+
+    /// Whether no node talks to it any more.
+    pub fn is_expelled(&self) -> bool {
+        self.address.0 == NO_ADDRESS.0
+    }
+
+    /// Whether two nodes were given its id.
+    pub fn is_conflict(&self) -> bool {
+        *self == Self::CONFLICT
+    }
+}
+
+/// The address of an expelled node. It wins every join, also at a node of a278bbd8.
+const NO_ADDRESS: (u64, String) = (u64::MAX, String::new());
+
+/// A roster without its addresses. Two nodes with equal views place all keys alike.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct View {
+    /// The nodes that own keys.
+    pub members: MemberSet,
+    /// Those, and the removed nodes that are not expelled.
+    pub admitted: MemberSet,
+    /// All ids that are taken.
+    pub known: MemberSet,
+}
+
 /// All nodes that have ever belonged.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Roster(pub BTreeMap<Id, Entry>);
 
 impl Roster {
-    /// Takes over what `other` knows, and says whether any of it was new. Of two nodes with one id, the one known here stays.
+    /// Takes over what `other` knows, and says whether any of it was new. Two nodes with one id are both expelled.
     pub fn join(&mut self, other: &Self) -> bool {
         let before = self.clone();
         for (id, theirs) in &other.0 {
@@ -67,33 +133,49 @@ impl Roster {
             if own.incarnation == theirs.incarnation {
                 own.address = own.address.clone().max(theirs.address.clone());
                 own.is_removed |= theirs.is_removed;
+            } else {
+                *own = Entry::CONFLICT;
             }
         }
         *self != before
     }
 
-    /// An id that means another node in `other` than here.
-    pub fn namesake(&self, other: &Self) -> Option<Id> {
-        let differs = |id: &Id| {
-            other
-                .0
-                .get(id)
-                .is_some_and(|it| it.incarnation != self.0[id].incarnation)
-        };
-        self.0.keys().copied().find(differs)
+    /// Whether it has only ever known one node.
+    pub fn is_alone(&self) -> bool {
+        self.0.values().filter(|it| **it != Entry::RESERVED).count() == 1
+    }
+
+    /// Whether both know one node, which makes them rosters of the same mesh.
+    pub fn overlaps(&self, other: &Self) -> bool {
+        self.0.iter().any(|(id, own)| {
+            let is_drawn = own.incarnation > Entry::RESERVED.incarnation;
+            is_drawn && other.0.get(id).map(|it| it.incarnation) == Some(own.incarnation)
+        })
+    }
+
+    /// What a node of a278bbd8 is told. It would refuse the sender of a conflict.
+    pub fn without_conflicts(&self) -> Self {
+        let mut roster = self.clone();
+        roster.0.retain(|_, entry| !entry.is_conflict());
+        roster
     }
 
     /// Who owns which key.
     pub fn owners(&self) -> Owners {
-        let present = self.0.iter().filter(|(_, entry)| !entry.is_removed);
-        let mut ids: Vec<Id> = present.map(|(id, _)| *id).collect();
-        if ids.is_empty() {
-            // The last nodes were removed on different sides of a cut.
-            ids = self.0.keys().copied().collect();
-        }
+        let ids = |is_meant: fn(&Entry) -> bool| -> MemberSet {
+            let entries = self.0.iter().filter(|(_, entry)| is_meant(entry));
+            entries.map(|(id, _)| id.member()).collect()
+        };
+        let (admitted, known) = (ids(|it| !it.is_expelled()), ids(|_| true));
+        // The last nodes may have been removed on different sides of a cut.
+        let members = Some(ids(|it| !it.is_removed)).filter(|it| !it.is_empty());
         Owners {
-            all: ids.iter().map(|id| id.member()).collect(),
-            placement: Rendezvous::new(ids.iter().map(|id| id.0).collect())
+            view: View {
+                members: members.unwrap_or(admitted),
+                admitted,
+                known,
+            },
+            placement: Rendezvous::new(self.0.keys().map(|id| id.0).collect())
                 .expect("a node knows itself"),
         }
     }
@@ -102,22 +184,31 @@ impl Roster {
 /// Places keys on nodes.
 #[derive(Debug)]
 pub struct Owners {
-    /// The nodes that own anything.
-    pub all: MemberSet,
+    /// Which nodes there are.
+    pub view: View,
     placement: Rendezvous<u8, Vec<u8>>,
 }
 
 impl Owners {
-    /// The owners of a key, the preferred one first.
+    /// All known nodes in the order of a key. The order of two nodes does not depend on the others.
     pub fn in_order(&self, key: Key) -> impl Iterator<Item = Id> {
-        self.placement.offers(key).take(COPIES).map(Id)
+        self.placement.offers(key).map(Id)
     }
 
-    /// The same as a set.
+    /// The owners of a key.
     pub fn of(&self, key: Key) -> MemberSet {
-        match self.all.len() <= COPIES {
-            true => self.all,
-            false => self.in_order(key).map(Id::member).collect(),
+        self.among(key, self.view.members)
+    }
+
+    /// The owners that a key has in a mesh of these members.
+    pub fn among(&self, key: Key, members: MemberSet) -> MemberSet {
+        if members.len() <= COPIES {
+            return members;
         }
+        let order = self.in_order(key).map(Id::member);
+        order
+            .filter(|it| members.contains(*it))
+            .take(COPIES)
+            .collect()
     }
 }

@@ -2,71 +2,56 @@
 //!
 //! The journal is synced on that thread too. Requests that arrive meanwhile wait in the kernel and share the next sync.
 
-use core::cell::RefCell;
-use core::net::SocketAddr;
+use core::cell::{Cell, RefCell};
 use core::time::Duration;
-use std::collections::BTreeSet;
+use std::fs::File;
 use std::io;
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Instant;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
+use node_io::Folder;
+use node_io::peer::Security;
+use server_kit::password::Password;
+use server_kit::port::{Port, Ticket};
+use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::select;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 use tokio::task::{spawn_local, yield_now};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
 
 use crate::client;
-use crate::node::Node;
-use crate::peers::{self, Refused};
-use crate::roster::Id;
+use crate::node::{Node, Start};
+use crate::options::Options;
+use crate::peers::{self, Peers};
 
 /// How often timers are looked at, and what peers have sent is synced.
 const TICK: Duration = Duration::from_millis(50);
-
-/// How a node is run.
-#[derive(Clone, Debug, clap::Args)]
-pub struct Options {
-    /// The data directory. It is made if it is not there.
-    #[arg(long, value_name = "DIRECTORY")]
-    pub dir: PathBuf,
-    /// A number from 1 to 16 that no other node of the mesh has ever had.
-    #[arg(long, value_parser = id)]
-    pub id: Id,
-    /// Where to serve clients.
-    #[arg(long, value_name = "ADDRESS")]
-    pub listen: SocketAddr,
-    /// Where to listen for other nodes.
-    #[arg(long, value_name = "ADDRESS")]
-    pub peer_listen: SocketAddr,
-    /// Where other nodes reach this one, if not there.
-    #[arg(long, value_name = "HOST:PORT")]
-    pub peer_announce: Option<String>,
-    /// The --peer-listen of any node of the mesh, for the first start.
-    #[arg(long, value_name = "HOST:PORT")]
-    pub join: Option<String>,
-    /// Listen beyond loopback, without password or encryption.
-    #[arg(long)]
-    pub insecure: bool,
-    /// End when standard input closes.
-    #[arg(long, hide = true)]
-    pub exit_with_stdin: bool,
-}
-
-fn id(text: &str) -> Result<Id, String> {
-    Id::try_from(text.trim().parse().unwrap_or(0))
-}
+/// A batch is sealed after this long, unless another batch or a waiting peer has done that before.
+const SEAL_DELAY: Duration = Duration::from_millis(10);
+/// The first byte that a client of TLS sends, and how long it may take for each step.
+const TLS_HANDSHAKE: u8 = 0x16;
+const TLS_TIME_MAX: Duration = Duration::from_secs(5);
+const TOO_MANY_CLIENTS: &[u8] = b"-ERR max number of clients reached\r\n";
 
 /// What all tasks of the process share.
 #[derive(Debug)]
 pub struct Server {
     /// Never borrowed across an `await`.
     pub node: RefCell<Node>,
+    /// What clients have to give.
+    pub password: Option<Password>,
+    /// The connections to other nodes.
+    pub peers: Peers,
     start: Instant,
     sync_wanted: Notify,
     sync_done: Notify,
+    /// The first barrier that has not passed, as far as the waiting clients were told.
+    next_barrier: Cell<u64>,
+    barrier_passed: Notify,
 }
 
 impl Server {
@@ -77,97 +62,166 @@ impl Server {
 
     /// Returns when all changes of this node so far are durable.
     pub async fn synced(&self) {
-        if self.release() {
-            self.sync_done.notified().await;
+        if self.node.borrow().is_dirty() {
+            self.next_sync().await;
+        }
+    }
+
+    /// Returns after the sync that the node [wants](Node::wants_sync).
+    pub async fn next_sync(&self) {
+        self.sync_wanted.notify_one();
+        self.sync_done.notified().await;
+    }
+
+    /// Returns when the writes that other nodes have acknowledged by now have arrived.
+    pub async fn barrier(&self) {
+        let barrier = self.node.borrow_mut().barrier.request();
+        if barrier > 0 {
+            // All requests that have arrived share this barrier.
+            yield_now().await;
+        }
+        if !self.node.borrow().barrier.is_issued(barrier) {
+            self.advance();
+        }
+        while !self.node.borrow().barrier.has_passed(barrier) {
+            self.barrier_passed.notified().await;
         }
     }
 
     /// Lets the node do what is due, and sends what comes of it.
     pub fn advance(&self) {
         self.node.borrow_mut().advance(self.now());
+        while self
+            .node
+            .borrow()
+            .barrier
+            .has_passed(self.next_barrier.get())
+        {
+            self.next_barrier.update(|it| it + 1);
+            self.barrier_passed.notify_waiters();
+        }
         self.release();
     }
 
-    /// Lets frames go, or asks for the sync that they wait for, and says whether it did.
-    fn release(&self) -> bool {
+    /// Lets frames go, and asks for the sync that others wait for.
+    pub fn release(&self) {
         let mut node = self.node.borrow_mut();
-        match node.is_dirty() {
-            true => self.sync_wanted.notify_one(),
-            false => node.release(),
+        node.release();
+        if node.wants_sync() {
+            self.sync_wanted.notify_one();
         }
-        node.is_dirty()
+        self.peers.update(&node);
     }
 
-    async fn sync(&self) -> anyhow::Result<()> {
+    fn sync(&self, how: fn(&mut Node) -> anyhow::Result<()>) -> anyhow::Result<()> {
+        how(&mut self.node.borrow_mut())?;
+        self.sync_done.notify_waiters();
+        self.advance();
+        Ok(())
+    }
+
+    async fn keep_syncing(&self) -> anyhow::Result<()> {
         loop {
-            self.sync_wanted.notified().await;
+            let wanted = async {
+                while !self.node.borrow().wants_sync() {
+                    self.sync_wanted.notified().await;
+                }
+            };
+            if self.node.borrow().is_unsealed() {
+                let _ = timeout(SEAL_DELAY, wanted).await;
+            } else {
+                wanted.await;
+            }
             // All requests that have arrived share this sync.
             yield_now().await;
-            self.node.borrow_mut().sync()?;
-            self.sync_done.notify_waiters();
+            self.sync(Node::sync)?;
         }
     }
 
     async fn tick(self: &Rc<Self>) -> anyhow::Result<()> {
-        let mut dialled = BTreeSet::from([self.node.borrow().id]);
         loop {
-            for peer in self.node.borrow().roster.0.keys() {
-                if dialled.insert(*peer) {
-                    spawn_local(peers::dial(Rc::clone(self), *peer));
-                }
-            }
-            self.advance();
-            self.node.borrow_mut().tidy()?;
+            peers::dial_new(self);
+            self.peers.check(&mut self.node.borrow_mut());
+            self.sync(Node::tidy)?;
             sleep(TICK).await;
         }
     }
 
-    /// A node that knows no other one serves no client before the mesh has accepted its id.
-    async fn join(&self, contact: &str) -> anyhow::Result<()> {
-        let mut has_complained = false;
-        while self.node.borrow().roster.0.len() == 1 {
-            match peers::greet(self, contact, None).await {
-                Ok(Ok(_)) => break,
-                Ok(Err(Refused(why))) => bail!("cannot join {contact}: {why}"),
-                Err(why) if !has_complained => {
-                    eprintln!("mesh: waiting for a node with --peer-listen {contact}: {why}")
-                }
-                Err(_) => sleep(4 * TICK).await,
-            }
-            has_complained = true;
-        }
-        Ok(())
+    /// Syncs and seals what is left, so that damage to any batch is noticed at the next start.
+    fn close(&self) -> anyhow::Result<()> {
+        let mut node = self.node.borrow_mut();
+        node.sync()?;
+        Ok(node.storage.close()?)
     }
 }
 
-/// Runs a node on a `LocalSet`, until its disk fails. A kill at any moment loses nothing that it has acknowledged.
+/// Opens the directory. The released program locks the directory itself, and not a file in it.
+fn open(
+    options: &Options,
+    address: &str,
+    start: Start,
+    security: Security,
+) -> anyhow::Result<(Node, Peers)> {
+    let folder = Folder::open(&options.dir)?;
+    let released_lock = File::open(&options.dir)?;
+    if released_lock.try_lock().is_err() {
+        bail!(
+            "it is in use by another process; stop that one, or give each node its own directory"
+        );
+    }
+    let mut node = Node::open(folder, options.id, address, start)?;
+    node.barrier.timeout = Duration::from_millis(options.peer_wait.into()).into();
+    let peers = Peers::open(&mut node, address, security)?;
+    Ok((node, peers))
+}
+
+/// Runs a node on a `LocalSet`, until SIGTERM or SIGINT. A kill at any moment loses nothing that it
+/// has acknowledged.
 ///
 /// # Errors
-/// It cannot start, or cannot write its journal.
+/// It cannot start, cannot write its journal, or can be no member of its mesh.
 pub async fn serve(options: Options) -> anyhow::Result<()> {
-    let (clients, nodes) = (
-        bind(options.listen, &options).await?,
-        bind(options.peer_listen, &options).await?,
+    options.check()?;
+    let security = options.security()?;
+    let tls = match &security {
+        Security::Tls(tls) => Some(TlsAcceptor::from(tls.for_clients())),
+        _ => None,
+    };
+    let password = options
+        .password_file
+        .as_deref()
+        .map(Password::read)
+        .transpose()?;
+    let (mut terminate, mut interrupt) = (
+        signal(SignalKind::terminate())?,
+        signal(SignalKind::interrupt())?,
     );
-    let is_reachable =
-        options.peer_announce.is_some() || !options.peer_listen.ip().is_unspecified();
-    ensure!(
-        is_reachable,
-        "say with --peer-announce where other nodes reach this one"
-    );
-    for address in options.peer_announce.iter().chain(&options.join) {
-        let port = address
-            .rsplit_once(':')
-            .map(|(_, port)| port.parse::<u16>());
-        ensure!(matches!(port, Some(Ok(_))), "{address} is not HOST:PORT");
+    let clients_max = clients_max(options.max_clients);
+    let clients = Port::open(options.listen, "clients", clients_max, TOO_MANY_CLIENTS).await?;
+    let nodes = TcpListener::bind(options.peer_listen).await;
+    let nodes =
+        nodes.with_context(|| format!("cannot listen at {} for nodes", options.peer_listen))?;
+    let (client_address, peer_address) = (clients.address()?, nodes.local_addr()?);
+    let announced = options
+        .peer_announce
+        .clone()
+        .unwrap_or(peer_address.to_string());
+    let contact = options.join.as_deref().filter(|it| *it != announced);
+    let start = contact.map_or(Start::Bootstrap, |_| Start::Join);
+    let opened = open(&options, &announced, start, security);
+    let (node, peers) = opened.with_context(|| format!("cannot use {}", options.dir.display()))?;
+    if contact.is_none() && node.is_blank() && !options.bootstrap {
+        tracing::warn!("this node begins a new mesh; say so with --bootstrap, or give --join");
     }
-    let (client_address, peer_address) = (clients.local_addr()?, nodes.local_addr()?);
-    let announced = options.peer_announce.unwrap_or(peer_address.to_string());
     let server = Rc::new(Server {
-        node: RefCell::new(Node::open(&options.dir, options.id, &announced)?),
+        node: RefCell::new(node),
+        password,
+        peers,
         start: Instant::now(),
         sync_wanted: Notify::new(),
         sync_done: Notify::new(),
+        next_barrier: Cell::new(1),
+        barrier_passed: Notify::new(),
     });
     if options.exit_with_stdin {
         std::thread::spawn(|| {
@@ -175,51 +229,66 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
             std::process::exit(0);
         });
     }
+    tracing::info!("listening for nodes at {peer_address}");
     let serving = async {
-        if let Some(contact) = options.join.filter(|it| *it != announced) {
-            server.join(&contact).await?;
-        }
-        println!(
-            "node {} serves clients at {client_address} and nodes at {peer_address}",
-            options.id.number()
-        );
-        loop {
-            let (server, stream) = (Rc::clone(&server), accept(&clients).await);
-            spawn_local(async move { client::serve(&server, stream).await });
-        }
-    };
-    let listening = async {
-        loop {
-            let (server, stream) = (Rc::clone(&server), accept(&nodes).await);
-            spawn_local(async move { peers::receive(&server, stream).await });
-        }
+        peers::meet(&server, contact).await?;
+        let id = options.id.number();
+        println!("node {id} serves clients at {client_address} and nodes at {peer_address}");
+        let server = Rc::clone(&server);
+        let serve = move |stream, _, ticket| {
+            let serving = serve_client(Rc::clone(&server), stream, tls.clone(), ticket);
+            // A client that is gone needs no word.
+            async move { drop(serving.await) }
+        };
+        clients.accept(serve).await;
+        Ok(())
     };
     // A task of its own, because it is woken for every sync.
     let syncing = Rc::clone(&server);
-    let syncing = spawn_local(async move { syncing.sync().await });
+    let syncing = spawn_local(async move { syncing.keep_syncing().await });
     select! {
         failed = syncing => failed?,
         failed = server.tick() => failed,
         failed = serving => failed,
-        failed = listening => failed,
+        failed = peers::accept(&server, nodes) => failed,
+        _ = terminate.recv() => server.close(),
+        _ = interrupt.recv() => server.close(),
     }
 }
 
-async fn bind(address: SocketAddr, options: &Options) -> anyhow::Result<TcpListener> {
-    ensure!(
-        address.ip().is_loopback() || options.insecure,
-        "{address} is open to others, and mesh has no password; add --insecure"
-    );
-    let listener = TcpListener::bind(address).await;
-    listener.with_context(|| format!("cannot listen at {address}"))
+async fn serve_client(
+    server: Rc<Server>,
+    mut stream: TcpStream,
+    tls: Option<TlsAcceptor>,
+    ticket: Ticket,
+) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    let Some(tls) = tls else {
+        return client::serve(&server, stream, ticket).await;
+    };
+    let mut first = [0];
+    timeout(TLS_TIME_MAX, stream.peek(&mut first)).await??;
+    if first != [TLS_HANDSHAKE] {
+        // Closing with unread input could take the reply back.
+        let _ = stream.try_read(&mut [0; 1024]);
+        return stream.write_all(b"-ERR this port needs TLS\r\n").await;
+    }
+    let stream = timeout(TLS_TIME_MAX, tls.accept(stream)).await??;
+    client::serve(&server, stream, ticket).await
 }
 
-async fn accept(listener: &TcpListener) -> TcpStream {
-    loop {
-        match listener.accept().await {
-            Ok((stream, _)) if stream.set_nodelay(true).is_ok() => return stream,
-            // There may be room for another connection later.
-            _ => sleep(TICK).await,
-        }
+/// Clients must leave file descriptors for the journal and for other nodes.
+fn clients_max(wanted: u32) -> usize {
+    const OWN_DESCRIPTORS: u64 = 384;
+    let limit = rlimit::increase_nofile_limit(u64::from(wanted) + OWN_DESCRIPTORS);
+    let room = limit.map_or(u64::MAX, |it| {
+        it.saturating_sub(OWN_DESCRIPTORS).max(it / 4)
+    });
+    let count = u32::try_from(room).map_or(wanted, |room| room.min(wanted));
+    if count < wanted {
+        tracing::warn!(
+            "the limit on open files leaves room for {count} clients; raise `ulimit -n`"
+        );
     }
+    count as usize
 }

@@ -10,27 +10,34 @@ use hashring::Key;
 use replication_core::reconcile::{self, Summary, digest};
 use replication_core::{Member, MemberSet};
 
-use crate::frame::Record;
+use crate::frame::{Kind, Presence, Record};
 use crate::roster::{NODES_MAX, Owners};
 use crate::value::Held;
 
-/// The parts in which a store is compared and rewritten.
+/// The parts in which a store is compared.
 pub const SEGMENTS: usize = 64;
 const BUCKETS: usize = 1 << 16;
+const CURSOR_SHIFT: u32 = 16;
 
 /// A record with what is derived from it.
 #[derive(Debug)]
 pub struct Entry {
     hash: u64,
     digest: u64,
-    /// The owners of its key. This node need not be among them.
+    /// The owners of its key. This node need not be among them. A residue has none.
     pub owners: MemberSet,
     /// The record.
     pub frame: Box<[u8]>,
 }
 
 impl Entry {
-    fn record(&self) -> Record<'_> {
+    /// The hash of its key.
+    pub fn key(&self) -> Key {
+        Key::new(self.hash)
+    }
+
+    /// Reads the record.
+    pub fn record(&self) -> Record<'_> {
         Record::read(&self.frame).expect("checked when it was stored")
     }
 }
@@ -50,6 +57,8 @@ struct Totals {
     summaries: Vec<[Summary; SEGMENTS]>,
     bytes: usize,
     live: usize,
+    tombstones: usize,
+    strays: usize,
 }
 
 impl Totals {
@@ -60,6 +69,8 @@ impl Totals {
             summaries,
             bytes: 0,
             live: 0,
+            tombstones: 0,
+            strays: 0,
         }
     }
 
@@ -75,14 +86,26 @@ impl Totals {
     fn add(&mut self, entry: &Entry) {
         self.change(entry, Summary::of(&entry.hash.to_be_bytes(), entry.digest));
         self.bytes += entry.frame.len();
-        self.live += usize::from(entry.record().is_live);
+        self.count(entry, 1);
     }
 
     fn remove(&mut self, entry: &Entry) {
         let summary = Summary::of(&entry.hash.to_be_bytes(), entry.digest);
         self.change(entry, Summary::EMPTY.minus(summary));
         self.bytes -= entry.frame.len();
-        self.live -= usize::from(entry.record().is_live);
+        self.count(entry, -1);
+    }
+
+    fn count(&mut self, entry: &Entry, by: isize) {
+        let count = match entry.record().presence {
+            Presence::Live => &mut self.live,
+            Presence::Tombstone => &mut self.tombstones,
+            Presence::Residue => return,
+        };
+        *count = count.wrapping_add_signed(by);
+        if !entry.owners.contains(self.me) {
+            self.strays = self.strays.wrapping_add_signed(by);
+        }
     }
 }
 
@@ -123,6 +146,10 @@ impl Store {
     /// Puts a record in the place of the one with its key and kind.
     pub fn put(&mut self, hash: Key, owners: MemberSet, record: Record<'_>) {
         let (hash, digest) = (hash.hash(), digest(record.frame));
+        let owners = match record.presence {
+            Presence::Live | Presence::Tombstone => owners,
+            Presence::Residue => MemberSet::EMPTY,
+        };
         let bucket = &mut self.buckets[bucket_of(hash)];
         let is_same = |it: Record<'_>| it.kind == record.kind && it.key == record.key;
         if let Some(entry) = bucket
@@ -134,7 +161,7 @@ impl Store {
                 true => entry.frame.copy_from_slice(record.frame),
                 false => entry.frame = record.frame.into(),
             }
-            entry.digest = digest;
+            (entry.digest, entry.owners) = (digest, owners);
             return self.totals.add(entry);
         }
         let frame = record.frame.into();
@@ -148,11 +175,26 @@ impl Store {
         bucket.insert(bucket.partition_point(|it| it.hash < hash), entry);
     }
 
+    /// Forgets a record, and frees its memory.
+    pub fn remove(&mut self, hash: Key, kind: Kind, key: &[u8]) {
+        let bucket = &mut self.buckets[bucket_of(hash.hash())];
+        let is_same = |it: Record<'_>| it.kind == kind && it.key == key;
+        let is_meant = |it: &Entry| it.hash == hash.hash() && is_same(it.record());
+        if let Some(index) = bucket.iter().position(is_meant) {
+            self.totals.remove(&bucket.remove(index));
+            if bucket.len() <= bucket.capacity() / 4 {
+                bucket.shrink_to_fit();
+            }
+        }
+    }
+
     /// The roster has changed.
     pub fn place(&mut self, owners: &Owners) {
         self.totals = Totals::new(self.totals.me);
         for entry in self.buckets.iter_mut().flatten() {
-            entry.owners = owners.of(Key::new(entry.hash));
+            if entry.record().presence != Presence::Residue {
+                entry.owners = owners.of(Key::new(entry.hash));
+            }
             self.totals.add(entry);
         }
     }
@@ -162,6 +204,33 @@ impl Store {
         self.buckets[bucket_of(hash)]
             .iter()
             .filter(move |it| it.hash == hash)
+    }
+
+    /// The records whose keys have this hash, as far as they may be sent.
+    pub fn sendable(&self, hash: u64) -> impl Iterator<Item = &[u8]> {
+        let entries = self.with_hash(hash).filter(|it| !it.owners.is_empty());
+        entries.map(|it| &*it.frame)
+    }
+
+    /// Visits the entries in order from a cursor on, until `visit` has said that it has had enough.
+    /// Returns the cursor at which to go on, or `None` at the end. The first cursor is 0.
+    ///
+    /// A cursor is the top 48 bits of a hash, so it stays valid whatever changes, means the same on
+    /// every node, and fits into the numbers of any client.
+    pub fn walk(&self, cursor: u64, mut visit: impl FnMut(&Entry) -> bool) -> Option<u64> {
+        let from = cursor.checked_mul(1 << CURSOR_SHIFT)?;
+        let entries = self.buckets[bucket_of(from)..].iter().flatten();
+        let mut last = None;
+        for entry in entries.skip_while(|it| it.hash < from) {
+            let at = cursor_of(entry.key());
+            if last.is_some_and(|last| last != at) {
+                return Some(at);
+            }
+            if visit(entry) {
+                last = Some(at);
+            }
+        }
+        None
     }
 
     /// The entries of a segment.
@@ -185,6 +254,16 @@ impl Store {
         self.totals.live
     }
 
+    /// How many records only remember a deletion.
+    pub fn tombstones(&self) -> usize {
+        self.totals.tombstones
+    }
+
+    /// How many records this node holds without owning them.
+    pub fn strays(&self) -> usize {
+        self.totals.strays
+    }
+
     /// How many bytes all records have.
     pub fn bytes(&self) -> usize {
         self.totals.bytes
@@ -206,14 +285,18 @@ impl reconcile::Store for Shared<'_> {
         let buckets = self.0.buckets[bucket_of(from)..].iter();
         let groups =
             buckets.flat_map(|bucket| bucket.chunk_by(|one, other| one.hash == other.hash));
-        let shared =
-            groups.filter(move |group| group[0].hash >= from && both.is_subset(group[0].owners));
         // Records with the same hash are compared and sent together.
-        shared.map(|group| {
-            let digest = group.iter().fold(0, |sum, it| it.digest.wrapping_add(sum));
-            Ok((group[0].hash.to_be_bytes(), digest))
+        groups.filter_map(move |group| {
+            let shared = group.iter().filter(|it| both.is_subset(it.owners));
+            let digest = shared.map(|it| it.digest).reduce(u64::wrapping_add)?;
+            (group[0].hash >= from).then(|| Ok((group[0].hash.to_be_bytes(), digest)))
         })
     }
+}
+
+/// The cursor of [`Store::walk`] at which a key is visited.
+pub fn cursor_of(key: Key) -> u64 {
+    key.hash() >> CURSOR_SHIFT
 }
 
 /// The least hash that begins with these bytes.

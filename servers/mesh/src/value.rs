@@ -4,14 +4,12 @@
 //! a `SET` or `DEL`, and nothing is lost. States are kept as bytes and borrow their strings from there while they are changed.
 
 use replication_core::Member;
-use replication_core::crdt::{AddWins, ChangeError, Counter, Crdt, ManyValues};
+use replication_core::crdt::{ChangeError, Crdt};
 use serde::{Deserialize, Serialize};
 
-use crate::frame::{Bytes, Damaged, Kind, Record};
-use crate::roster::NODES_MAX;
-
-/// How many members of one set each node can have added.
-pub const QUOTA: usize = 256;
+use crate::frame::{Bytes, Kind, Record, SetDelta};
+use crate::slots::Floor;
+use crate::state::{QUOTA, Set, SmallText, State, Tally, Text};
 
 /// What a client wants of one key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -61,105 +59,55 @@ pub enum Answer {
     Set(Vec<Vec<u8>>),
 }
 
+impl Answer {
+    /// About how large its reply is.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Self::Value(Some(value)) => value.len(),
+            Self::List(values) | Self::Set(values) => values.iter().map(Vec::len).sum(),
+            Self::Ok | Self::Status(_) | Self::Error(_) | Self::Integer(_) | Self::Value(None) => 0,
+        }
+    }
+}
+
 /// The records of one key, in the order of [`Kind`].
 pub type Held<'a> = [Option<Record<'a>>; 3];
 
-type Text<'a, const NODES: usize = NODES_MAX> = ManyValues<Bytes<'a>, NODES>;
-/// The same bytes as long as only the first four ids have written, and much quicker to build.
-type SmallText<'a> = Text<'a, 4>;
-type Set<'a> = AddWins<Bytes<'a>, NODES_MAX, QUOTA>;
+impl Operation<'_> {
+    /// Whether it can change the key.
+    pub fn is_write(&self) -> bool {
+        self.may_grow() || matches!(self, Self::Delete | Self::Remove(_))
+    }
 
-/// A counter that can be deleted. Changes that the deletion had not seen still count.
-#[derive(Default, Serialize, Deserialize)]
-struct Tally {
-    all: Counter<NODES_MAX>,
-    deleted: Counter<NODES_MAX>,
-}
-
-impl Tally {
-    fn value(&self) -> i128 {
-        self.all.value() - self.deleted.value()
+    /// Whether it can make the stored data larger.
+    pub fn may_grow(&self) -> bool {
+        matches!(self, Self::Set(_) | Self::Add(_) | Self::Insert(_))
     }
 }
 
-trait State<'a>: Default + Serialize + Deserialize<'a> {
-    const KIND: Kind;
-
-    fn is_live(&self) -> bool;
-    fn merge(&mut self, other: &Self) -> bool;
-
-    fn read(record: Option<Record<'a>>) -> Result<Self, Damaged> {
-        record.map_or_else(
-            || Ok(Self::default()),
-            |it| postcard::from_bytes(it.state).map_err(|_| Damaged),
-        )
-    }
-
-    fn of(held: &Held<'a>) -> Self {
-        Self::read(held[Self::KIND as usize - 1]).expect("checked when it was stored")
-    }
-
-    fn put(&self, key: &[u8], out: &mut Vec<u8>) {
-        Record::write(out, (Self::KIND, self.is_live()), key, self);
-    }
+/// What an operation or a join has changed.
+#[derive(Debug, Default)]
+pub struct Change {
+    /// The new records. That of a set comes last.
+    pub records: Vec<u8>,
+    /// The delta that can stand for the record of the set, and where that record begins.
+    delta: Vec<u8>,
+    set_start: usize,
 }
 
-impl<'a, const NODES: usize> State<'a> for Text<'a, NODES> {
-    const KIND: Kind = Kind::Text;
-
-    fn is_live(&self) -> bool {
-        self.values().next().is_some()
-    }
-
-    fn merge(&mut self, other: &Self) -> bool {
-        self.join(other)
-    }
-}
-
-impl State<'_> for Tally {
-    const KIND: Kind = Kind::Counter;
-
-    fn is_live(&self) -> bool {
-        self.all != self.deleted
-    }
-
-    fn merge(&mut self, other: &Self) -> bool {
-        self.all.join(&other.all) | self.deleted.join(&other.deleted)
-    }
-}
-
-impl<'a> State<'a> for Set<'a> {
-    const KIND: Kind = Kind::Set;
-
-    fn is_live(&self) -> bool {
-        self.iter().next().is_some()
-    }
-
-    fn merge(&mut self, other: &Self) -> bool {
-        self.join(other)
-    }
-}
-
-/// Joins a peer's record with what is held, and appends the result to `out` if that is new.
-pub fn join<'a>(held: &Held<'a>, theirs: Record<'a>, out: &mut Vec<u8>) -> Result<(), Damaged> {
-    // Not inlined: a set takes 100 KiB of stack, which strings need not pay for.
-    #[inline(never)]
-    fn join<'a, S: State<'a>>(
-        held: &Held<'a>,
-        theirs: Record<'a>,
-        out: &mut Vec<u8>,
-    ) -> Result<(), Damaged> {
-        let mut own = S::read(held[S::KIND as usize - 1])?;
-        if own.merge(&S::read(Some(theirs))?) {
-            own.put(theirs.key, out);
+impl Change {
+    /// The records that are not replaced by a delta, and that delta.
+    pub fn compact(&self) -> [&[u8]; 2] {
+        match self.delta.is_empty() {
+            true => [&self.records, &[]],
+            false => [&self.records[..self.set_start], &self.delta],
         }
-        Ok(())
     }
-    match theirs.kind {
-        Kind::Text => join::<SmallText<'_>>(held, theirs, out)
-            .or_else(|_| join::<Text<'_>>(held, theirs, out)),
-        Kind::Counter => join::<Tally>(held, theirs, out),
-        Kind::Set => join::<Set<'_>>(held, theirs, out),
+
+    /// Forgets it.
+    pub fn clear(&mut self) {
+        self.records.clear();
+        self.delta.clear();
     }
 }
 
@@ -168,12 +116,14 @@ pub fn join<'a>(held: &Held<'a>, theirs: Record<'a>, out: &mut Vec<u8>) -> Resul
 pub struct Slot<'a> {
     /// The node.
     pub me: Member,
+    /// Where its numbers begin.
+    pub floor: Floor,
     /// The key.
     pub key: &'a [u8],
     /// What it holds.
     pub held: Held<'a>,
     /// The new records.
-    pub out: &'a mut Vec<u8>,
+    pub out: &'a mut Change,
 }
 
 impl<'a> Slot<'a> {
@@ -205,7 +155,7 @@ impl<'a> Slot<'a> {
     }
 
     fn has(&self, kind: Kind) -> bool {
-        self.held[kind as usize - 1].is_some_and(|it| it.is_live)
+        self.held[kind as usize - 1].is_some_and(|it| it.is_live())
     }
 
     fn siblings(&self) -> Vec<Vec<u8>> {
@@ -220,21 +170,23 @@ impl<'a> Slot<'a> {
     fn replace(&mut self, value: Option<Bytes<'a>>) -> Result<(), ChangeError> {
         if let Some(value) = value
             && let Ok(mut text) = SmallText::read(self.held[Kind::Text as usize - 1])
+            && text.raise(self.me, self.floor).is_ok()
             && text.write(self.me, &value).is_ok()
         {
-            text.put(self.key, self.out);
+            text.put(self.key, &mut self.out.records);
         } else if value.is_some() || self.has(Kind::Text) {
             let mut text: Text<'_> = State::of(&self.held);
+            text.raise(self.me, self.floor)?;
             match value {
                 Some(value) => text.write(self.me, &value)?,
                 None => _ = text.clear(self.me)?,
             }
-            text.put(self.key, self.out);
+            text.put(self.key, &mut self.out.records);
         }
         if self.has(Kind::Counter) {
             let mut tally = Tally::of(&self.held);
             tally.deleted.join(&tally.all);
-            tally.put(self.key, self.out);
+            tally.put(self.key, &mut self.out.records);
         }
         if self.has(Kind::Set) {
             self.on_set(&Operation::Delete)?;
@@ -244,23 +196,39 @@ impl<'a> Slot<'a> {
 
     fn add(&mut self, amount: i64) -> Result<Answer, ChangeError> {
         let mut tally = Tally::of(&self.held);
+        tally.raise(self.me, self.floor)?;
         tally.all.add(self.me, amount)?;
         let value = i64::try_from(tally.value()).map_err(|_| ChangeError::Overflow)?;
         if amount != 0 {
-            tally.put(self.key, self.out);
+            tally.put(self.key, &mut self.out.records);
         }
         Ok(Answer::Integer(value))
     }
 
     #[inline(never)]
     fn on_set(&mut self, operation: &Operation<'a>) -> Result<Answer, ChangeError> {
-        let (mut set, mut count) = (Set::of(&self.held), 0);
+        // Only an addition builds on a tombstone or a residue.
+        let before = match self.has(Kind::Set) || operation.may_grow() {
+            true => Set::of(&self.held),
+            false => Set::new(),
+        };
+        Ok(match operation {
+            Operation::Members => Answer::Set(before.iter().map(|it| it.0.to_vec()).collect()),
+            Operation::Count => Answer::Integer(before.iter().count() as i64),
+            Operation::Contains(member) => Answer::Integer(before.contains(member).into()),
+            _ => self.change_set(&before, operation)?,
+        })
+    }
+
+    #[inline(never)]
+    fn change_set(
+        &mut self,
+        before: &Set<'a>,
+        operation: &Operation<'a>,
+    ) -> Result<Answer, ChangeError> {
+        let (mut set, mut count) = (before.clone(), 0);
+        set.raise(self.me, self.floor)?;
         match operation {
-            Operation::Members => {
-                return Ok(Answer::Set(set.iter().map(|it| it.0.to_vec()).collect()));
-            }
-            Operation::Count => return Ok(Answer::Integer(set.iter().count() as i64)),
-            Operation::Contains(member) => return Ok(Answer::Integer(set.contains(member).into())),
             Operation::Insert(members) => {
                 for member in members {
                     count += i64::from(!set.contains(member));
@@ -277,7 +245,9 @@ impl<'a> Slot<'a> {
             }
             _ => _ = set.clear(self.me)?,
         }
-        set.put(self.key, self.out);
+        self.out.set_start = self.out.records.len();
+        set.put(self.key, &mut self.out.records);
+        SetDelta::write(&mut self.out.delta, self.key, &set.since(before));
         Ok(Answer::Integer(count))
     }
 }

@@ -2,6 +2,7 @@
 
 mod journal;
 mod locate;
+mod network;
 mod node;
 mod processes;
 mod stored;

@@ -1,34 +1,47 @@
-//! Nodes without sockets.
+//! Pairs of nodes without sockets, which send each other only the frames of a278bbd8.
 
 use std::fs;
 use std::path::Path;
 
 use mesh::frame::{self, Bytes, Frame};
-use mesh::node::{Node, Outcome};
+use mesh::node::{Node, Outcome, Protocol, Start};
 use mesh::roster::Id;
 use mesh::value::{Answer, Operation};
+use node_io::Folder;
 use replication_core::Instant;
+
+/// The index of `Message::Answer`.
+const LAST_RELEASED_MESSAGE: u8 = 8;
 
 pub(crate) fn id(number: u8) -> Id {
     Id::try_from(number).unwrap()
 }
 
 pub(crate) fn open(directory: &Path, number: u8) -> Node {
-    Node::open(&directory.join(number.to_string()), id(number), "nowhere:1").unwrap()
+    open_as(&directory.join(number.to_string()), number).unwrap()
+}
+
+fn open_as(directory: &Path, number: u8) -> anyhow::Result<Node> {
+    Node::open(
+        Folder::open(directory)?,
+        id(number),
+        "nowhere:1",
+        Start::Bootstrap,
+    )
 }
 
 pub(crate) fn perform(node: &mut Node, key: &str, operation: Operation<'_>) -> Answer {
     match node.perform(key.as_bytes(), operation) {
         Outcome::Here(answer) => answer,
-        Outcome::Forwarded(_) => panic!("every node owns every key"),
+        Outcome::Read(_) | Outcome::Write(_) => panic!("every node owns every key"),
     }
 }
 
 pub(crate) fn connect(from: &mut Node, to: &mut Node) {
-    let hello = to.hello(None);
+    let hello = to.hello(None, Protocol::Released);
     from.handle_hello(frame::take(&mut &hello[..]).unwrap().unwrap())
         .unwrap();
-    from.handle_connected(Instant::ZERO, to.id);
+    from.handle_connected(Instant::ZERO, to.id, Protocol::Released);
 }
 
 /// Hands over what one node may send, and says how many records that were.
@@ -36,8 +49,15 @@ pub(crate) fn carry(from: &mut Node, to: &mut Node) -> usize {
     from.advance(Instant::ZERO);
     from.release();
     let outbox = std::mem::take(&mut from.links.get_mut(&to.id).unwrap().outbox);
-    let (mut frames, mut records) = (&outbox[..], 0);
+    let (mut frames, mut records, mut before) = (&outbox[..], 0, outbox.len());
     while let Some(frame) = frame::take(&mut frames).unwrap() {
+        let is_released = match &frame {
+            Frame::Message(_) => outbox[outbox.len() - before + 5] <= LAST_RELEASED_MESSAGE,
+            Frame::Record(_) => true,
+            Frame::Delta(_) | Frame::Note(_) => false,
+        };
+        assert!(is_released, "{frame:?}");
+        before = frames.len();
         records += usize::from(matches!(frame, Frame::Record(_)));
         to.handle_frame(Instant::ZERO, from.id, frame).unwrap();
     }
@@ -45,12 +65,16 @@ pub(crate) fn carry(from: &mut Node, to: &mut Node) -> usize {
 }
 
 #[test]
-fn a_change_leaves_the_node_only_when_it_is_durable() {
+fn a_change_leaves_the_node_only_when_a_later_batch_is_durable() {
     let directory = tempfile::tempdir().unwrap();
     let [mut one, mut two] = [1, 2].map(|number| open(directory.path(), number));
     connect(&mut one, &mut two);
+    connect(&mut two, &mut one);
     perform(&mut one, "key", Operation::Add(1));
     assert!(one.is_dirty());
+    assert_eq!(carry(&mut one, &mut two), 0);
+    one.sync().unwrap();
+    assert!(!one.is_dirty());
     assert_eq!(carry(&mut one, &mut two), 0);
     one.sync().unwrap();
     assert_eq!(carry(&mut one, &mut two), 1);
@@ -63,7 +87,7 @@ fn repair_sends_only_the_records_that_differ() {
     let level = |one: &mut Node, two: &mut Node| {
         connect(one, two);
         connect(two, one);
-        one.sync().and(two.sync()).unwrap();
+        (0..2).for_each(|_| one.sync().and(two.sync()).unwrap());
         let records = (0..1_000)
             .map(|_| carry(one, two) + carry(two, one))
             .sum::<usize>();
@@ -94,10 +118,10 @@ fn repair_sends_only_the_records_that_differ() {
 #[test]
 fn a_directory_takes_another_id_only_while_it_is_blank() {
     let directory = tempfile::tempdir().unwrap();
-    let open = |number| Node::open(directory.path(), id(number), "nowhere:1");
+    let open = |number| open_as(directory.path(), number);
     drop(open(1).unwrap());
     let mut node = open(9).unwrap();
-    assert_eq!(node.roster.0.len(), 1);
+    assert_eq!(node.meta.roster.0.len(), 1);
     perform(&mut node, "key", Operation::Set(Bytes(b"value")));
     node.sync().unwrap();
     drop(node);
@@ -110,7 +134,7 @@ fn a_directory_takes_another_id_only_while_it_is_blank() {
 fn the_journal_shrinks_and_keeps_every_record() {
     let directory = tempfile::tempdir().unwrap();
     let mut node = open(directory.path(), 1);
-    let hello = node.hello(None);
+    let hello = node.hello(None, Protocol::Current);
     for key in 0..200 {
         perform(&mut node, &key.to_string(), Operation::Add(key));
     }
@@ -118,13 +142,19 @@ fn the_journal_shrinks_and_keeps_every_record() {
     for _ in 0..70 {
         perform(&mut node, "large", Operation::Set(Bytes(&large)));
     }
-    node.sync().and(node.tidy()).unwrap();
+    node.sync().unwrap();
+    (0..3).for_each(|_| node.tidy().unwrap());
+    assert!(node.storage.bytes() < 3 << 20, "{}", node.storage.bytes());
     drop(node);
+    // The rest is the reserve, and segments that are kept for reuse.
     let files = fs::read_dir(directory.path().join("1")).unwrap();
     let bytes: u64 = files.map(|it| it.unwrap().metadata().unwrap().len()).sum();
-    assert!(bytes < 3 << 20, "{bytes}");
+    assert!(bytes < 18 << 20, "{bytes}");
     let mut node = open(directory.path(), 1);
-    assert_eq!((node.hello(None), node.store.live()), (hello, 200));
+    assert_eq!(
+        (node.hello(None, Protocol::Current), node.store.live()),
+        (hello, 200)
+    );
     assert_eq!(
         perform(&mut node, "large", Operation::Get),
         Answer::Value(Some(large))
@@ -132,7 +162,7 @@ fn the_journal_shrinks_and_keeps_every_record() {
 }
 
 #[test]
-fn damaged_frames_of_a_peer_never_stop_a_node() {
+fn damaged_frames_of_a_peer_never_crash_a_node() {
     // Without optimisation a set is copied often. This is the stack of the main thread, on which the server runs.
     let thread = std::thread::Builder::new().stack_size(8 << 20);
     thread.spawn(damage_frames).unwrap().join().unwrap();
@@ -142,6 +172,7 @@ fn damage_frames() {
     let directory = tempfile::tempdir().unwrap();
     let [mut one, mut two] = [1, 2].map(|number| open(directory.path(), number));
     connect(&mut one, &mut two);
+    connect(&mut two, &mut one);
     perform(&mut one, "t", Operation::Set(Bytes(b"text")));
     perform(&mut one, "c", Operation::Add(-3));
     perform(
@@ -149,8 +180,9 @@ fn damage_frames() {
         "s",
         Operation::Insert(vec![Bytes(b"a"), Bytes(b"b")]),
     );
-    one.sync().unwrap();
+    one.sync().and(one.sync()).unwrap();
     let sent = one.links[&two.id].outbox.clone();
+    let roster_len = 4 + usize::from(sent[0]);
     let mut refused = 0;
     for (place, byte) in
         (0..sent.len()).flat_map(|place| [0, 1, 2, 3, 0x7f, 0xff].map(|byte| (place, byte)))
@@ -160,6 +192,15 @@ fn damage_frames() {
         let mut frames = &damaged[..];
         while let Ok(Some(frame)) = frame::take(&mut frames) {
             refused += usize::from(two.handle_frame(Instant::ZERO, one.id, frame).is_err());
+        }
+        // A peer is believed if its roster gives an id to another node.
+        if let Some(why) = two.failure() {
+            assert!(place < roster_len, "{why}");
+            drop(two);
+            two = open(directory.path(), 2);
+        }
+        if two.links.is_empty() {
+            two.handle_connected(Instant::ZERO, one.id, Protocol::Released);
         }
     }
     assert!(refused > 50, "{refused}");

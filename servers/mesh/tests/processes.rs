@@ -1,18 +1,81 @@
 //! Real processes.
 
+mod backup;
+mod clients;
+mod start;
 mod upgrade;
 
 use std::fs;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use mesh::demo::cluster::Cluster;
+use rustix::process::{Pid, Signal, kill_process};
 use server_kit::client::Connection;
+use server_kit::process::spawn_and_read_line;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_mesh");
 
 pub(crate) async fn start(count: usize) -> Cluster {
     Cluster::start(Path::new(PROGRAM), count).await.unwrap()
+}
+
+/// Runs the program in a directory. Returns what it prints, or its complaint if it fails.
+fn run(root: &Path, words: &str) -> Result<String, String> {
+    let output = Command::new(PROGRAM)
+        .args(words.split_whitespace())
+        .current_dir(root)
+        .output()
+        .unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    output
+        .status
+        .success()
+        .then(|| text(output.stdout))
+        .ok_or(text(output.stderr))
+}
+
+/// A node that its peers reach directly.
+#[derive(Debug)]
+struct Process {
+    child: tokio::process::Child,
+    clients: SocketAddr,
+    peers: SocketAddr,
+}
+
+impl Process {
+    /// Returns when it serves clients, or its log if it ends instead.
+    async fn serve(root: &Path, options: &str) -> Result<Self, String> {
+        let words = format!(
+            "serve --exit-with-stdin --listen 127.0.0.1:0 --peer-listen 127.0.0.1:0 {options}"
+        );
+        let (mut command, log) = (
+            tokio::process::Command::new(PROGRAM),
+            tempfile::NamedTempFile::new().unwrap(),
+        );
+        command
+            .args(words.split_whitespace())
+            .current_dir(root)
+            .stderr(log.reopen().unwrap());
+        let (child, line) = spawn_and_read_line(&mut command).await.unwrap();
+        let line = line.ok_or_else(|| fs::read_to_string(log.path()).unwrap())?;
+        let mut addresses = line.split(' ').filter_map(|it| it.parse().ok());
+        let (clients, peers) = addresses.next().zip(addresses.next()).unwrap();
+        Ok(Self {
+            child,
+            clients,
+            peers,
+        })
+    }
+
+    async fn terminate(mut self) {
+        // Waiting would close its standard input, which ends it too.
+        let _input = self.child.stdin.take();
+        let pid = Pid::from_raw(self.child.id().unwrap().try_into().unwrap()).unwrap();
+        kill_process(pid, Signal::TERM).unwrap();
+        assert!(self.child.wait().await.unwrap().success());
+    }
 }
 
 /// An answer on one line.
@@ -231,7 +294,7 @@ async fn a_directory_and_an_id_belong_together() {
         String::from_utf8(output.stderr).unwrap()
     };
     let directory = cluster.directory(1);
-    assert!(serve("2", &directory, "127.0.0.1:0").contains("another process uses it"));
+    assert!(serve("2", &directory, "127.0.0.1:0").contains("in use by another process"));
     cluster.kill(1).await.unwrap();
     assert!(serve("3", &directory, "127.0.0.1:0").contains("belongs to node 2"));
     assert!(serve("17", &directory, "127.0.0.1:0").contains("from 1 to 16"));

@@ -16,8 +16,14 @@ use crate::processes::{start, talk};
 const PAIR: [u8; 2] = [1, 9];
 
 pub(crate) fn unpack() -> tempfile::TempDir {
+    unpack_archive("nodes.tar.gz")
+}
+
+pub(crate) fn unpack_archive(name: &str) -> tempfile::TempDir {
     let root = tempfile::tempdir().unwrap();
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens/nodes.tar.gz");
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/specimens")
+        .join(name);
     let mut tar = Command::new("tar");
     tar.arg("-xzf").arg(archive).arg("-C").arg(root.path());
     assert!(tar.status().unwrap().success());
@@ -105,7 +111,7 @@ fn released_directories_keep_their_conflicts_and_their_roster() {
             assert_eq!(read(node, "retyped", Operation::Siblings), "word");
             assert_eq!(read(node, "mixed", Operation::Siblings), "1 word");
             assert_eq!(read(node, "set", Operation::Members), "c d");
-            let roster = node.roster.0.iter();
+            let roster = node.meta.roster.0.iter();
             let roster = roster.map(|(id, it)| (id.number(), it.address.clone(), it.is_removed));
             let address = (0, "nowhere:1".to_owned());
             let expected = [(1, false), (2, true), (9, false)];

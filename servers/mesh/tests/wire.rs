@@ -1,11 +1,15 @@
-//! Golden bytes for every frame that nodes of commit a278bbd8 send to each other.
+//! Golden bytes for every frame that nodes of commit a278bbd8 send to each other, and for those
+//! that were added since.
 
 use std::path::Path;
 use std::{env, fs};
 
-use mesh::frame::{self, Bytes, Frame, Message, VERSION};
-use mesh::roster::{Entry, Roster};
-use mesh::value::{Answer, Operation, Slot};
+use mesh::frame::{self, Bytes, Frame, Message, Status, VERSION};
+use mesh::roster::{Entry, Roster, View};
+use mesh::scan::{Items, Scan};
+use mesh::slots::Floor;
+use mesh::value::{Answer, Change, Operation, Slot};
+use replication_core::MemberSet;
 
 use crate::node::{id, open};
 use crate::stored::{unpack, with_main_stack};
@@ -104,13 +108,21 @@ fn messages_have_their_released_bytes() {
 
 /// Performs an operation on a key that holds this record, or none. Returns the new record too.
 fn perform<'a>(record: Option<&'a [u8]>, operation: &Operation<'a>) -> (Answer, Vec<u8>) {
-    let (mut held, mut changed) = ([None; 3], Vec::new());
+    let (mut held, mut changed) = ([None; 3], Change::default());
     if let Some(Frame::Record(record)) = record.map(decode) {
         held[record.kind as usize - 1] = Some(record);
     }
     let (me, key, out) = (id(2).member(), b"key", &mut changed);
-    let answer = Slot { me, key, held, out }.perform(operation);
-    (answer, changed)
+    let floor = Default::default();
+    let answer = Slot {
+        me,
+        floor,
+        key,
+        held,
+        out,
+    }
+    .perform(operation);
+    (answer, changed.records)
 }
 
 #[test]
@@ -132,5 +144,90 @@ fn records_have_their_released_bytes() {
             frames.extend([live, deleted]);
         }
         assert_golden("records.txt", &frames);
+    });
+}
+
+fn later_messages() -> Vec<Message<'static>> {
+    let (key, set) = (Bytes(b"key"), MemberSet::from_bits);
+    let view = View {
+        members: set(1),
+        admitted: set(3),
+        known: set(0x8003),
+    };
+    let positions = core::array::from_fn(|index| 20 * index as u64);
+    let status = Status {
+        cluster: Some(300),
+        settled: set(5),
+        is_current: true,
+        totals_floor: 7,
+        positions,
+    };
+    let keys = Items::Keys {
+        pattern: Some(Bytes(b"a*")),
+        type_name: Some(Bytes(b"set")),
+    };
+    let scan = |items| {
+        Message::Scan(
+            300,
+            Scan {
+                cursor: 70_000,
+                count: 10,
+                items,
+                asked: set(6),
+            },
+        )
+    };
+    vec![
+        Message::Expelled("no"),
+        Message::Status(Box::new(status)),
+        Message::Position(1 << 36),
+        Message::CaughtUp(view),
+        Message::Flush(300),
+        Message::Flushed(300),
+        Message::Want(key),
+        Message::Whole(key),
+        scan(keys),
+        scan(Items::Records),
+        Message::Confirm(300, view),
+        Message::Prepare(300, view, Bytes(&[1, 2])),
+        Message::Confirmed(300, true),
+        Message::Collect(300),
+    ]
+}
+
+#[test]
+fn later_messages_and_deltas_keep_their_bytes() {
+    with_main_stack(|| {
+        let mut frames = Vec::new();
+        for message in later_messages() {
+            let mut bytes = Vec::new();
+            message.write(&mut bytes);
+            assert_eq!(
+                format!("{:?}", decode(&bytes)),
+                format!("{:?}", Frame::Message(message))
+            );
+            frames.push(bytes);
+        }
+        let (_, set) = perform(None, &Operation::Insert(vec![Bytes(b"a"), Bytes(b"b")]));
+        let (held, mut change) = ([None, None, frame::records(&set).next()], Change::default());
+        let (me, floor, key, out) = (
+            id(3).member(),
+            Floor {
+                dots: 300,
+                totals: 0,
+            },
+            b"key",
+            &mut change,
+        );
+        Slot {
+            me,
+            floor,
+            key,
+            held,
+            out,
+        }
+        .perform(&Operation::Insert(vec![Bytes(b"a")]));
+        frames.push(change.compact().concat());
+        assert_golden("messages-2.txt", &frames);
     });
 }

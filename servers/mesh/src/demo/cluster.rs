@@ -3,6 +3,7 @@
 //! Each node announces a port of this process, which passes on what arrives there. A cut swallows the bytes and tells neither end,
 //! as a broken cable does. The processes end with this one, because their standard input closes.
 
+use core::convert::Infallible;
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
 use std::fs::{self, File};
@@ -22,7 +23,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::frame::{self, Frame, Message};
+use crate::frame;
 
 /// How long something may take that takes a moment, before it is taken to have failed.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -45,6 +46,7 @@ struct Node {
 #[derive(Debug)]
 pub struct Cluster {
     program: PathBuf,
+    options: Vec<String>,
     /// Before the directory, so that the processes end first.
     nodes: Vec<Node>,
     wiring: watch::Sender<Wiring>,
@@ -55,9 +57,19 @@ pub struct Cluster {
 impl Cluster {
     /// So many nodes that all reach each other.
     pub async fn start(program: &Path, count: usize) -> anyhow::Result<Self> {
+        Self::start_with(program, count, &[]).await
+    }
+
+    /// The same with further options for `mesh serve`.
+    pub async fn start_with(
+        program: &Path,
+        count: usize,
+        options: &[&str],
+    ) -> anyhow::Result<Self> {
         let directory = tempfile::Builder::new().prefix("mesh-").tempdir();
         let mut cluster = Self {
             program: program.into(),
+            options: options.iter().map(|it| it.to_string()).collect(),
             nodes: Vec::new(),
             wiring: watch::Sender::default(),
             wires: JoinSet::new(),
@@ -115,8 +127,12 @@ impl Cluster {
             .arg(self.directory(index));
         command.args(["--peer-announce", &self.nodes[index].announced.to_string()]);
         command.args(["--join", &self.nodes[0].announced.to_string()]);
+        command.args(&self.options);
         command.stderr(File::create(&log)?);
-        let (child, line) = timeout(PATIENCE, spawn_and_read_line(&mut command)).await??;
+        let (child, line) = select! {
+            spawned = timeout(PATIENCE, spawn_and_read_line(&mut command)) => spawned??,
+            never = self.wire_early(index, &log) => match never {},
+        };
         let line = line.unwrap_or_default();
         let addresses: Vec<SocketAddr> = line.split(' ').filter_map(|it| it.parse().ok()).collect();
         let [clients, nodes] = addresses[..] else {
@@ -132,6 +148,20 @@ impl Cluster {
         Ok(())
     }
 
+    /// A node waits for its peers before it serves clients, and logs where they can reach it.
+    async fn wire_early(&self, index: usize, log: &Path) -> Infallible {
+        loop {
+            let text = fs::read_to_string(log).unwrap_or_default();
+            let rest = text.split_once("listening for nodes at ").map(|it| it.1);
+            if let Some((address, _)) = rest.and_then(|it| it.split_once('\n')) {
+                self.wiring
+                    .send_modify(|it| it.listens[index] = address.parse().ok());
+                return core::future::pending().await;
+            }
+            sleep(Duration::from_millis(10)).await;
+        }
+    }
+
     /// Kills a node with SIGKILL, and waits until it is gone.
     pub async fn kill(&mut self, index: usize) -> anyhow::Result<()> {
         self.wiring.send_modify(|it| it.listens[index] = None);
@@ -140,6 +170,20 @@ impl Cluster {
             .take()
             .context("it does not run")?;
         Ok(child.kill().await?)
+    }
+
+    /// Waits until a node ends by itself, and returns its log.
+    pub async fn ended(&mut self, index: usize) -> anyhow::Result<String> {
+        let (mut child, _) = self.nodes[index]
+            .running
+            .take()
+            .context("it does not run")?;
+        // Waiting would close its standard input, which ends it too.
+        let _input = child.stdin.take();
+        timeout(PATIENCE, child.wait()).await??;
+        Ok(fs::read_to_string(
+            self.directory(index).with_extension("log"),
+        )?)
     }
 
     /// From now on nothing passes between these nodes and the others. None: the network is whole.
@@ -201,7 +245,9 @@ async fn carry(
 ) -> anyhow::Result<()> {
     let mut hello = Vec::new();
     let from = loop {
-        if let Some(Frame::Message(Message::Hello { from, .. })) = frame::take(&mut &hello[..])? {
+        // The handshake of each release has the hello somewhere in it.
+        let sender = |start| frame::take(&mut &hello[start..]).ok()??.sender();
+        if let Some(from) = (0..hello.len()).find_map(sender) {
             break from.member().index();
         } else if dialer.read_buf(&mut hello).await? == 0 {
             return Ok(());

@@ -1,266 +1,230 @@
-//! What a node says to its peers, and what it does with their frames.
+//! What a node has to send to one peer, and what it knows of that peer.
+//!
+//! Records, and the messages that refer to them, keep their order and pass through three buffers:
+//! `staged` until the next sync, `held` until the one that seals it, and then the outbox. Answers
+//! wait for one sync. All else goes to the outbox at once.
 
-use std::rc::Rc;
+use std::collections::{BTreeSet, VecDeque};
 
 use hashring::Key;
-use membership_core::swim::Event;
-use replication_core::reconcile::{answer, is_question};
 use replication_core::{Duration, Instant};
-use tokio::sync::{Notify, oneshot};
 
-use super::Node;
-use crate::frame::{self, Bytes, Damaged, Frame, Message, VERSION};
-use crate::repair::{FRAME_LEN, Repair};
-use crate::roster::{Id, Roster};
+use super::barrier::Flush;
+use crate::frame::{Message, Status};
+use crate::repair::Repair;
+use crate::roster::{Id, Roster, View};
+use crate::store::Store;
+use crate::value::Change;
 
-/// A link that has this much to send is given up. Repair brings its peer level later, so a slow peer holds up no client.
+/// A link that has this much to send is given up, and the repair catches its peer up later.
 const BACKLOG_MAX: usize = 64 << 20;
-/// So is a link whose peer answers no question of the repair, although the failure detector reaches it through others.
+/// The peer's requests wait while this much is not sent.
+const BUSY_BYTES: usize = 4 << 20;
+/// A link is also given up if the peer answers no question of the repair for this long, although
+/// the failure detector reaches it through other nodes.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// For so many frames the store is warmed at once.
-const FRAMES_AT_ONCE: usize = 64;
 
-/// Tells a connection about its outbox.
-#[derive(Debug, Default)]
-pub struct Wake {
-    /// It has something.
-    pub filled: Notify,
-    /// It has a message that must not wait.
-    pub urgent: Notify,
+/// Which frames a peer knows.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Protocol {
+    /// Those of a278bbd8.
+    Released,
+    /// All.
+    Current,
 }
 
-/// A connection on which this node sends. The connection ends when this is dropped.
+/// The connection with one peer.
 #[derive(Debug)]
 pub struct Link {
-    /// Frames that wait for a sync.
-    pub(super) staged: Vec<u8>,
     /// Frames that may be sent.
     pub outbox: Vec<u8>,
     /// The comparison with the peer.
     pub repair: Repair,
-    /// Whether anybody waits for the staged frames. Nobody does for the copies of writes.
-    is_urgent: bool,
-    wake: Rc<Wake>,
-    ends: (Id, Id),
-    _alive: oneshot::Sender<()>,
+    /// Which frames the peer knows.
+    pub protocol: Protocol,
+    /// What the peer last said of itself.
+    pub(super) status: Option<Status>,
+    /// The roster under which the peer has sent all that this node lacked.
+    pub(super) caught_up: Option<View>,
+    pub(super) flush: Flush,
+    /// The peer's requests, each with the barrier that it waits for.
+    pub(super) requests: VecDeque<(u64, Vec<u8>)>,
+    /// The keys whose records were sent ahead of a forwarded operation, during the first repair.
+    pub(super) sent_ahead: BTreeSet<u64>,
+    staged: Vec<u8>,
+    held: Vec<u8>,
+    answers: Vec<u8>,
+    /// Whether a node waits for those frames. None does for the copies of writes.
+    is_staged_awaited: bool,
+    is_held_awaited: bool,
+    /// The changed sets, for a peer that knows no deltas. Each is sent once per batch.
+    changed_sets: BTreeSet<u64>,
+    told: Option<Status>,
 }
 
 impl Link {
+    pub(super) fn new((me, peer): (Id, Id), protocol: Protocol) -> Self {
+        Self {
+            outbox: Vec::new(),
+            repair: Repair::new(me.member(), peer.member(), protocol),
+            protocol,
+            status: None,
+            caught_up: None,
+            flush: Flush::default(),
+            requests: VecDeque::new(),
+            sent_ahead: BTreeSet::new(),
+            staged: Vec::new(),
+            held: Vec::new(),
+            answers: Vec::new(),
+            is_staged_awaited: false,
+            is_held_awaited: false,
+            changed_sets: BTreeSet::new(),
+            told: None,
+        }
+    }
+
+    /// Whether records may be sent. They may not before the peer's status has shown that it
+    /// remembers no more of this node than this node does.
+    pub(super) fn is_open(&self) -> bool {
+        self.protocol == Protocol::Released || self.status.is_some()
+    }
+
+    /// Whether this node has received all that it lacked from the peer.
+    pub(super) fn has_sent_all(&self, view: View) -> bool {
+        match self.protocol {
+            Protocol::Current => self.caught_up == Some(view),
+            // It does not say so, but its first round is as long as one of this node.
+            Protocol::Released => self.repair.is_level || self.repair.rounds >= 2,
+        }
+    }
+
+    pub(super) fn is_awaited(&self) -> bool {
+        self.is_staged_awaited || self.is_held_awaited
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        self.backlog() > BUSY_BYTES
+    }
+
+    pub(super) fn is_stuck(&self, now: Instant) -> bool {
+        let is_old = |asked| now.saturating_since(asked) > SILENCE_MAX;
+        self.repair.asked.is_some_and(is_old) || self.backlog() > BACKLOG_MAX
+    }
+
+    /// Sends a message that does not depend on the journal.
+    pub(super) fn send_now(&mut self, message: &Message<'_>) {
+        message.write(&mut self.outbox);
+    }
+
+    /// Sends a message when all changes so far are durable.
+    pub(super) fn send_answer(&mut self, message: &Message<'_>) {
+        message.write(&mut self.answers);
+    }
+
+    /// Sends a message after all records so far, when all changes so far are sealed.
+    pub(super) fn send(&mut self, message: &Message<'_>) {
+        message.write(&mut self.staged);
+        self.is_staged_awaited = true;
+    }
+
+    /// Sends a message after the copies of all writes that were acknowledged so far.
+    pub(super) fn send_after_acknowledged(&mut self, message: &Message<'_>) {
+        self.is_held_awaited = !self.held.is_empty();
+        match self.is_held_awaited {
+            true => message.write(&mut self.held),
+            false => self.send_now(message),
+        }
+    }
+
+    pub(super) fn send_record(&mut self, frame: &[u8]) {
+        self.staged.extend_from_slice(frame);
+    }
+
+    pub(super) fn send_copy(&mut self, hash: Key, change: &Change) {
+        let [records, delta] = change.compact();
+        match self.protocol {
+            // The first repair has not begun, and will find it.
+            Protocol::Current if !self.is_open() => return,
+            Protocol::Current => {
+                self.staged.extend_from_slice(records);
+                return self.staged.extend_from_slice(delta);
+            }
+            Protocol::Released => self.staged.extend_from_slice(records),
+        }
+        self.changed_sets
+            .extend((!delta.is_empty()).then_some(hash.hash()));
+    }
+
+    /// Sends this node's status if it has changed. Positions alone are no reason.
+    pub(super) fn tell(&mut self, status: &Status) {
+        let gist = |it: &Status| (it.cluster, it.settled, it.is_current, it.totals_floor);
+        if self.protocol == Protocol::Current && self.told.as_ref().map(gist) != Some(gist(status))
+        {
+            self.told = Some(*status);
+            self.send_now(&Message::Status(Box::new(*status)));
+        }
+    }
+
+    /// The roster is new to this connection.
     pub(super) fn begin_again(&mut self, roster: &Roster) {
-        Message::Roster(roster.clone()).write(&mut self.staged);
-        self.repair = Repair::new(self.ends.0.member(), self.ends.1.member());
+        self.send(&Message::Roster(self.protocol.roster(roster)));
+        self.repair.restart();
+    }
+
+    /// Takes a step in the repair, which goes at the pace of the connection.
+    pub(super) fn advance(&mut self, now: Instant, store: &Store, view: View) {
+        if !self.is_open() || self.backlog() > BUSY_BYTES / 4 {
+            return;
+        }
+        let (len, rounds) = (self.staged.len(), self.repair.rounds);
+        self.repair.advance(now, store, &mut self.staged);
+        self.is_staged_awaited |= self.staged.len() > len;
+        if rounds == 0 && self.repair.rounds > 0 {
+            self.sent_ahead.clear();
+            if self.protocol == Protocol::Current {
+                self.send(&Message::CaughtUp(view));
+            }
+        }
+    }
+
+    /// A batch is durable. It has a position if it holds a change of this node.
+    pub(super) fn handle_synced(&mut self, position: Option<u64>, store: &Store) {
+        self.outbox.append(&mut self.held);
+        if let Some(position) = position
+            && self.status.is_some()
+        {
+            Message::Position(position).write(&mut self.held);
+        }
+        self.held.append(&mut self.staged);
+        for hash in core::mem::take(&mut self.changed_sets) {
+            store
+                .sendable(hash)
+                .for_each(|it| self.held.extend_from_slice(it));
+        }
+        self.is_held_awaited = core::mem::take(&mut self.is_staged_awaited);
+    }
+
+    pub(super) fn release_answers(&mut self) {
+        self.outbox.append(&mut self.answers);
+    }
+
+    pub(super) fn release_all(&mut self) {
+        self.outbox.append(&mut self.held);
+        self.outbox.append(&mut self.staged);
+        (self.is_staged_awaited, self.is_held_awaited) = (false, false);
+    }
+
+    fn backlog(&self) -> usize {
+        self.outbox.len() + self.held.len() + self.staged.len() + self.answers.len()
     }
 }
 
-impl Node {
-    /// Checks the first frame of a connection, learns from it, and says who has sent it.
-    ///
-    /// # Errors
-    /// Why the two nodes must not talk, in words for the operator.
-    pub fn handle_hello(&mut self, frame: Frame<'_>) -> Result<Id, String> {
-        let (from, to, roster) = match frame {
-            Frame::Message(Message::Hello {
-                version: VERSION,
-                from,
-                to,
-                roster,
-            }) => (from, to, roster),
-            Frame::Message(Message::Refused(why)) => return Err(why.into()),
-            Frame::Message(_) | Frame::Record(_) => return Err(Damaged.to_string()),
-        };
-        if to.is_some_and(|to| to != self.roster.0[&self.id].incarnation) {
-            return Err("another node listens at this address now".into());
+impl Protocol {
+    /// What a peer of this protocol is told of a roster.
+    pub(super) fn roster(self, roster: &Roster) -> Roster {
+        match self {
+            Self::Released => roster.without_conflicts(),
+            Self::Current => roster.clone(),
         }
-        if let Some(id) = self
-            .roster
-            .namesake(&roster)
-            .or((from == self.id).then_some(from))
-        {
-            let id = id.number();
-            return Err(format!(
-                "the id {id} is taken; an empty directory needs a new id"
-            ));
-        }
-        self.on_roster(&roster);
-        Ok(from)
-    }
-
-    /// A connection to a peer is made. Returns what wakes its writer, and what ends it.
-    pub fn handle_connected(
-        &mut self,
-        now: Instant,
-        peer: Id,
-    ) -> (Rc<Wake>, oneshot::Receiver<()>) {
-        let (wake, (alive, ended)) = (Rc::new(Wake::default()), oneshot::channel());
-        let mut link = Link {
-            staged: Vec::new(),
-            outbox: Vec::new(),
-            repair: Repair::new(self.id.member(), peer.member()),
-            is_urgent: false,
-            wake: Rc::clone(&wake),
-            ends: (self.id, peer),
-            _alive: alive,
-        };
-        // The roster may have changed since the hello.
-        link.begin_again(&self.roster);
-        self.links.insert(peer, link);
-        let joined = self.swim.join(now, peer.number());
-        joined.expect("there is room for every other id");
-        (wake, ended)
-    }
-
-    /// Ends the connection to a peer. What was not sent is left to the repair.
-    pub fn disconnect(&mut self, peer: Id) {
-        self.links.remove(&peer);
-        self.forwarded.retain(|_, (owner, _)| *owner != peer);
-    }
-
-    /// Bytes have arrived: takes all whole frames from them. Call [`advance`](Self::advance) afterwards.
-    pub fn handle_frames(
-        &mut self,
-        now: Instant,
-        from: Id,
-        bytes: &mut &[u8],
-    ) -> Result<(), Damaged> {
-        let mut frames = Vec::new();
-        loop {
-            while frames.len() < FRAMES_AT_ONCE
-                && let Some(frame) = frame::take(bytes)?
-            {
-                frames.push(frame);
-            }
-            if frames.is_empty() {
-                return Ok(());
-            }
-            self.store
-                .warm(frames.iter().filter_map(|frame| match frame {
-                    Frame::Record(record) => Some(Key::of(record.key)),
-                    Frame::Message(_) => None,
-                }));
-            frames
-                .drain(..)
-                .try_for_each(|frame| self.handle_frame(now, from, frame))?;
-        }
-    }
-
-    /// One frame has arrived.
-    pub fn handle_frame(
-        &mut self,
-        now: Instant,
-        from: Id,
-        frame: Frame<'_>,
-    ) -> Result<(), Damaged> {
-        let message = match frame {
-            Frame::Record(record) => return self.on_record(record),
-            Frame::Message(message) => message,
-        };
-        let repair = self.links.get_mut(&from).map(|link| &mut link.repair);
-        match message {
-            Message::Hello { .. } | Message::Refused(_) => return Err(Damaged),
-            Message::Roster(roster) => self.on_roster(&roster),
-            Message::Swim(frame) => self.swim.handle_frame(now, frame.0).map_err(|_| Damaged)?,
-            Message::Compare(theirs) => {
-                let pairs = self.store.summaries(from.member()).iter().zip(&theirs);
-                let differing = pairs.rev().fold(0, |bits, (own, theirs)| {
-                    bits << 1 | u64::from(own != theirs)
-                });
-                self.send(from, &Message::Differing(differing));
-            }
-            Message::Differing(segments) => repair
-                .into_iter()
-                .for_each(|it| it.handle_differing(now, segments)),
-            Message::Reconcile(frame) if is_question(frame.0) => self.on_question(from, frame.0)?,
-            Message::Reconcile(frame) => repair.map_or(Ok(()), |it| it.handle_answer(frame.0))?,
-            Message::Forward(_, key, _) if u16::try_from(key.0.len()).is_err() => {
-                return Err(Damaged);
-            }
-            Message::Forward(number, key, operation) => {
-                let answer = self.perform_here(Key::of(key.0), key.0, &operation);
-                self.send(from, &Message::Answer(number, answer));
-            }
-            Message::Answer(number, answer) => {
-                if let Some((_, client)) = self.forwarded.remove(&number) {
-                    // The client may be gone.
-                    let _ = client.send(answer);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Lets the failure detector and the repairs do what is due.
-    pub fn advance(&mut self, now: Instant) {
-        self.swim.handle_timeout(now);
-        let mut buffer = [0; 256];
-        while let Some((to, frame)) = self.swim.poll_transmit(&mut buffer) {
-            if let Ok(to) = Id::try_from(to) {
-                self.send(to, &Message::Swim(Bytes(frame)));
-            }
-        }
-        let mut lost = Vec::new();
-        while let Some(event) = self.swim.poll_event() {
-            if let Event::Failed(peer) = event {
-                lost.extend(Id::try_from(peer));
-            }
-        }
-        for (peer, link) in &mut self.links {
-            // Repair goes at the pace of the connection.
-            if link.outbox.is_empty() {
-                let before = link.staged.len();
-                link.repair.advance(now, &self.store, &mut link.staged);
-                link.is_urgent |= link.staged.len() > before;
-            }
-            let is_silent = link
-                .repair
-                .asked
-                .is_some_and(|it| now.saturating_since(it) > SILENCE_MAX);
-            lost.extend((is_silent || link.outbox.len() > BACKLOG_MAX).then_some(*peer));
-        }
-        lost.into_iter().for_each(|peer| self.disconnect(peer));
-        self.forwarded.retain(|_, (_, client)| !client.is_closed());
-    }
-
-    /// Lets the staged frames go, unless they may show a change that is not durable.
-    pub fn release(&mut self) {
-        for link in self.links.values_mut() {
-            if !self.is_dirty && !link.staged.is_empty() {
-                link.outbox.append(&mut link.staged);
-                link.wake.filled.notify_one();
-                if core::mem::take(&mut link.is_urgent) {
-                    link.wake.urgent.notify_one();
-                }
-            }
-        }
-    }
-
-    /// Whether a peer is connected and not suspected of having failed.
-    pub fn reaches(&self, peer: Id) -> bool {
-        let member = self.swim.member(peer.number());
-        self.links.contains_key(&peer) && !member.is_some_and(|it| it.is_suspected())
-    }
-
-    /// Without a connection the message is lost.
-    pub(super) fn send(&mut self, to: Id, message: &Message<'_>) {
-        if let Some(link) = self.links.get_mut(&to) {
-            message.write(&mut link.staged);
-            link.is_urgent = true;
-        }
-    }
-
-    fn on_roster(&mut self, roster: &Roster) {
-        if self.roster.join(roster) {
-            self.on_roster_changed();
-        }
-    }
-
-    #[inline(never)]
-    fn on_question(&mut self, from: Id, question: &[u8]) -> Result<(), Damaged> {
-        let mut buffer = [0; FRAME_LEN];
-        let frame = answer::<8, _>(self.store.shared(from.member()), question, &mut buffer);
-        self.send(
-            from,
-            &Message::Reconcile(Bytes(frame.map_err(|_| Damaged)?)),
-        );
-        Ok(())
     }
 }

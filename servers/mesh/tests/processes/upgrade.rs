@@ -1,9 +1,11 @@
-//! Rolling upgrades: nodes of a released mesh are replaced by today's, one at a time, and back.
+//! Rolling upgrades: nodes of a released mesh are replaced by today's, one at a time. There is
+//! no way back, so the released program has to refuse a directory that today's has opened.
 //!
 //! `cargo xtask upgrade` builds the released program and runs this test.
 
-use std::env;
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::{env, fs};
 
 use super::{Cluster, Connection, PROGRAM, comes_true, talk};
 
@@ -112,6 +114,43 @@ async fn add_and_forward(cluster: &mut Cluster, reads: &mut String) {
     }
 }
 
+async fn refuse_rollback(cluster: &mut Cluster, index: usize, [released, today]: [&Path; 2]) {
+    let directory = cluster.directory(index);
+    let files = || -> BTreeMap<_, _> {
+        let paths = fs::read_dir(&directory)
+            .unwrap()
+            .map(|it| it.unwrap().path());
+        paths
+            .map(|path| (path.clone(), fs::read(path).unwrap()))
+            .collect()
+    };
+    cluster.kill(index).await.unwrap();
+    let before = files();
+    cluster.set_program(released);
+    let refused = cluster.restart(index).await.unwrap_err().to_string();
+    assert!(refused.contains("no journal of this version"), "{refused}");
+    assert!(
+        files() == before,
+        "the released program has changed the directory"
+    );
+    cluster.set_program(today);
+    cluster.restart(index).await.unwrap();
+}
+
+#[tokio::test]
+#[ignore = "cargo xtask upgrade"]
+async fn both_releases_join_a_mixed_cluster_and_forward_to_each_other() {
+    let released = variable("MESH_RELEASED");
+    let (released, today) = (Path::new(&released), Path::new(PROGRAM));
+    let (mut cluster, mut reads) = (Cluster::start(released, 2).await.unwrap(), String::new());
+    converge(&cluster, 2, "before", &mut reads).await;
+    cluster.set_program(today);
+    cluster.add().await.unwrap();
+    cluster.set_program(released);
+    add_and_forward(&mut cluster, &mut reads).await;
+    talk(&cluster, 2, "SCAN 0 -> -ERR node 1 is to be upgraded first").await;
+}
+
 #[tokio::test]
 #[ignore = "cargo xtask upgrade"]
 async fn mixed_clusters_converge_and_lose_no_acknowledged_write() {
@@ -120,17 +159,23 @@ async fn mixed_clusters_converge_and_lose_no_acknowledged_write() {
     for order in variable("UPGRADE_ORDERS").split_whitespace() {
         let mut cluster = Cluster::start(released, NODES).await.unwrap();
         let mut reads = String::new();
-        for (direction, program) in [("upgrade", today), ("rollback", released)] {
-            cluster.set_program(program);
-            for digit in order.bytes() {
-                let index = usize::from(digit - b'1');
-                let name = format!("{direction}{index}");
-                replace(&mut cluster, index, &name, &mut reads).await;
-                converge(&cluster, NODES, &name, &mut reads).await;
-            }
+        for digit in order.bytes() {
+            let (index, name) = (
+                usize::from(digit - b'1'),
+                format!("upgrade{}", char::from(digit)),
+            );
+            cluster.set_program(today);
+            replace(&mut cluster, index, &name, &mut reads).await;
+            converge(&cluster, NODES, &name, &mut reads).await;
+            refuse_rollback(&mut cluster, index, [released, today]).await;
         }
-        cluster.set_program(today);
         add_and_forward(&mut cluster, &mut reads).await;
+        // Only now can tombstones go.
+        for index in 0..=NODES {
+            let is_clean = |info: &str| info.contains("tombstones:0") && info.contains("strays:0");
+            cluster.wait(index, &["INFO"], is_clean).await.unwrap();
+        }
+        converge(&cluster, NODES + 1, "collected", &mut reads).await;
         println!("mesh, order {order}: {} keys", reads.lines().count());
     }
 }

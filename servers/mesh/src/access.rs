@@ -1,0 +1,99 @@
+//! How a tool reaches a node as a client.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::{Context, bail, ensure};
+use resp::reply::Reply;
+use server_kit::client::{CONNECT_TIME_MAX, Connection};
+use server_kit::password::Password;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::crypto::ring;
+
+/// A connection, encrypted or not.
+pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin> Stream for T {}
+
+/// A mesh as its clients reach it.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Member {
+    /// Where any node of the mesh serves clients.
+    #[arg(long, value_name = "ADDRESS")]
+    member: String,
+    /// A file whose first line is the password that clients have to give.
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    /// The certificate of the mesh's authority, if connections are encrypted.
+    #[arg(long, value_name = "FILE")]
+    tls_ca: Option<PathBuf>,
+    /// Send the password to another machine although it is not encrypted.
+    #[arg(long)]
+    insecure: bool,
+}
+
+impl Member {
+    /// Connects, and gives the password.
+    ///
+    /// # Errors
+    /// The node is not there or refuses the password, or others could read that.
+    pub async fn connect(&self) -> anyhow::Result<Connection<Box<dyn Stream>>> {
+        let address = &self.member;
+        let password = self
+            .password_file
+            .as_deref()
+            .map(Password::read)
+            .transpose()?;
+        let connected = timeout(5 * CONNECT_TIME_MAX, TcpStream::connect(address)).await;
+        let stream = connected.map_err(std::io::Error::from).flatten();
+        let stream = stream.with_context(|| format!("cannot reach a node at {address}"))?;
+        stream.set_nodelay(true)?;
+        let is_protected =
+            stream.peer_addr()?.ip().is_loopback() || self.tls_ca.is_some() || self.insecure;
+        let mut connection = Connection::new(self.secure(stream).await?);
+        if let Some(password) = password {
+            ensure!(
+                is_protected,
+                "others on the way to {address} could read the password: give --tls-ca, or \
+                 --insecure if the network can be trusted"
+            );
+            let is_ok = |reply: &Reply<'_>| matches!(reply, Reply::Simple(_));
+            for spelling in password.spellings() {
+                if connection
+                    .call(&[b"AUTH", spelling.as_ref()], is_ok)
+                    .await?
+                {
+                    return Ok(connection);
+                }
+            }
+            bail!("{address} does not accept the password");
+        }
+        Ok(connection)
+    }
+
+    async fn secure(&self, stream: TcpStream) -> anyhow::Result<Box<dyn Stream>> {
+        let Some(authority) = &self.tls_ca else {
+            return Ok(Box::new(stream));
+        };
+        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let config = config.with_safe_default_protocol_versions()?;
+        let config = config.with_root_certificates(node_io::tls::authority(authority)?);
+        let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
+        let host = self
+            .member
+            .rsplit_once(':')
+            .map_or("", |it| it.0.trim_matches(['[', ']']));
+        let secured = timeout(
+            5 * CONNECT_TIME_MAX,
+            connector.connect(host.to_owned().try_into()?, stream),
+        );
+        let secured = secured.await.map_err(std::io::Error::from).flatten();
+        Ok(Box::new(secured.with_context(|| {
+            format!("TLS with {} has failed", self.member)
+        })?))
+    }
+}

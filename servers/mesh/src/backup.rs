@@ -1,0 +1,267 @@
+//! `mesh backup` and `mesh restore`.
+//!
+//! A backup is a snapshot file of `node-io`, so each block has a checksum. It holds a line with its
+//! version, and then the live records of the mesh as frames, each joined from all its copies.
+//!
+//! A restored mesh has other nodes, so every value is written anew, into the slot of its first
+//! node. Siblings and large sets need more slots. They take the highest ids, which no node can have
+//! afterwards.
+
+use std::collections::BTreeMap;
+use std::io::{ErrorKind, Read};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail, ensure};
+use hashring::Key;
+use node_io::snapshot::{Reader, Writer};
+use node_io::{Directory, Folder};
+use replication_core::{Member, MemberSet};
+use resp::reply::Reply;
+use server_kit::client::Connection;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use crate::frame::{self, LEN_MAX, Record};
+use crate::meta::Meta;
+use crate::roster::{Entry, Id, NODES_MAX, Roster};
+use crate::storage::Storage;
+use crate::store::Store;
+use crate::{access, slots, state};
+
+const MAGIC: &[u8] = b"mesh backup 1\n";
+
+/// What to copy, and where to.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Backup {
+    #[command(flatten)]
+    member: access::Member,
+    /// The file, which is not there yet.
+    #[arg(long, value_name = "FILE")]
+    to: PathBuf,
+}
+
+/// What to restore, and where to.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Restore {
+    /// The data directory of the first node of the new mesh, which is empty or not there yet.
+    #[arg(long, value_name = "DIRECTORY")]
+    dir: PathBuf,
+    /// The id of that node, from 1 to 16.
+    #[arg(long)]
+    id: Id,
+    /// The backup.
+    #[arg(long, value_name = "FILE")]
+    from: PathBuf,
+}
+
+/// The directory of a file, and its name there.
+fn locate(path: &Path) -> anyhow::Result<(Folder, &str)> {
+    let name = path.file_name().and_then(|it| it.to_str());
+    let name = name.with_context(|| format!("{} is not the name of a file", path.display()))?;
+    Ok((
+        Folder::unlocked(path.parent().unwrap_or(Path::new("."))),
+        name,
+    ))
+}
+
+/// Copies all keys of a running mesh into a file. Returns a line for people.
+///
+/// # Errors
+/// There is no file then.
+pub async fn save(options: Backup) -> anyhow::Result<String> {
+    let shown = options.to.display();
+    ensure!(
+        !options.to.exists(),
+        "{shown} is there already; name a new file"
+    );
+    let (mut folder, name) = locate(&options.to)?;
+    let mut node = options.member.connect().await?;
+    let temporary = format!("{name}.{}.part", std::process::id());
+    let mut writer = Writer::new(&temporary);
+    let copied = copy(&mut node, |bytes| Ok(writer.write(&mut folder, bytes)?)).await;
+    let copied = copied.and_then(|copied| Ok(writer.finish(&mut folder, name).map(|()| copied)?));
+    let (count, missing) = copied
+        .inspect_err(|_| drop(folder.remove(&temporary)))
+        .with_context(|| format!("there is no backup in {shown}"))?;
+    let gaps = missing
+        .iter()
+        .map(|id| format!("; it lacks any writes that only node {id} has"));
+    Ok(format!(
+        "{shown} has {count} keys{}",
+        String::from_iter(gaps)
+    ))
+}
+
+/// Returns the number of keys, and the members that were not reached.
+async fn copy(
+    node: &mut Connection<impl AsyncRead + AsyncWrite + Unpin>,
+    mut write: impl FnMut(&[u8]) -> anyhow::Result<()>,
+) -> anyhow::Result<(usize, Vec<String>)> {
+    write(MAGIC)?;
+    let (mut cursor, mut count, mut missing) = (b"0".to_vec(), 0, Vec::new());
+    loop {
+        let nodes = node.call(&[b"MESH.NODES"], |it| it.to_string()).await?;
+        ensure!(!nodes.starts_with('-'), "the node answers {nodes:?}");
+        let is_away = |line: &&str| line.ends_with("unreachable") || line.ends_with("suspected");
+        let away = nodes
+            .lines()
+            .filter(is_away)
+            .filter_map(|it| it.split(' ').next());
+        missing.extend(away.map(String::from));
+        missing.sort();
+        missing.dedup();
+        let (next, records) = node.call(&[b"MESH.DUMP", &cursor], join_copies).await??;
+        let mut last = None;
+        for record in records
+            .iter()
+            .flat_map(|it| frame::records(it))
+            .filter(Record::is_live)
+        {
+            write(record.frame)?;
+            count += usize::from(last.replace(record.key) != Some(record.key));
+        }
+        if next == b"0" {
+            return Ok((count, missing));
+        }
+        cursor = next;
+    }
+}
+
+/// The next cursor in a reply to `MESH.DUMP`, and one record for each key and kind.
+fn join_copies(reply: &Reply<'_>) -> anyhow::Result<(Vec<u8>, Vec<Vec<u8>>)> {
+    let Reply::Array(parts) = reply else {
+        bail!("the node answers {:?}", reply.to_string());
+    };
+    let [Reply::Bulk(next), Reply::Array(copies)] = &parts[..] else {
+        bail!("the answer is not one of mesh");
+    };
+    let mut records = BTreeMap::<_, Vec<u8>>::new();
+    for copy in copies {
+        let Reply::Bulk(copy) = copy else {
+            bail!("the answer is not one of mesh");
+        };
+        let (copy, mut joined) = (Record::read(copy)?, Vec::new());
+        let known = records.get(&(copy.key, copy.kind));
+        state::merge(
+            known.map_or(Ok(copy), |it| Record::read(it))?,
+            copy,
+            &mut joined,
+        )?;
+        records.insert((copy.key, copy.kind), joined);
+    }
+    Ok((next.to_vec(), records.into_values().collect()))
+}
+
+/// Makes the directory of the first node of a new mesh from a backup. Returns a line for people.
+///
+/// # Errors
+/// The backup cannot be read, or the directory is not empty. It holds no node then.
+pub fn restore(options: &Restore) -> anyhow::Result<String> {
+    let (id, shown) = (options.id, options.dir.display());
+    let read = read(&options.from, id);
+    let (store, slots) =
+        read.with_context(|| format!("cannot restore {}", options.from.display()))?;
+    let mut roster = Roster(BTreeMap::from([(id, Entry::new("")?)]));
+    let all = (1..).map_while(|number| Id::try_from(number).ok());
+    let reserved: Vec<Id> = all
+        .filter(|it| *it != id && slots.contains(it.member()))
+        .collect();
+    roster
+        .0
+        .extend(reserved.iter().map(|it| (*it, Entry::RESERVED)));
+    let count = store.live();
+    let created = Folder::open(&options.dir)
+        .map_err(anyhow::Error::from)
+        .and_then(|folder| {
+            Storage::open(folder, id, |contents| {
+                ensure!(
+                    contents.is_new,
+                    "it holds a node already; name an empty directory"
+                );
+                contents.store = store;
+                let meta = Meta::new(id, roster, MemberSet::single(id.member()));
+                Ok(Meta {
+                    is_restored: true,
+                    ..meta
+                })
+            })
+        });
+    created
+        .with_context(|| format!("cannot use {shown}"))?
+        .0
+        .close()?;
+    let id = id.number();
+    let notes = reserved
+        .iter()
+        .map(|it| format!("\nthe id {} is taken by the data", it.number()));
+    Ok(format!(
+        "node {id} begins a new mesh with {count} keys: run `mesh serve --dir {shown} --id {id}`, and \
+         let the others join it{}",
+        String::from_iter(notes)
+    ))
+}
+
+/// The records of a backup as node `id` would have written them, and the slots that they use.
+fn read(path: &Path, id: Id) -> anyhow::Result<(Store, MemberSet)> {
+    std::fs::metadata(path)?;
+    let (mut folder, name) = locate(path)?;
+    ensure!(
+        node_io::snapshot::is_snapshot(&mut folder, name)?,
+        "it is no backup of mesh"
+    );
+    let damaged = "it is damaged or incomplete; take another backup";
+    let mut reader = Reader::open(&mut folder, name).ok().context(damaged)?;
+    let mut left = reader.size();
+    let mut stream = reader.stream(&mut folder);
+    let mut take = |len: usize, into: &mut Vec<u8>| {
+        into.resize(into.len() + len, 0);
+        let start = into.len() - len;
+        stream
+            .read_exact(&mut into[start..])
+            .map_err(|error| match error.kind() {
+                ErrorKind::InvalidData | ErrorKind::UnexpectedEof => anyhow::anyhow!(damaged),
+                _ => error.into(),
+            })
+    };
+    let (mut frame, mut fresh) = (Vec::new(), Vec::new());
+    take(MAGIC.len(), &mut frame)?;
+    ensure!(
+        frame == MAGIC,
+        "it is no backup of mesh, or one of a newer release"
+    );
+    let (mut store, mut used) = (Store::new(id.member()), 1);
+    left -= frame.len() as u64;
+    while left > 0 {
+        frame.clear();
+        take(4, &mut frame)?;
+        let len = frame
+            .first_chunk()
+            .map_or(0, |it| u32::from_le_bytes(*it) as usize);
+        ensure!(len <= LEN_MAX, damaged);
+        take(len, &mut frame)?;
+        left -= frame.len() as u64;
+        let record = Record::read(&frame)?;
+        // The first attempt finds out how many slots it takes.
+        fresh.clear();
+        let count = slots::rewrite(record, &[id.member()], &mut fresh)?;
+        if count > 1 {
+            fresh.clear();
+            slots::rewrite(record, &Vec::from_iter(slots_for(id, count)), &mut fresh)?;
+            used = used.max(count);
+        }
+        store.put(Key::of(record.key), MemberSet::EMPTY, Record::read(&fresh)?);
+    }
+    Ok((store, slots_for(id, used)))
+}
+
+/// The slot of the first node, and the highest others.
+fn slots_for(id: Id, count: usize) -> MemberSet {
+    let others = (0..NODES_MAX)
+        .rev()
+        .filter_map(Member::new)
+        .filter(|it| *it != id.member());
+    [id.member()]
+        .into_iter()
+        .chain(others)
+        .take(count)
+        .collect()
+}

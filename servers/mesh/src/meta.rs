@@ -1,0 +1,94 @@
+//! What a node stores besides its records.
+
+use replication_core::MemberSet;
+use serde::{Deserialize, Serialize};
+
+use crate::roster::{Id, NODES_MAX, Roster};
+use crate::slots::Floor;
+
+/// The bits of a position that count the batches of one run.
+const RUN_SHIFT: u32 = 36;
+/// How many earlier runs are remembered.
+const RUNS_MAX: usize = 256;
+
+/// Who a node is, and how far it has come.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Meta {
+    /// Its id.
+    pub id: Id,
+    /// The id of its mesh: the incarnation of the node that has bootstrapped it. A mesh from
+    /// a278bbd8 takes that of its lowest member, when all members are upgraded and connected.
+    pub cluster: Option<u64>,
+    /// Whether the directory was made from a backup, whose mesh may still be running.
+    pub is_restored: bool,
+    /// All nodes.
+    pub roster: Roster,
+    /// The node has received the keys that it would own in a mesh of these members. Empty until it
+    /// has first caught up with all members.
+    pub settled: MemberSet,
+    /// Where its numbers begin.
+    pub floor: Floor,
+    /// How far its own journal and those of its peers have come.
+    pub positions: Positions,
+}
+
+impl Meta {
+    /// Of a node that has dropped no record and told no position yet.
+    pub fn new(id: Id, roster: Roster, settled: MemberSet) -> Self {
+        Self {
+            id,
+            cluster: None,
+            is_restored: false,
+            roster,
+            settled,
+            floor: Floor::default(),
+            positions: Positions::default(),
+        }
+    }
+
+    /// What tells this directory from all others.
+    pub fn incarnation(&self) -> u64 {
+        self.roster.0[&self.id].incarnation
+    }
+}
+
+/// Each batch with a change of a node's own has a *position*, which its peers remember. A peer that
+/// knows a position that the node does not have proves that the node has lost acknowledged data.
+///
+/// Each run of the process begins at a round number, so that new batches cannot hide lost ones.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Positions {
+    /// For each node, this one too.
+    pub latest: [u64; NODES_MAX],
+    /// The last position of each earlier run.
+    ends: Vec<u64>,
+}
+
+impl Positions {
+    /// Takes note of a node's position, and says whether it is new.
+    pub fn observe(&mut self, node: Id, position: u64) -> bool {
+        let latest = &mut self.latest[node.member().index()];
+        core::mem::replace(latest, position.max(*latest)) < position
+    }
+
+    /// Ends the previous run of `me`. Store the result with the first position of the new run.
+    pub fn begin_run(&mut self, me: Id) {
+        let latest = &mut self.latest[me.member().index()];
+        self.ends.push(*latest);
+        self.ends.drain(..self.ends.len().saturating_sub(RUNS_MAX));
+        *latest = ((*latest >> RUN_SHIFT) + 1) << RUN_SHIFT;
+    }
+
+    /// The position of the next batch of `me`.
+    pub fn advance(&mut self, me: Id) -> u64 {
+        let latest = &mut self.latest[me.member().index()];
+        *latest += 1;
+        *latest
+    }
+
+    /// Whether `me` has lost the batch at a position that a peer remembers.
+    pub fn is_lost(&self, me: Id, position: u64) -> bool {
+        let ends_before = |end: &u64| end >> RUN_SHIFT == position >> RUN_SHIFT && *end < position;
+        position > self.latest[me.member().index()] || self.ends.iter().any(ends_before)
+    }
+}

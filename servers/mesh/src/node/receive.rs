@@ -1,0 +1,215 @@
+//! What a node does with the frames of its peers.
+
+use hashring::Key;
+use node_io::Directory;
+use replication_core::Instant;
+use replication_core::reconcile::{answer, is_question};
+
+use super::{Link, Node, Protocol};
+use crate::frame::{self, Bytes, Damaged, Frame, Message, Note, Record, SetDelta, Status};
+use crate::repair::FRAME_LEN;
+use crate::roster::Id;
+use crate::scan::{Items, PATTERN_LEN_MAX, Scan};
+use crate::slots::TOTALS_FLOOR_MAX;
+use crate::state::{self, Joined};
+
+/// For so many frames the store is warmed at once.
+const FRAMES_AT_ONCE: usize = 64;
+
+impl<D: Directory> Node<D> {
+    /// Bytes have arrived: takes all whole frames from them. Call [`advance`](Self::advance)
+    /// afterwards.
+    ///
+    /// # Errors
+    /// The peer has broken the protocol, and has to be disconnected.
+    pub fn handle_frames(
+        &mut self,
+        now: Instant,
+        from: Id,
+        bytes: &mut &[u8],
+    ) -> Result<(), Damaged> {
+        let mut frames = Vec::new();
+        loop {
+            while frames.len() < FRAMES_AT_ONCE
+                && let Some(frame) = frame::take(bytes)?
+            {
+                frames.push(frame);
+            }
+            if frames.is_empty() {
+                return Ok(());
+            }
+            self.store
+                .warm(frames.iter().filter_map(|frame| match frame {
+                    Frame::Record(record) => Some(Key::of(record.key)),
+                    Frame::Message(_) | Frame::Delta(_) | Frame::Note(_) => None,
+                }));
+            for frame in frames.drain(..) {
+                self.handle_frame(now, from, frame)?;
+            }
+        }
+    }
+
+    /// One frame has arrived. It is ignored unless the peer is connected.
+    ///
+    /// # Errors
+    /// As [`handle_frames`](Self::handle_frames).
+    pub fn handle_frame(
+        &mut self,
+        now: Instant,
+        from: Id,
+        frame: Frame<'_>,
+    ) -> Result<(), Damaged> {
+        if self.failure.is_some() || !self.links.contains_key(&from) {
+            return Ok(());
+        }
+        match frame {
+            Frame::Record(_) | Frame::Delta(_) if self.storage.is_full() => Ok(()),
+            Frame::Record(record) => self.on_record(from, record),
+            Frame::Delta(delta) => self.on_delta(from, delta),
+            Frame::Message(message) => self.on_message(now, from, message),
+            Frame::Note(_) => Err(Damaged),
+        }
+    }
+
+    fn link(&mut self, peer: Id) -> &mut Link {
+        self.links
+            .get_mut(&peer)
+            .expect("only connected peers are heard")
+    }
+
+    fn on_message(&mut self, now: Instant, from: Id, message: Message<'_>) -> Result<(), Damaged> {
+        match message {
+            Message::Hello { .. } | Message::Refused(_) | Message::Expelled(_) => {
+                return Err(Damaged);
+            }
+            Message::Roster(roster) => self.on_roster(&roster),
+            Message::Swim(frame) => self.swim.handle_frame(now, frame.0).map_err(|_| Damaged)?,
+            Message::Compare(theirs) => {
+                let pairs = self.store.summaries(from.member()).iter().zip(&theirs);
+                let differing = pairs.rev().fold(0, |bits, (own, theirs)| {
+                    bits << 1 | u64::from(own != theirs)
+                });
+                self.link(from).send_now(&Message::Differing(differing));
+            }
+            Message::Differing(segments) => self.link(from).repair.handle_differing(now, segments),
+            Message::Reconcile(frame) if is_question(frame.0) => self.on_question(from, frame.0)?,
+            Message::Reconcile(frame) => self.link(from).repair.handle_answer(frame.0)?,
+            Message::Forward(_, key, _) if u16::try_from(key.0.len()).is_err() => {
+                return Err(Damaged);
+            }
+            Message::Scan(
+                _,
+                Scan {
+                    items:
+                        Items::Keys {
+                            pattern: Some(pattern),
+                            ..
+                        },
+                    ..
+                },
+            ) if pattern.0.len() > PATTERN_LEN_MAX => {
+                return Err(Damaged);
+            }
+            Message::Forward(..) | Message::Scan(..) => {
+                let (barrier, mut frame) = (self.barrier.request(), Vec::new());
+                message.write(&mut frame);
+                self.link(from).requests.push_back((barrier, frame));
+            }
+            Message::Answer(number, answer) => self.forwards.handle_answer(number, answer),
+            Message::Status(status) => self.on_status(from, *status),
+            Message::Position(position) => self.on_position(from, position),
+            Message::CaughtUp(view) => self.link(from).caught_up = Some(view),
+            Message::Flush(barrier) => self
+                .link(from)
+                .send_after_acknowledged(&Message::Flushed(barrier)),
+            Message::Flushed(barrier) => self.link(from).flush.handle_flushed(barrier),
+            Message::Want(key) => self.on_want(from, key),
+            Message::Whole(key) => self.link(from).flush.handle_whole(key.0),
+            Message::Confirm(round, view) => self.on_confirm(from, round, view),
+            Message::Prepare(round, view, records) => {
+                self.on_prepare(from, round, view, records.0)?
+            }
+            Message::Confirmed(round, is_done) => self.on_confirmed(from, round, is_done),
+            Message::Collect(round) => self.on_collect(from, round),
+        }
+        Ok(())
+    }
+
+    pub(super) fn on_record(&mut self, from: Id, record: Record<'_>) -> Result<(), Damaged> {
+        let (hash, me) = (Key::of(record.key), (self.id.member(), self.meta.floor));
+        let held = self.store.held(hash, record.key);
+        match state::join(me, &held, record, &mut self.change.records)? {
+            Joined::Plain => self.keep_change(hash),
+            Joined::Amnesia => self.fail_with_amnesia(from),
+            Joined::Rescued(slot) => {
+                tracing::warn!(
+                    "node {} has written two values of the key \"{}\" under one version; both are kept",
+                    slot.index() + 1,
+                    record.key[..record.key.len().min(64)].escape_ascii()
+                );
+                self.publish_change(hash);
+            }
+        }
+        Ok(())
+    }
+
+    fn on_delta(&mut self, from: Id, delta: SetDelta<'_>) -> Result<(), Damaged> {
+        let hash = Key::of(delta.key);
+        let held = self.store.held(hash, delta.key);
+        if !state::apply(&held, delta, &mut self.change.records)? {
+            let link = self.link(from);
+            if link.flush.want(delta.key) {
+                link.send_now(&Message::Want(Bytes(delta.key)));
+            }
+        } else if !self.change.records.is_empty() {
+            self.storage.pending.extend_from_slice(delta.frame);
+            self.put_change(hash);
+        }
+        Ok(())
+    }
+
+    fn on_want(&mut self, from: Id, key: Bytes<'_>) {
+        if let Some(link) = self.links.get_mut(&from) {
+            let frames = self.store.sendable(Key::of(key.0).hash());
+            frames.for_each(|frame| link.send_record(frame));
+            link.send(&Message::Whole(key));
+        }
+    }
+
+    fn on_status(&mut self, from: Id, status: Status) {
+        let own = self.id.member().index();
+        if self.meta.positions.is_lost(self.id, status.positions[own]) {
+            return self.fail_with_amnesia(from);
+        }
+        let others = (1..).map_while(|number| Id::try_from(number).ok());
+        for (node, position) in others.zip(status.positions) {
+            self.on_position(node, position);
+        }
+        self.adopt_cluster(status.cluster);
+        let floor = status.totals_floor.min(TOTALS_FLOOR_MAX);
+        if floor > self.meta.floor.totals && !self.storage.is_full() {
+            self.meta.floor.totals = floor;
+            self.store_meta();
+        }
+        let (position, link) = (self.meta.positions.latest[own], self.link(from));
+        if link.protocol == Protocol::Current && link.status.replace(status).is_none() {
+            link.send(&Message::Position(position));
+        }
+    }
+
+    fn on_position(&mut self, node: Id, position: u64) {
+        if node != self.id && self.meta.positions.observe(node, position) && !self.storage.is_full()
+        {
+            Note::Position(node, position).write(&mut self.storage.pending);
+        }
+    }
+
+    #[inline(never)]
+    fn on_question(&mut self, from: Id, question: &[u8]) -> Result<(), Damaged> {
+        let mut buffer = [0; FRAME_LEN];
+        let frame = answer::<8, _>(self.store.shared(from.member()), question, &mut buffer);
+        let message = Message::Reconcile(Bytes(frame.map_err(|_| Damaged)?));
+        self.link(from).send_now(&message);
+        Ok(())
+    }
+}

@@ -1,0 +1,338 @@
+//! Drops the records that a node no longer needs, a bounded number in each round.
+//!
+//! **A stray** is a record of a key that the node does not own. The node sends it to all owners,
+//! and drops it when each has caught up and has confirmed that the record is on its disk.
+//!
+//! **A tombstone** may go only when no older state of its key exists anywhere, because that would
+//! revive the key. The first owner of the key leads three steps, which need all admitted nodes:
+//!
+//! 1. `Prepare`: each node joins the tombstone with what it holds, and confirms when that is sealed.
+//!    It declines unless it has caught up with every peer under the same roster, so from then on no
+//!    record is in flight to a node that is no owner.
+//! 2. `Collect`: no node has an older state any more, but one may still be in flight. So each node
+//!    waits for a barrier that every peer has answered.
+//! 3. It drops its record unless that has changed, and raises its [floor](crate::slots).
+//!
+//! A round can be abandoned at any point: the repair spreads the tombstone again. A removed node
+//! takes part like any other, because it may hold writes that no other node has. If it stays away
+//! for [`EXPULSION_DELAY`] while tombstones wait, it is expelled.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use hashring::Key;
+use node_io::Directory;
+use replication_core::{Duration, Instant, MemberSet};
+
+use super::{Link, Node};
+use crate::frame::{self, Bytes, Damaged, Kind, Message, Note, Presence, Record};
+use crate::roster::{Id, NODES_MAX, View};
+use crate::store::Entry;
+use crate::{slots, state};
+
+/// How long a removed node may stay away before it can no longer hand over its writes.
+pub const EXPULSION_DELAY: Duration = Duration::from_secs(600);
+/// Between two passes through the store.
+const REST: Duration = Duration::from_secs(2);
+const ROUND_TIME_MAX: Duration = Duration::from_secs(10);
+/// One step examines this many records, and takes this many bytes of them.
+const STEP_RECORDS_MAX: usize = 8192;
+const STEP_BYTES_MAX: usize = 256 << 10;
+/// Between two steps that have found nothing.
+const STEP_PAUSE: Duration = Duration::from_millis(20);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum Job {
+    #[default]
+    Strays,
+    Tombstones,
+}
+
+/// A round that this node leads.
+#[derive(Debug)]
+struct Round {
+    job: Job,
+    records: Vec<u8>,
+    awaited: MemberSet,
+    deadline: Instant,
+}
+
+/// Where the sweep of a node stands.
+#[derive(Debug, Default)]
+pub(super) struct Sweep {
+    job: Job,
+    /// Of [`Store::walk`](crate::store::Store::walk).
+    cursor: u64,
+    next_step: Option<Instant>,
+    /// The number of the latest round.
+    rounds: u64,
+    round: Option<Round>,
+    /// For each leader, its latest round and the tombstones of that.
+    prepared: BTreeMap<Id, (u64, Vec<u8>)>,
+    /// Tombstones that all nodes have prepared, each with the barrier that it waits for.
+    collecting: VecDeque<(u64, Vec<u8>)>,
+    /// Since when only removed nodes are missing.
+    blocked_since: Option<Instant>,
+}
+
+impl Sweep {
+    /// A connection has ended, or the roster has changed.
+    pub(super) fn abandon(&mut self) {
+        (self.round, self.blocked_since) = (None, None);
+        self.prepared.clear();
+        self.collecting.clear();
+    }
+}
+
+impl<D: Directory> Node<D> {
+    pub(super) fn advance_sweep(&mut self, now: Instant) {
+        if self.storage.is_full() {
+            return self.sweep.abandon();
+        }
+        self.collect();
+        self.sweep.round.take_if(|round| now > round.deadline);
+        if let Some(round) = self.sweep.round.take_if(|it| it.awaited.is_empty()) {
+            self.finish_round(&round);
+        }
+        if self.sweep.round.is_none() && self.sweep.next_step.is_none_or(|next| now >= next) {
+            self.step(now);
+        }
+    }
+
+    pub(super) fn on_confirm(&mut self, from: Id, round: u64, view: View) {
+        self.confirm(from, round, view == self.view() && !self.storage.is_full());
+    }
+
+    pub(super) fn on_prepare(
+        &mut self,
+        from: Id,
+        round: u64,
+        view: View,
+        records: &[u8],
+    ) -> Result<(), Damaged> {
+        let is_ready = view == self.view() && self.has_all_nodes();
+        if is_ready {
+            for record in frame::records(records) {
+                let hash = Key::of(record.key);
+                let is_held = self.store.held(hash, record.key)[record.kind as usize - 1].is_some();
+                if is_held || self.owners.of(hash).contains(self.id.member()) {
+                    self.on_record(from, record)?;
+                } else {
+                    // It is read again when it is collected.
+                    state::merge(record, record, &mut Vec::new())?;
+                }
+            }
+            self.sweep.prepared.insert(from, (round, records.to_vec()));
+        }
+        self.confirm(from, round, is_ready);
+        Ok(())
+    }
+
+    pub(super) fn on_confirmed(&mut self, from: Id, round: u64, is_done: bool) {
+        match &mut self.sweep.round {
+            Some(own) if round == self.sweep.rounds && is_done => {
+                _ = own.awaited.remove(from.member())
+            }
+            Some(_) if round == self.sweep.rounds => self.sweep.round = None,
+            Some(_) | None => {}
+        }
+    }
+
+    pub(super) fn on_collect(&mut self, from: Id, round: u64) {
+        let prepared = self.sweep.prepared.remove(&from);
+        if let Some((_, records)) = prepared.filter(|it| it.0 == round) {
+            self.sweep
+                .collecting
+                .push_back((self.barrier.demand(), records));
+        }
+    }
+
+    /// A confirmation is a promise, so it takes a position that peers remember.
+    fn confirm(&mut self, to: Id, round: u64, is_done: bool) {
+        self.is_dirty |= is_done;
+        if let Some(link) = self.links.get_mut(&to) {
+            link.send(&Message::Confirmed(round, is_done));
+        }
+    }
+
+    /// The peers that have caught up under this node's roster, and have caught this node up.
+    fn ready_peers(&self) -> MemberSet {
+        let view = self.view();
+        let is_ready = |link: &Link| {
+            link.caught_up == Some(view)
+                && link.status.is_some_and(|it| it.settled == view.members)
+                && !link.flush.is_stalled
+        };
+        let ready = self.links.iter().filter(|(_, link)| is_ready(link));
+        ready.map(|(peer, _)| peer.member()).collect()
+    }
+
+    /// The admitted nodes that cannot take part in collecting tombstones now.
+    fn missing_nodes(&self) -> MemberSet {
+        let mut missing = self.view().admitted - self.ready_peers();
+        if self.is_caught_up() {
+            missing.remove(self.id.member());
+        }
+        missing
+    }
+
+    fn has_all_nodes(&self) -> bool {
+        self.missing_nodes().is_empty() && self.sweep.collecting.len() < 2 * NODES_MAX
+    }
+
+    /// Looks through the next part of the store, and begins a round if it finds something.
+    fn step(&mut self, now: Instant) {
+        let (job, me, ready) = (self.sweep.job, self.id, self.ready_peers());
+        let has_work = match job {
+            Job::Strays => self.store.strays() > 0 && !ready.is_empty(),
+            Job::Tombstones => {
+                self.expel_absent(now);
+                self.store.tombstones() > 0 && self.has_all_nodes()
+            }
+        };
+        let is_due = |entry: &Entry| match job {
+            Job::Strays => !entry.owners.is_empty() && entry.owners.is_subset(ready),
+            Job::Tombstones => {
+                let mut order = self.owners.in_order(entry.key());
+                entry.record().presence == Presence::Tombstone
+                    && order.find(|it| entry.owners.contains(it.member())) == Some(me)
+                    && self.meta.floor.admits(entry.record())
+            }
+        };
+        let (mut records, mut examined) = (Vec::new(), 0);
+        let visit = |entry: &Entry| {
+            if is_due(entry) {
+                records.extend_from_slice(&entry.frame);
+            }
+            examined += 1;
+            examined >= STEP_RECORDS_MAX || records.len() >= STEP_BYTES_MAX
+        };
+        let next = has_work
+            .then(|| self.store.walk(self.sweep.cursor, visit))
+            .flatten();
+        self.sweep.cursor = next.unwrap_or(0);
+        let pause = match (next, job) {
+            (Some(_), _) if !records.is_empty() => Duration::ZERO,
+            (Some(_), _) | (None, Job::Strays) => STEP_PAUSE,
+            (None, Job::Tombstones) => REST,
+        };
+        self.sweep.next_step = Some(now.saturating_add(pause));
+        self.sweep.job = match (next, job) {
+            (Some(_), _) => job,
+            (None, Job::Strays) => Job::Tombstones,
+            (None, Job::Tombstones) => Job::Strays,
+        };
+        if !records.is_empty() {
+            self.begin_round(now, job, records);
+        }
+    }
+
+    fn begin_round(&mut self, now: Instant, job: Job, records: Vec<u8>) {
+        self.sweep.rounds += 1;
+        let (number, view, mut awaited) = (self.sweep.rounds, self.view(), MemberSet::EMPTY);
+        for (peer, link) in &mut self.links {
+            let is_owner =
+                |it: &Record<'_>| self.owners.of(Key::of(it.key)).contains(peer.member());
+            let message = match job {
+                Job::Tombstones => Message::Prepare(number, view, Bytes(&records)),
+                Job::Strays => {
+                    let owned = frame::records(&records).filter(is_owner);
+                    if owned.map(|it| link.send_record(it.frame)).count() == 0 {
+                        continue;
+                    }
+                    Message::Confirm(number, view)
+                }
+            };
+            link.send(&message);
+            awaited.insert(peer.member());
+        }
+        // The tombstones may have come from a peer, and not be synced yet.
+        self.is_dirty |= job == Job::Tombstones;
+        let deadline = now.saturating_add(ROUND_TIME_MAX);
+        self.sweep.round = Some(Round {
+            job,
+            records,
+            awaited,
+            deadline,
+        });
+    }
+
+    fn finish_round(&mut self, round: &Round) {
+        if round.job == Job::Tombstones {
+            let message = Message::Collect(self.sweep.rounds);
+            self.links.values_mut().for_each(|link| link.send(&message));
+            let collecting = (self.barrier.demand(), round.records.clone());
+            return self.sweep.collecting.push_back(collecting);
+        }
+        for record in frame::records(&round.records) {
+            let hash = Key::of(record.key);
+            let held = self.store.held(hash, record.key)[record.kind as usize - 1];
+            if held.is_none_or(|held| held.frame != record.frame) {
+                continue;
+            }
+            if record.kind == Kind::Text {
+                self.meta.floor.cover(self.id.member(), record);
+            }
+            slots::residue(self.id.member(), record, &mut self.change.records);
+            match self.change.records.is_empty() {
+                true => self.drop_record(hash, record),
+                false => self.keep_change(hash),
+            }
+        }
+        self.store_meta();
+    }
+
+    /// Drops the tombstones whose barrier every peer has answered.
+    fn collect(&mut self) {
+        while let Some((barrier, _)) = self.sweep.collecting.front() {
+            if self
+                .links
+                .values()
+                .any(|link| link.flush.complete < *barrier)
+            {
+                // A peer that was stalled has not been asked.
+                if self.barrier.has_passed(*barrier) {
+                    self.sweep.collecting.clear();
+                }
+                return;
+            }
+            let (_, records) = self.sweep.collecting.pop_front().unwrap_or_default();
+            for tombstone in frame::records(&records) {
+                let hash = Key::of(tombstone.key);
+                let held = self.store.held(hash, tombstone.key)[tombstone.kind as usize - 1];
+                let is_covered = |held: Record<'_>| {
+                    held.frame == tombstone.frame
+                        || state::merge(tombstone, held, &mut Vec::new()) == Ok(false)
+                };
+                if held.is_some_and(is_covered) && self.meta.floor.can_cover(tombstone) {
+                    self.meta.floor.cover(self.id.member(), tombstone);
+                    self.drop_record(hash, tombstone);
+                }
+            }
+            self.store_meta();
+        }
+    }
+
+    /// The caller stores the floor in the same batch.
+    fn drop_record(&mut self, hash: Key, record: Record<'_>) {
+        Note::Drop(record.kind, Bytes(record.key)).write(&mut self.storage.pending);
+        self.store.remove(hash, record.kind, record.key);
+    }
+
+    fn expel_absent(&mut self, now: Instant) {
+        let missing = self.missing_nodes();
+        let excused = self.view().members | self.connected();
+        if missing.is_empty() || !(missing & excused).is_empty() || self.store.tombstones() == 0 {
+            self.sweep.blocked_since = None;
+        } else if now.saturating_since(*self.sweep.blocked_since.get_or_insert(now))
+            >= EXPULSION_DELAY
+        {
+            for (id, entry) in &mut self.meta.roster.0 {
+                if missing.contains(id.member()) {
+                    tracing::info!("node {} is removed and away, and is expelled", id.number());
+                    entry.expel();
+                }
+            }
+            self.on_roster_changed();
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! The command line of a node.
+
+use core::net::SocketAddr;
+use std::path::PathBuf;
+
+use anyhow::ensure;
+use node_io::NodeId;
+use node_io::peer::Security;
+use node_io::tls::{Files, Tls};
+
+use crate::roster::Id;
+use crate::storage::PROGRAM;
+
+/// How a node is run.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Options {
+    /// The data directory. It is made if it is not there.
+    #[arg(long, value_name = "DIRECTORY")]
+    pub dir: PathBuf,
+    /// A number from 1 to 16 that no other node of the mesh has ever had.
+    #[arg(long)]
+    pub id: Id,
+    /// Where to serve clients.
+    #[arg(long, value_name = "ADDRESS")]
+    pub listen: SocketAddr,
+    /// Where to listen for other nodes.
+    #[arg(long, value_name = "ADDRESS")]
+    pub peer_listen: SocketAddr,
+    /// Where other nodes reach this one, if not there.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub peer_announce: Option<String>,
+    /// Begin a new mesh if the directory is empty.
+    #[arg(long, conflicts_with = "join")]
+    pub bootstrap: bool,
+    /// The --peer-listen of any node of the mesh, for the first start.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub join: Option<String>,
+    /// How long requests wait for the writes that another node has acknowledged. With 0 they do not
+    /// wait, and a client has to keep to one node to read its own writes.
+    #[arg(long, value_name = "MILLISECONDS", default_value_t = 1000)]
+    pub peer_wait: u32,
+    /// A file whose first line is the password that clients have to give.
+    #[arg(long, value_name = "FILE")]
+    pub password_file: Option<PathBuf>,
+    /// The most connections of clients at a time.
+    #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
+    pub max_clients: u32,
+    /// The certificate of this node, in PEM: it names node-ID.mesh and the addresses that clients use.
+    #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
+    pub tls_cert: Option<PathBuf>,
+    /// Its private key.
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub tls_key: Option<PathBuf>,
+    /// The certificate of the authority that signs those of all nodes of the mesh, and nothing else.
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub tls_ca: Option<PathBuf>,
+    /// Allow addresses that other machines reach without certificates, and without a password.
+    #[arg(long)]
+    pub insecure: bool,
+    /// End when standard input closes.
+    #[arg(long, hide = true)]
+    pub exit_with_stdin: bool,
+}
+
+impl Options {
+    /// Makes sure that other nodes can reach this one, and that it exposes nothing by accident.
+    ///
+    /// # Errors
+    /// What is wrong with which option.
+    pub fn check(&self) -> anyhow::Result<()> {
+        for address in [self.listen, self.peer_listen] {
+            ensure!(
+                address.ip().is_loopback() || self.tls_cert.is_some() || self.insecure,
+                "{address} is open to others; give --tls-cert, --tls-key and --tls-ca, or add \
+                 --insecure if the network can be trusted"
+            );
+        }
+        ensure!(
+            self.listen.ip().is_loopback() || self.password_file.is_some() || self.insecure,
+            "every client that reaches {} could read and change everything; give --password-file, or \
+             add --insecure if the network can be trusted",
+            self.listen
+        );
+        ensure!(
+            self.peer_announce.is_some() || !self.peer_listen.ip().is_unspecified(),
+            "say with --peer-announce where other nodes reach this one"
+        );
+        for address in self.peer_announce.iter().chain(&self.join) {
+            let port = address
+                .rsplit_once(':')
+                .map(|(_, port)| port.parse::<u16>());
+            ensure!(matches!(port, Some(Ok(_))), "{address} is not HOST:PORT");
+        }
+        Ok(())
+    }
+
+    /// Reads the certificates, if there are any.
+    ///
+    /// # Errors
+    /// What is wrong with which file.
+    pub fn security(&self) -> std::io::Result<Security> {
+        match (&self.tls_cert, &self.tls_key, &self.tls_ca) {
+            (Some(certificate), Some(key), Some(authority)) => {
+                let files = Files {
+                    certificate,
+                    key,
+                    authority,
+                };
+                Tls::load(files, PROGRAM, NodeId::new(self.id.number().into())).map(Security::Tls)
+            }
+            _ if self.insecure => Ok(Security::Insecure),
+            _ => Ok(Security::Loopback),
+        }
+    }
+}

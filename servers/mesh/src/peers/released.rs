@@ -1,0 +1,80 @@
+//! The handshake of a278bbd8: one [`Message::Hello`] in each direction.
+//!
+//! Today's handshake carries the same frame as the program's part, so this only wraps and unwraps it.
+
+use node_io::NodeId;
+use node_io::peer::{Greeting, Legacy, Parsed};
+
+use crate::frame::{self, Frame, Message};
+use crate::storage::PROGRAM;
+
+/// More than a roster of 16 nodes with long addresses.
+const HELLO_LEN_MAX: u32 = 8 << 10;
+
+#[derive(Debug)]
+pub(super) struct Handshake;
+
+/// A hello, or the text of a refusal.
+fn read(bytes: &[u8]) -> Parsed<Result<Greeting, String>> {
+    if bytes
+        .first_chunk()
+        .is_some_and(|len| u32::from_le_bytes(*len) > HELLO_LEN_MAX)
+    {
+        return Parsed::Invalid;
+    }
+    let mut rest = bytes;
+    let frame = frame::take(&mut rest);
+    let len = bytes.len() - rest.len();
+    match frame {
+        Ok(None) => Parsed::Incomplete,
+        Ok(Some(Frame::Message(Message::Refused(why)))) => Parsed::Done(Err(why.into()), len),
+        Ok(Some(Frame::Message(Message::Hello { from, roster, .. })))
+            if roster.0.contains_key(&from) =>
+        {
+            let node = NodeId::new(from.number().into());
+            let mut greeting = Greeting::new(PROGRAM, None, node, roster.0[&from].incarnation);
+            greeting.application = bytes[..len].to_vec();
+            Parsed::Done(Ok(greeting), len)
+        }
+        Ok(Some(_)) | Err(_) => Parsed::Invalid,
+    }
+}
+
+impl Legacy for Handshake {
+    fn hello(&self, own: &Greeting) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        if let Ok(Some(Frame::Message(mut hello))) = frame::take(&mut &own.application[..]) {
+            if let Message::Hello { roster, .. } = &mut hello {
+                *roster = roster.without_conflicts();
+            }
+            hello.write(&mut bytes);
+        }
+        bytes
+    }
+
+    fn read_hello(&self, bytes: &[u8]) -> Parsed<Greeting> {
+        match read(bytes) {
+            Parsed::Incomplete => Parsed::Incomplete,
+            Parsed::Done(Ok(hello), len) => Parsed::Done(hello, len),
+            Parsed::Done(Err(_), _) | Parsed::Invalid => Parsed::Invalid,
+        }
+    }
+
+    fn answer(&self, own: Result<&Greeting, &str>) -> Vec<u8> {
+        own.map(|it| self.hello(it)).unwrap_or_else(|why| {
+            let mut bytes = Vec::new();
+            Message::Refused(why).write(&mut bytes);
+            bytes
+        })
+    }
+
+    fn read_answer(&self, _: &Greeting, bytes: &[u8]) -> Parsed<Result<Greeting, String>> {
+        match read(bytes) {
+            Parsed::Invalid => {
+                let why = "this is not the port on which a node of mesh listens for nodes";
+                Parsed::Done(Err(why.into()), bytes.len())
+            }
+            parsed => parsed,
+        }
+    }
+}

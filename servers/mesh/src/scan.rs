@@ -1,0 +1,114 @@
+//! `SCAN` and backups: one step through the keys of all nodes, in the order of their hashes.
+//!
+//! Every node examines a bounded number of records from the cursor on, and says where it stopped.
+//! The step ends at the earliest of these points, so no key is skipped and none is returned twice.
+
+use std::collections::BTreeSet;
+
+use hashring::Key;
+use replication_core::MemberSet;
+use serde::{Deserialize, Serialize};
+use server_kit::glob;
+
+use crate::frame::{Bytes, Kind, Presence, Record};
+use crate::store::{Store, cursor_of};
+use crate::value::Answer;
+
+/// The most records that a node examines in one step.
+pub const COUNT_MAX: u32 = 10_000;
+/// Of a pattern. Matching takes at most its length times that of the key.
+pub const PATTERN_LEN_MAX: usize = 256;
+/// A step also ends after this many bytes of keys, or of records for a backup.
+const BYTES_MAX: usize = 256 << 10;
+
+/// What is asked of each node.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Scan<'a> {
+    /// Of [`Store::walk`].
+    pub cursor: u64,
+    /// How many records to examine.
+    pub count: u32,
+    /// What to return.
+    #[serde(borrow)]
+    pub items: Items<'a>,
+    /// The nodes that are asked.
+    pub asked: MemberSet,
+}
+
+/// What a scan returns.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum Items<'a> {
+    /// The keys that hold something.
+    Keys {
+        /// Only those that match.
+        #[serde(borrow)]
+        pattern: Option<Bytes<'a>>,
+        /// Only those of which `TYPE` says this.
+        type_name: Option<Bytes<'a>>,
+    },
+    /// All records, tombstones too, so that the caller can join the copies.
+    Records,
+}
+
+impl Scan<'_> {
+    /// One node's part: the cursor at which it stopped, then the items. `serves` says whether the
+    /// node would answer a read of a key itself, as its other copies may be stale.
+    pub fn run(&self, store: &Store, serves: impl Fn(Key) -> bool) -> Answer {
+        let (mut items, mut count, mut bytes) = (vec![Vec::new()], 0, 0);
+        let next = store.walk(self.cursor, |entry| {
+            let record = entry.record();
+            let (item, is_wanted) = match self.items {
+                Items::Records => (record.frame, record.presence != Presence::Residue),
+                Items::Keys { pattern, type_name } => {
+                    let is_type = |name: Bytes<'_>| {
+                        name.0
+                            .eq_ignore_ascii_case(type_of(store, entry.key(), record))
+                    };
+                    let is_wanted = record.is_live()
+                        && serves(entry.key())
+                        && type_name.is_none_or(is_type)
+                        && pattern.is_none_or(|it| glob::matches(it.0, record.key));
+                    (record.key, is_wanted)
+                }
+            };
+            items.extend(is_wanted.then(|| item.to_vec()));
+            (count, bytes) = (count + 1, bytes + item.len());
+            count >= self.count.min(COUNT_MAX) || bytes >= BYTES_MAX
+        });
+        items[0] = next.unwrap_or(u64::MAX).to_le_bytes().into();
+        Answer::List(items)
+    }
+}
+
+/// A key with a set and another kind is a string, as for `TYPE`.
+fn type_of(store: &Store, hash: Key, record: Record<'_>) -> &'static [u8] {
+    let mut held = store.held(hash, record.key).into_iter().flatten();
+    match held.any(|it| it.is_live() && it.kind != Kind::Set) {
+        true => b"string",
+        false => b"set",
+    }
+}
+
+/// Puts the parts of all nodes together: the next cursor, which is 0 at the end, and the items.
+/// `key_of` gives the key of an item.
+///
+/// # Errors
+/// The error of a node that has not answered.
+pub fn combine(
+    parts: impl Iterator<Item = Answer>,
+    key_of: fn(&[u8]) -> &[u8],
+) -> Result<(u64, BTreeSet<Vec<u8>>), Answer> {
+    let (mut next, mut items) = (u64::MAX, BTreeSet::new());
+    for part in parts {
+        let Answer::List(part) = part else {
+            return Err(part);
+        };
+        let mut part = part.into_iter();
+        let cursor = part.next().and_then(|it| it.try_into().ok());
+        let cursor = cursor.ok_or(Answer::Error("ERR a node's answer is damaged".into()))?;
+        next = next.min(u64::from_le_bytes(cursor));
+        items.extend(part);
+    }
+    items.retain(|item| cursor_of(Key::of(key_of(item))) < next);
+    Ok((if next == u64::MAX { 0 } else { next }, items))
+}

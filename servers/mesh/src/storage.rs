@@ -1,0 +1,362 @@
+//! A node's data directory: its identity, and a journal of `node-io` whose records are frames.
+//!
+//! The journal is compacted in place. The node appends all its records once more, a few with each
+//! batch, and then drops the batches before the first of those. A delta in between may lack the set
+//! that it belongs to, which does no harm, because the whole set follows.
+
+mod released;
+
+use anyhow::{Context, ensure};
+use hashring::Key;
+use node_io::journal::{BLOCK_BYTES, Batch, Options, Position};
+use node_io::{ClusterId, Directory, Error, Identity, Journal, NodeId, file};
+
+use crate::frame::{self, Damaged, Frame, Message, Note};
+use crate::meta::Meta;
+use crate::roster::Id;
+use crate::state;
+use crate::store::Store;
+
+/// The name of the program in the identity and in handshakes.
+pub const PROGRAM: &str = "mesh";
+/// A batch takes no further request once it has this many bytes.
+pub const BATCH_BYTES_MAX: usize = 1 << 20;
+/// The journal is compacted when it takes this much more than twice the records.
+const SLACK_BYTES: u64 = 8 << 20;
+/// Compaction writes this many bytes for each byte of other batches, so that it soon ends.
+const COMPACTION_PACE: usize = 4;
+const SEGMENT_BYTES: u64 = 2 << 20;
+const RESERVE_BYTES: u64 = 4 << 20;
+
+/// Who a node is, on its disk and in its handshakes.
+pub fn identity(meta: &Meta) -> Identity {
+    Identity {
+        program: PROGRAM.into(),
+        cluster: meta.cluster.map(ClusterId::new),
+        node: NodeId::new(meta.id.number().into()),
+        incarnation: meta.incarnation(),
+    }
+}
+
+/// What a directory holds.
+#[derive(Debug)]
+pub struct Contents {
+    /// Whether it has no journal of any release.
+    pub is_new: bool,
+    /// `None` if it is empty.
+    pub meta: Option<Meta>,
+    /// The records. They are not [placed](Store::place) yet.
+    pub store: Store,
+}
+
+impl Contents {
+    fn replay(&mut self, mut frames: &[u8]) -> Result<(), Damaged> {
+        let mut set = Vec::new();
+        while let Some(frame) = frame::take(&mut frames)? {
+            let record = match frame {
+                Frame::Record(record) => Some(record),
+                Frame::Delta(delta) => {
+                    set.clear();
+                    let held = self.store.held(Key::of(delta.key), delta.key);
+                    state::apply(&held, delta, &mut set)?;
+                    frame::records(&set).next()
+                }
+                Frame::Note(note) => {
+                    self.note(note);
+                    None
+                }
+                // The released journal stores the roster as a hello.
+                Frame::Message(Message::Hello { from, roster, .. }) => {
+                    let members = roster.owners().view.members;
+                    self.meta = Some(Meta::new(from, roster, members));
+                    None
+                }
+                Frame::Message(_) => return Err(Damaged),
+            };
+            if let Some(record) = record {
+                self.store
+                    .put(Key::of(record.key), Default::default(), record);
+            }
+        }
+        frames.is_empty().then_some(()).ok_or(Damaged)
+    }
+
+    fn note(&mut self, note: Note<'_>) {
+        match (note, &mut self.meta) {
+            (Note::Meta(meta), _) => self.meta = Some(*meta),
+            (Note::Position(node, position), Some(meta)) => {
+                meta.positions.observe(node, position);
+            }
+            // The batch that begins a compaction ends with all that the node stores of itself.
+            (Note::Position(..), None) => {}
+            (Note::Drop(kind, key), _) => self.store.remove(Key::of(key.0), kind, key.0),
+        }
+    }
+
+    /// A node whose id was refused has only made its directory, and may try another.
+    fn check_owner(&mut self, id: Id) -> anyhow::Result<()> {
+        if let Some(meta) = self.meta.take_if(|meta| meta.id != id) {
+            ensure!(
+                meta.roster.is_alone() && self.store.bytes() == 0,
+                "it belongs to node {}; start each node with its own directory",
+                meta.id.number()
+            );
+        }
+        Ok(())
+    }
+}
+
+#[derive(Debug)]
+struct Compaction {
+    /// Of [`Store::walk`].
+    cursor: u64,
+    first: Position,
+}
+
+/// The open journal of a node.
+#[derive(Debug)]
+pub struct Storage<D> {
+    journal: Journal<D>,
+    /// The frames of the next batch.
+    pub pending: Vec<u8>,
+    batch: Batch,
+    /// As it is stored.
+    identity: Option<Identity>,
+    compaction: Option<Compaction>,
+    is_full: bool,
+}
+
+impl<D: Directory> Storage<D> {
+    /// Reads a directory, and migrates it if a278bbd8 wrote it. `complete` is given what the
+    /// directory holds, and returns what the node is to store of itself from now on.
+    ///
+    /// # Errors
+    /// The directory cannot be used, is damaged, or belongs to another node or program.
+    pub fn open(
+        mut directory: D,
+        id: Id,
+        complete: impl FnOnce(&mut Contents) -> anyhow::Result<Meta>,
+    ) -> anyhow::Result<(Self, Meta, Store)> {
+        let identity = Identity::load(&mut directory)?;
+        if let Some(found) = &identity {
+            found.check(&Identity::new(PROGRAM, found.node)?)?;
+        }
+        let old_files = released::names(&mut directory)?;
+        let guard = file::read(&mut directory, released::GUARD)?;
+        let mut options = Options::new();
+        options.segment_bytes = SEGMENT_BYTES;
+        (options.spare_bytes, options.reserve_bytes) = (SLACK_BYTES, RESERVE_BYTES);
+        let mut storage = Self {
+            journal: Journal::new(directory, options),
+            pending: Vec::new(),
+            batch: Batch::new(),
+            identity: identity.clone(),
+            compaction: None,
+            is_full: false,
+        };
+        // The identity is stored after the journal, so a journal that is missing beside it is lost.
+        let exists = identity.is_some() || storage.has("journal")? || storage.journal.exists()?;
+        let mut contents = Contents {
+            is_new: !exists && old_files.is_empty(),
+            meta: None,
+            store: Store::new(id.member()),
+        };
+        if exists {
+            ensure!(
+                guard.is_some() || old_files.is_empty(),
+                "two releases of mesh have written to it, because {} was deleted; remove this node \
+                 from its mesh and let it join again with a new id and an empty directory",
+                released::GUARD
+            );
+            storage.recover(&mut contents)?;
+        } else {
+            for name in &old_files {
+                let replay = |frames: &[u8]| contents.replay(frames).is_ok();
+                released::read(storage.directory(), name, replay)?;
+            }
+        }
+        contents.check_owner(id)?;
+        let stored = contents.meta.clone();
+        let meta = complete(&mut contents)?;
+        if guard.as_deref() != Some(released::GUARD_TEXT) {
+            file::replace(storage.directory(), released::GUARD, released::GUARD_TEXT)?;
+        }
+        if !exists {
+            storage.create(&meta, &contents.store)?;
+        } else if stored.as_ref() != Some(&meta) {
+            Note::Meta(Box::new(meta.clone())).write(&mut storage.pending);
+            storage.append()?;
+        }
+        storage.finish_opening(&meta, &old_files)?;
+        Ok((storage, meta, contents.store))
+    }
+
+    /// The directory, for the node's other files.
+    pub fn directory(&mut self) -> &mut D {
+        self.journal.directory()
+    }
+
+    /// The size of the journal on disk.
+    pub fn bytes(&self) -> u64 {
+        self.journal.bytes()
+    }
+
+    /// Whether the disk is so full that the reserve is in use.
+    pub fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    /// Makes the pending frames durable, and compacts the journal a little if that is due, by at
+    /// least `step_bytes`.
+    ///
+    /// # Errors
+    /// The disk is broken, or full beyond the reserve. The node has to stop.
+    pub fn sync(&mut self, meta: &Meta, store: &Store, step_bytes: usize) -> Result<(), Error> {
+        if self
+            .identity
+            .as_ref()
+            .is_some_and(|it| it.cluster.is_none())
+            && meta.cluster.is_some()
+        {
+            self.store_identity(meta)?;
+        }
+        let cursor = match &self.compaction {
+            // The rest of it would use up the reserve.
+            Some(_) if self.is_full && !self.fits_reserve(store) => None,
+            Some(compaction) => Some(compaction.cursor),
+            None if self.is_compaction_due(store) => {
+                Note::Meta(Box::new(meta.clone())).write(&mut self.pending);
+                Some(0)
+            }
+            None => None,
+        };
+        let Some(cursor) = cursor else {
+            return self.append().map(drop);
+        };
+        let own_bytes = self
+            .pending
+            .len()
+            .clamp(BLOCK_BYTES as usize, BATCH_BYTES_MAX);
+        let limit = self.pending.len() + step_bytes.max(COMPACTION_PACE * own_bytes);
+        let next = store.walk(cursor, |entry| {
+            self.pending.extend_from_slice(&entry.frame);
+            self.pending.len() >= limit
+        });
+        let position = self.append()?;
+        let first = self.compaction.take().map(|it| it.first).or(position);
+        let first = first.expect("the first batch is not empty");
+        match next {
+            Some(cursor) => self.compaction = Some(Compaction { cursor, first }),
+            None => self.journal.drop_before(first)?,
+        }
+        Ok(())
+    }
+
+    /// Finds out whether the disk has room for the reserve.
+    pub fn probe(&mut self) {
+        self.is_full = !self.journal.restore_reserve();
+    }
+
+    /// Records that the journal is complete. Call [`sync`](Self::sync) first.
+    ///
+    /// # Errors
+    /// The disk is broken.
+    pub fn close(&mut self) -> Result<(), Error> {
+        self.journal.close()
+    }
+
+    /// The file follows the journal. On a full disk it is left for later.
+    fn store_identity(&mut self, meta: &Meta) -> Result<(), Error> {
+        let identity = identity(meta);
+        if self.identity.as_ref() != Some(&identity) {
+            match identity.store(self.directory()) {
+                Err(error) if error.is_full() => return Ok(()),
+                stored => stored?,
+            }
+            self.identity = Some(identity);
+        }
+        Ok(())
+    }
+
+    fn fits_reserve(&self, store: &Store) -> bool {
+        (store.bytes() as u64) < RESERVE_BYTES / 4
+    }
+
+    fn is_compaction_due(&self, store: &Store) -> bool {
+        let waste = self
+            .journal
+            .bytes()
+            .saturating_sub(2 * store.bytes() as u64);
+        match self.is_full {
+            true => waste > RESERVE_BYTES / 4 && self.fits_reserve(store),
+            false => waste > SLACK_BYTES,
+        }
+    }
+
+    fn has(&mut self, name: &str) -> Result<bool, Error> {
+        Ok(self
+            .directory()
+            .len(name)
+            .map_err(Error::io(name))?
+            .is_some())
+    }
+
+    fn append(&mut self) -> Result<Option<Position>, Error> {
+        if self.pending.is_empty() {
+            return Ok(None);
+        }
+        self.batch.push(0, &[&self.pending]);
+        self.pending.clear();
+        match self.journal.append(&mut self.batch) {
+            Err(error) if error.is_full() => {
+                self.is_full = true;
+                self.journal.release_space();
+                self.journal.append(&mut self.batch).map(Some)
+            }
+            appended => appended.map(Some),
+        }
+    }
+
+    fn recover(&mut self, contents: &mut Contents) -> anyhow::Result<()> {
+        let mut replayed = Ok(());
+        self.journal.recover(|_, record| {
+            replayed = replayed.and_then(|()| contents.replay(record.bytes));
+        })?;
+        let replayed = replayed.ok().and(contents.meta.as_ref());
+        replayed.context("its journal was written by a newer release; upgrade this program")?;
+        Ok(())
+    }
+
+    /// Writes the first journal in one atomic step.
+    fn create(&mut self, meta: &Meta, store: &Store) -> Result<(), Error> {
+        let (mut frames, mut batch, mut cursor) = (Vec::new(), Batch::new(), Some(0));
+        Note::Meta(Box::new(meta.clone())).write(&mut frames);
+        let created = self.journal.create(|journal| {
+            while let Some(from) = cursor {
+                cursor = store.walk(from, |entry| {
+                    frames.extend_from_slice(&entry.frame);
+                    frames.len() >= BATCH_BYTES_MAX
+                });
+                batch.push(0, &[&frames]);
+                frames.clear();
+                journal.append(&mut batch)?;
+            }
+            Ok::<(), Error>(())
+        });
+        if created.as_ref().is_err_and(Error::is_full) && matches!(self.journal.exists(), Ok(false))
+        {
+            // The released program can go on with the directory until there is room.
+            let _ = self.directory().remove(released::GUARD);
+        }
+        created
+    }
+
+    fn finish_opening(&mut self, meta: &Meta, old_files: &[String]) -> Result<(), Error> {
+        for name in old_files {
+            self.directory().remove(name).map_err(Error::io(name))?;
+        }
+        self.store_identity(meta)?;
+        self.probe();
+        Ok(())
+    }
+}

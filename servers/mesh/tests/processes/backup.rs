@@ -1,0 +1,131 @@
+//! `mesh backup` and `mesh restore`.
+
+use std::fs;
+use std::path::Path;
+
+use super::{Cluster, PROGRAM, comes_true, run, start, talk};
+
+/// Reads all that [`fill`] has written.
+const READS: &str = "
+    MGET text count zero -> word -7 0
+    MESH.SIBLINGS both -> west east
+    SCARD large -> :300
+    SMEMBERS set -> b
+    EXISTS gone -> :0";
+
+/// A mesh with each kind of value, with siblings, and with a set that needs two slots.
+async fn fill() -> Cluster {
+    let cluster = start(4).await;
+    let members = |range: std::ops::Range<u32>| String::from_iter(range.map(|it| format!("{it} ")));
+    let script = "
+        MSET text word gone soon -> +OK
+        DECRBY count 7 -> :-7
+        INCR zero -> :1
+        DECR zero -> :0
+        SADD set a b -> :2
+        SREM set a -> :1
+        DEL gone -> :1";
+    talk(&cluster, 0, script).await;
+    cluster.cut(&[3]);
+    for (index, alone, value, range) in [(0, 1, "west", 0..150), (3, 3, "east", 150..300)] {
+        let is_cut = |nodes: &str| nodes.matches("unreachable").count() == alone;
+        cluster.wait(index, &["MESH.NODES"], is_cut).await.unwrap();
+        let script = format!(
+            "SET both {value} -> +OK\nSADD large {} -> :150",
+            members(range)
+        );
+        talk(&cluster, index, &script).await;
+    }
+    cluster.cut(&[]);
+    comes_true(&cluster, 1, READS).await;
+    cluster
+}
+
+/// Restores a backup into a mesh of two nodes, and checks that it holds everything and works.
+async fn restore_and_check(root: &Path) {
+    let said = run(root, "restore --dir new --id 1 --from backup").unwrap();
+    assert!(
+        said.contains("with 6 keys") && said.contains("the id 16 is taken"),
+        "{said}"
+    );
+    let mut cluster = Cluster::start(Path::new(PROGRAM), 0).await.unwrap();
+    fs::rename(root.join("new"), cluster.directory(0)).unwrap();
+    cluster.add().await.unwrap();
+    cluster.add().await.unwrap();
+    comes_true(&cluster, 1, "DBSIZE -> :6").await;
+    cluster.kill(0).await.unwrap();
+    comes_true(&cluster, 1, READS).await;
+    talk(
+        &cluster,
+        1,
+        "INCR count -> :-6\nSET both one -> +OK\nSADD large more -> :1",
+    )
+    .await;
+    cluster.restart(0).await.unwrap();
+    comes_true(
+        &cluster,
+        0,
+        "GET count -> -6\nMESH.SIBLINGS both -> one\nSCARD large -> :301",
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_backup_of_the_whole_mesh_restores_into_a_new_one() {
+    let (cluster, root) = (fill().await, tempfile::tempdir().unwrap());
+    let (root, backup) = (
+        root.path(),
+        format!("backup --member {} --to backup", cluster.address(1)),
+    );
+    assert!(run(root, &backup).unwrap().starts_with("backup has 6 keys"));
+    assert!(run(root, &backup).unwrap_err().contains("is there already"));
+    assert_eq!(fs::read_dir(root).unwrap().count(), 1);
+    if let Some(to) = std::env::var_os("SPECIMENS") {
+        fs::copy(root.join("backup"), Path::new(&to).join("backup-1")).unwrap();
+    }
+    drop(cluster);
+    restore_and_check(root).await;
+}
+
+fn fixture() -> Vec<u8> {
+    fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens/backup-1")).unwrap()
+}
+
+#[tokio::test]
+async fn the_first_format_of_backups_is_restored() {
+    let root = tempfile::tempdir().unwrap();
+    fs::write(root.path().join("backup"), fixture()).unwrap();
+    restore_and_check(root.path()).await;
+}
+
+#[test]
+fn a_damaged_backup_and_a_used_directory_are_refused() {
+    let (root, whole) = (tempfile::tempdir().unwrap(), fixture());
+    let restore = |bytes: &[u8]| {
+        fs::write(root.path().join("backup"), bytes).unwrap();
+        run(root.path(), "restore --dir new --id 3 --from backup")
+    };
+    for place in [40, whole.len() / 2, whole.len() - 1] {
+        let mut flipped = whole.clone();
+        flipped[place] ^= 1;
+        for bytes in [&flipped, &whole[..place]] {
+            let refused = restore(bytes).unwrap_err();
+            assert!(
+                refused.contains("take another backup"),
+                "{place}: {refused}"
+            );
+        }
+    }
+    assert!(
+        restore(b"SET a b\r\n")
+            .unwrap_err()
+            .contains("no backup of mesh")
+    );
+    assert!(!root.path().join("new").exists());
+    restore(&whole).unwrap();
+    assert!(
+        restore(&whole)
+            .unwrap_err()
+            .contains("holds a node already")
+    );
+}

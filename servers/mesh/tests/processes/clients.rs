@@ -1,0 +1,308 @@
+//! What clients of a node see: their own writes, scans, the password, TLS, and the limits of the port.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use super::{Cluster, Connection, PROGRAM, Process, comes_true, run, start, talk};
+
+async fn start_with(count: usize, options: &[&str]) -> Cluster {
+    Cluster::start_with(Path::new(PROGRAM), count, options)
+        .await
+        .unwrap()
+}
+
+/// Sends bytes, and returns all that comes back until the node closes the connection.
+async fn exchange(cluster: &Cluster, bytes: &[u8]) -> String {
+    let (mut stream, mut reply) = (
+        TcpStream::connect(cluster.address(0)).await.unwrap(),
+        Vec::new(),
+    );
+    stream.write_all(bytes).await.unwrap();
+    // A node that closes with unread input resets the connection.
+    let _ = stream.read_to_end(&mut reply).await;
+    String::from_utf8(reply).unwrap()
+}
+
+/// The keys of a whole scan, and the number of its steps.
+async fn scan(cluster: &Cluster, index: usize, options: &str) -> (Vec<String>, usize) {
+    let (mut cursor, mut keys) = ("0".to_owned(), Vec::new());
+    for steps in 1.. {
+        let words = ["SCAN", &cursor]
+            .into_iter()
+            .chain(options.split_whitespace());
+        let answer = cluster.ask(index, &Vec::from_iter(words)).await.unwrap();
+        let mut lines = answer.lines().map(String::from);
+        cursor = lines.next().unwrap();
+        assert!(cursor.parse::<u64>().is_ok(), "{answer}");
+        keys.extend(lines);
+        if cursor == "0" {
+            keys.sort();
+            return (keys, steps);
+        }
+    }
+    unreachable!()
+}
+
+#[tokio::test]
+async fn a_second_write_at_another_node_did_not_replace_the_first() {
+    // On a loaded machine a peer may be slow without being stalled.
+    let cluster = start_with(4, &["--peer-wait", "60000"]).await;
+    for key in 0..40 {
+        let script = format!(
+            "SET t{key} old -> +OK
+            SET t{key} new -> +OK
+            MESH.SIBLINGS t{key} -> new
+            DEL t{key} -> :1
+            EXISTS t{key} -> :0
+            SADD s{key} a b -> :2
+            SREM s{key} a -> :1
+            SMEMBERS s{key} -> b
+            INCR n{key} -> :1
+            INCR n{key} -> :2"
+        );
+        for (turn, line) in script.lines().enumerate() {
+            talk(&cluster, (key + turn) % 4, line).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_restarted_node_got_no_answers_until_it_was_dialled() {
+    let mut cluster = start(5).await;
+    for run in 0..3 {
+        cluster.kill(4).await.unwrap();
+        cluster.restart(4).await.unwrap();
+        let script = (0..30).map(|key| format!("INCR n{run}.{key} -> :1\n"));
+        talk(&cluster, 4, &String::from_iter(script)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_scan_returns_each_key_of_the_whole_mesh_once() {
+    let mut cluster = start(5).await;
+    let pairs = String::from_iter((0..300).map(|key| format!("k{key} v ")));
+    let script =
+        format!("MSET {pairs} gone v -> +OK\nDEL gone -> :1\nSADD set a -> :1\nINCR n -> :1");
+    talk(&cluster, 0, &script).await;
+    let all = (0..300)
+        .map(|key| format!("k{key}"))
+        .chain(["set".into(), "n".into()]);
+    let all = Vec::from_iter(BTreeSet::from_iter(all));
+    let (keys, steps) = scan(&cluster, 1, "COUNT 20").await;
+    assert_eq!(keys, all);
+    assert!(steps > 8, "{steps}");
+    assert_eq!(
+        scan(&cluster, 2, "match k29[1-2]").await.0,
+        ["k291", "k292"]
+    );
+    assert_eq!(
+        scan(&cluster, 3, "TYPE set COUNT 99999999999").await.0,
+        ["set"]
+    );
+    let refusals = "
+        SCAN -> -ERR wrong number
+        SCAN x -> -ERR invalid cursor
+        SCAN 0 COUNT 0 -> -ERR syntax error
+        SCAN 0 MATCH -> -ERR syntax error";
+    talk(&cluster, 0, refusals).await;
+    assert_eq!(
+        cluster
+            .ask(0, &["SCAN", "18446744073709551615"])
+            .await
+            .unwrap()
+            .trim(),
+        "0"
+    );
+    for index in 0..5 {
+        cluster
+            .wait(index, &["INFO"], |it| it.contains("mesh_caught_up:1"))
+            .await
+            .unwrap();
+    }
+    for (index, count) in [(4, 1), (3, 2), (2, 3)] {
+        if count == 3 {
+            assert_eq!(scan(&cluster, 0, "").await.0, all);
+        }
+        cluster.kill(index).await.unwrap();
+        let is_gone = |nodes: &str| nodes.matches("unreachable").count() == count;
+        cluster.wait(0, &["MESH.NODES"], is_gone).await.unwrap();
+    }
+    talk(&cluster, 0, "SCAN 0 -> -TRYAGAIN all owners").await;
+}
+
+#[tokio::test]
+async fn the_body_of_an_http_request_was_carried_out() {
+    let cluster = start(1).await;
+    for head in [
+        "POST / HTTP/1.1\r\n",
+        "PUT / HTTP/1.1\r\nHost: localhost\r\n",
+    ] {
+        exchange(&cluster, format!("{head}\r\nSET web yes\r\n").as_bytes()).await;
+    }
+    talk(
+        &cluster,
+        0,
+        "EXISTS web -> :0\nHELLO 2 AUTH user wrong -> -WRONGPASS\nAUTH x -> -ERR AUTH",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn a_request_whose_client_had_given_up_was_carried_out_later() {
+    let cluster = start_with(2, &["--peer-wait", "60000"]).await;
+    cluster.cut(&[1]);
+    let mut stream = TcpStream::connect(cluster.address(0)).await.unwrap();
+    stream.write_all(b"SET key late\r\n").await.unwrap();
+    stream.shutdown().await.unwrap();
+    let mut reply = Vec::new();
+    stream.read_to_end(&mut reply).await.unwrap();
+    assert_eq!(reply, b"");
+    talk(&cluster, 0, "EXISTS key -> :0").await;
+}
+
+#[tokio::test]
+async fn only_clients_with_the_password_are_served_and_idle_ones_make_room() {
+    let root = tempfile::tempdir().unwrap();
+    let file = root.path().join("password");
+    fs::write(&file, "\u{feff}secret\r\n").unwrap();
+    let mut cluster = start_with(
+        0,
+        &[
+            "--max-clients",
+            "4",
+            "--password-file",
+            file.to_str().unwrap(),
+        ],
+    )
+    .await;
+    cluster.add().await.unwrap();
+    let mut trusted = Connection::open(cluster.address(0)).await.unwrap();
+    assert_eq!(
+        trusted
+            .call(&[b"AUTH", b"secret"], |it| it.to_string())
+            .await
+            .unwrap(),
+        "+OK"
+    );
+    let mut idle = Vec::new();
+    for _ in 0..20 {
+        idle.push(TcpStream::connect(cluster.address(0)).await.unwrap());
+    }
+    assert!(!matches!(idle[0].read(&mut [0]).await, Ok(1..)));
+    let requests = "SET a 1\r\nHELLO 3\r\nAUTH secre\r\nHELLO 2 AUTH default wrong\r\nAUTH user secret\r\n\
+                    MESH.DUMP 0\r\nHELLO 2 AUTH default secret SETNAME x\r\nEXISTS a\r\nQUIT\r\n";
+    let replies = exchange(&cluster, requests.as_bytes()).await;
+    let codes = replies
+        .lines()
+        .filter(|it| it.starts_with('-'))
+        .map(|it| it.split(' ').next().unwrap());
+    let expected = [
+        "-NOAUTH",
+        "-NOAUTH",
+        "-WRONGPASS",
+        "-WRONGPASS",
+        "-WRONGPASS",
+        "-NOAUTH",
+    ];
+    assert_eq!(Vec::from_iter(codes), expected);
+    assert!(replies.ends_with(":0\r\n+OK\r\n"), "{replies}");
+    assert!(
+        exchange(&cluster, b"*2\r\n$4\r\nAUTH\r\n$100000\r\n")
+            .await
+            .starts_with("-ERR")
+    );
+    let large = vec![b'v'; 100_000];
+    assert_eq!(
+        trusted
+            .call(&[b"SET", b"a", &large], |it| it.to_string())
+            .await
+            .unwrap(),
+        "+OK"
+    );
+}
+
+/// Makes an authority, and certificates for nodes 1 and 2, whose names begin with `name`.
+fn certify(root: &Path, name: &str) {
+    let (key, mut params) = (
+        KeyPair::generate().unwrap(),
+        CertificateParams::new([]).unwrap(),
+    );
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    fs::write(
+        root.join(format!("{name}.ca")),
+        params.self_signed(&key).unwrap().pem(),
+    )
+    .unwrap();
+    let issuer = Issuer::new(params, key);
+    for id in 1..=2 {
+        let key = KeyPair::generate().unwrap();
+        let params =
+            CertificateParams::new([format!("node-{id}.mesh"), "127.0.0.1".into()]).unwrap();
+        fs::write(
+            root.join(format!("{name}{id}.pem")),
+            params.signed_by(&key, &issuer).unwrap().pem(),
+        )
+        .unwrap();
+        fs::write(root.join(format!("{name}{id}.key")), key.serialize_pem()).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn with_certificates_only_nodes_of_the_authority_join_and_clients_speak_tls() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    ["ours", "theirs"]
+        .into_iter()
+        .for_each(|name| certify(root, name));
+    fs::write(root.join("password"), "secret").unwrap();
+    let tls = |name: &str, id: u8| {
+        format!(
+            "--tls-cert {name}{id}.pem --tls-key {name}{id}.key --tls-ca {name}.ca --password-file password"
+        )
+    };
+    let mut cluster = start(1).await;
+    talk(&cluster, 0, "SET key value -> +OK").await;
+    comes_true(&cluster, 0, "DBSIZE -> :1").await;
+    cluster.kill(0).await.unwrap();
+    fs::rename(cluster.directory(0), root.join("1")).unwrap();
+    let one = Process::serve(root, &format!("--dir 1 --id 1 {}", tls("ours", 1)))
+        .await
+        .unwrap();
+    let join = |directory, options: &str| {
+        format!("--dir {directory} --id 2 --join {} {options}", one.peers)
+    };
+    for (directory, options) in [
+        ("plain", ""),
+        ("theirs", &tls("theirs", 2)),
+        ("other", &tls("ours", 1)),
+    ] {
+        let refused = Process::serve(root, &join(directory, options))
+            .await
+            .unwrap_err();
+        assert!(
+            refused.contains("TLS") || refused.contains("certificate"),
+            "{refused}"
+        );
+    }
+    let two = Process::serve(root, &join("2", &tls("ours", 2)))
+        .await
+        .unwrap();
+    let backup = |options: &str| {
+        run(
+            root,
+            &format!("backup --member {} --to backup {options}", two.clients),
+        )
+    };
+    assert!(backup("").unwrap_err().contains("needs TLS"));
+    assert!(backup("--tls-ca ours.ca").unwrap_err().contains("NOAUTH"));
+    assert_eq!(
+        backup("--tls-ca ours.ca --password-file password").unwrap(),
+        "backup has 1 keys\n"
+    );
+}
