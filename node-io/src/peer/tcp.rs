@@ -228,12 +228,14 @@ impl Worker {
         self.incoming.retain_mut(|(socket, connection)| {
             socket.read(now, connection, context);
             if let (Phase::Asked, Some(peer)) = (connection.phase(), connection.peer()) {
-                if let Some(outgoing) = self.outgoing.get_mut(&peer.node()) {
-                    outgoing.hurry(now);
-                }
+                let outgoing = self.outgoing.get_mut(&peer.node());
                 match context.handler.handle_hello(peer, connection.remote()) {
                     Ok(()) => connection.accept(now, &[]),
                     Err(reason) => connection.refuse(now, &reason),
+                }
+                // Two nodes that refuse each other must not hurry each other.
+                if let (Phase::Open, Some(outgoing)) = (connection.phase(), outgoing) {
+                    outgoing.hurry(now);
                 }
             }
             if let Some(from) = connection.peer().map(Greeting::node) {

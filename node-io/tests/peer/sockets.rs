@@ -26,8 +26,11 @@ impl Handler for Recorder {
         self.0.lock().unwrap().get(&node).cloned()
     }
 
-    fn handle_hello(&mut self, _: &Greeting, _: SocketAddr) -> Result<(), String> {
-        Ok(())
+    fn handle_hello(&mut self, peer: &Greeting, _: SocketAddr) -> Result<(), String> {
+        match peer.node().value() {
+            8 | 9 => Err("it is not wanted".into()),
+            _ => Ok(()),
+        }
     }
 
     fn handle_frame(&mut self, from: NodeId, frame: &[u8]) {
@@ -422,4 +425,19 @@ fn a_link_survives_lost_and_duplicated_datagrams() {
         ),
         (None, 0, 0)
     );
+}
+
+#[test]
+fn two_nodes_that_refused_each_other_redialled_without_a_pause() {
+    for over in [over_tcp as Start, over_udp] {
+        let book = Book::default();
+        let [first, second] = [8, 9].map(|node| over(patient(node), &book));
+        first.send(9, b"a");
+        second.send(8, b"a");
+        eventually(|| first.peers.refusals() + second.peers.refusals() >= 4);
+        // Some round trips, in which a needless dial would have been refused.
+        let third = over(node(1, 3), &book);
+        (0..5).for_each(|round| third.reaches(&first, &[round]));
+        assert_eq!((first.peers.refusals(), second.peers.refusals()), (2, 2));
+    }
 }

@@ -320,24 +320,28 @@ impl Sessions {
         self.incoming
             .retain(|_, other| !other.connection.is_replaced());
         self.incoming.insert(number, session);
-        if let Some(outgoing) = self.outgoing.get_mut(&peer.node()) {
+        Arrived::Hello(number, peer)
+    }
+
+    pub(super) fn answer(&mut self, now: Instant, number: u64, verdict: Result<(), String>) {
+        let Some(session) = self.incoming.get_mut(&number) else {
+            return;
+        };
+        match verdict {
+            Ok(()) => session.connection.accept(now, &[]),
+            Err(reason) => session.connection.refuse(now, &reason),
+        }
+        session.greet(&self.port, ANSWER);
+        // The peer is up, so it is dialled at once. Two nodes that refuse each other must not do that.
+        if let (Phase::Open, Some(peer)) = (session.connection.phase(), session.connection.peer())
+            && let Some(outgoing) = self.outgoing.get_mut(&peer.node())
+        {
             (outgoing.next_dial, outgoing.legacy, self.next_sweep) = (now, None, now);
             if let Some(session) = &mut outgoing.session
                 && session.connection.phase() == Phase::Handshake
             {
                 session.greet(&self.port, HELLO);
             }
-        }
-        Arrived::Hello(number, peer)
-    }
-
-    pub(super) fn answer(&mut self, now: Instant, number: u64, verdict: Result<(), String>) {
-        if let Some(session) = self.incoming.get_mut(&number) {
-            match verdict {
-                Ok(()) => session.connection.accept(now, &[]),
-                Err(reason) => session.connection.refuse(now, &reason),
-            }
-            session.greet(&self.port, ANSWER);
         }
     }
 
