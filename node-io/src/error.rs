@@ -126,7 +126,9 @@ impl From<Error> for io::Error {
             Error::Io { source, .. } | Error::Full { source, .. } | Error::Failed(Some(source)) => {
                 source.kind()
             }
-            Error::Damaged { .. } | Error::NewerFormat { .. } => io::ErrorKind::InvalidData,
+            Error::Damaged { .. } => io::ErrorKind::InvalidData,
+            // A caller that replaces damaged files must leave these alone.
+            Error::NewerFormat { .. } => io::ErrorKind::Unsupported,
             Error::Foreign { .. } | Error::Misuse(_) => io::ErrorKind::InvalidInput,
             Error::Failed(None) => io::ErrorKind::Other,
         };
