@@ -50,3 +50,35 @@ pub fn clean(bytes: &[u8]) -> Vec<u8> {
     let lines: Vec<&[u8]> = lines.map(<[u8]>::trim_ascii_end).collect();
     lines.join(&b'\n')
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read_bytes(bytes: &[u8]) -> Result<Vec<u8>> {
+        let file = tempfile::NamedTempFile::new()?;
+        std::fs::write(&file, bytes)?;
+        read(file.path())
+    }
+
+    #[test]
+    fn a_byte_order_mark_line_ends_and_trailing_blanks_mean_nothing() {
+        for text in ["a\n b\n", "\u{feff}a\r\n b\r\n", "a \t\n b \r\n"] {
+            assert_eq!(read_bytes(text.as_bytes()).unwrap(), b"a\n b\n");
+        }
+    }
+
+    #[test]
+    fn another_encoding_and_an_endless_file_are_named() {
+        for (bytes, cause) in [
+            (&b"\xff\xfea\0"[..], "UTF-16"),
+            (b"\xfe\xff\0a", "UTF-16"),
+            (b"a\0b\0", "UTF-16"),
+            (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
+            (&vec![b'a'; (4 << 20) + 1], "longer than 4 MiB"),
+        ] {
+            let error = read_bytes(bytes).unwrap_err().to_string();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
+}

@@ -24,9 +24,20 @@ const NOT_REPLAYED: &str = "\
 /// Skipped lines that `replay` quotes.
 const QUOTED_MAX: usize = 3;
 
+/// Windows PowerShell saves redirected output as UTF-16.
+fn decode(bytes: Vec<u8>) -> Result<String, &'static str> {
+    match bytes.as_slice() {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..] => {
+            Err("it is encoded in UTF-16 or UTF-32; save it as UTF-8")
+        }
+        _ => String::from_utf8(bytes).map_err(|_| "it is not UTF-8; save it as UTF-8"),
+    }
+}
+
 pub(super) fn read<P: Process>(file: &Path, small: &[SmallWorld<P>]) -> Result<Told<P>, String> {
     let wrong = |error: String| format!("{}: {error}", file.display());
-    let text = fs::read_to_string(file).map_err(|error| wrong(error.to_string()))?;
+    let bytes = fs::read(file).map_err(|error| wrong(error.to_string()))?;
+    let text = decode(bytes).map_err(|why| wrong(why.into()))?;
     if text.trim_start_matches('\u{feff}').trim().is_empty() {
         return Err(wrong("it is empty; a trace has one event per line".into()));
     }
@@ -151,4 +162,17 @@ fn skipped<P: Process, J: Judge<P>>(story: &Story<P::Wish>, group: (usize, P::Pl
             skipped.join(", ")
         ),
     }
+}
+
+#[test]
+fn the_encoding_of_a_trace_that_is_not_utf8_is_named() {
+    for bytes in [&b"\xff\xfet\0"[..], b"\0t\0i", b"t\0i\0"] {
+        assert!(decode(bytes.into()).unwrap_err().contains("UTF-16"));
+    }
+    assert!(
+        decode(b"# caf\xe9".into())
+            .unwrap_err()
+            .contains("not UTF-8")
+    );
+    assert_eq!(decode("# café".into()).unwrap(), "# café");
 }
