@@ -65,10 +65,10 @@ pub(crate) fn rejoin(directory: &Path) -> Result<()> {
 /// One line with the directory, the cause and the cure.
 fn explain(directory: &Path, error: &Error) -> Error {
     let text = format!("{}: {error:#}", directory.display());
-    // `Files` hands its errors on as text.
-    match text.contains(" is damaged at byte ") {
-        true => anyhow!("{text}. For a treasury that means: {CURE}"),
-        false => anyhow!(text),
+    // `Files` hands its errors on as text, with a cure for clusters whose members can change.
+    match text.split_once("; remove this node") {
+        Some((cause, _)) => anyhow!("{cause}; {CURE}"),
+        None => anyhow!(text),
     }
 }
 
@@ -251,8 +251,10 @@ impl Member {
             None => {}
         }
         while let Some(event) = self.node.poll_event() {
-            if let Event::Diverged(_) | Event::SnapshotDamaged(_) = event {
-                warn!("this member's state is damaged, and is fetched from its peers: {event:?}");
+            match event {
+                Event::SnapshotDamaged(_) => warn!("fetching the damaged snapshot from the peers"),
+                Event::Diverged(_) => warn!("this member's ledger differs from that of its peers"),
+                _ => {}
             }
         }
         let mut frames = Vec::new();

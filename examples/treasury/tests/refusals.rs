@@ -126,6 +126,27 @@ fn a_lost_or_damaged_file_and_a_foreign_directory_are_named() {
 }
 
 #[test]
+fn a_damaged_snapshot_is_fetched_again_and_one_of_a_newer_format_is_left_alone() {
+    let root = tempdir().unwrap();
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens/numbered");
+    for name in (0..4).map(|me| format!("member-{me}")) {
+        copy(&fixtures.join(&name), &root.path().join(&name));
+    }
+    let path = root.path().join("member-3/snapshot-4-0-00000000.blocks");
+    let mut bytes = fs::read(&path).unwrap();
+    bytes["node-io snapshot ".len()] += 1;
+    fs::write(&path, &bytes).unwrap();
+    let mut treasury = Treasury::start(root.path());
+    treasury.members[3].assert_refuses(&["newer release", "upgrade"]);
+    assert_eq!(fs::read(&path).unwrap(), bytes);
+    fs::write(&path, vec![0; bytes.len()]).unwrap();
+    treasury
+        .restart(3)
+        .await_log(&["fetching the damaged snapshot"]);
+    treasury.assert_ledgers(6, [340, 200, 150, 1]);
+}
+
+#[test]
 fn a_second_process_another_group_and_noise_are_refused_and_reported_once() {
     let ((mut treasury, root), (other, _other_root)) = (start(), start());
     let duplicate = root.path().join("duplicate");

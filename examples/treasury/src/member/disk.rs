@@ -77,6 +77,10 @@ impl<S: State> Disk<S> for Counted {
         Disk::<S>::read(&mut self.files, of, offset, into)
     }
 
+    fn is_damage(&self, error: &Self::Error) -> bool {
+        Disk::<S>::is_damage(&self.files, error)
+    }
+
     fn close(&mut self) -> Result<()> {
         Disk::<S>::close(&mut self.files)
     }
