@@ -23,7 +23,7 @@ use std::time::Instant;
 use clocks::hybrid::{self, Clock};
 use clocks::{Duration as ClockDuration, WallTime};
 use hashring::Key;
-use server_kit::complaints::Complaints;
+use node_io::Complaints;
 use tokio::sync::Notify;
 
 use crate::answer::Answer;

@@ -10,6 +10,7 @@ use core::error::Error;
 use core::fmt;
 use core::net::SocketAddr;
 use std::rc::Rc;
+use std::time::Instant;
 
 use resp::encode;
 
@@ -55,7 +56,7 @@ impl Node {
             return Ok(());
         };
         let text = "it is a node of another cluster, which has this node's address in its list";
-        self.complaints.warn(from.ip(), text.to_owned());
+        self.complaints.warn(Instant::now(), from.ip(), text);
         Err(format!("{REFUSED}{why}"))
     }
 }
@@ -79,7 +80,7 @@ impl Handshake for Rc<Node> {
         };
         let why: String = why.escape_debug().take(200).collect();
         let text = format!("the node at {address} belongs to another cluster: {why}");
-        self.complaints.warn(address.ip(), text.clone());
+        self.complaints.warn(Instant::now(), address.ip(), &text);
         Err(text)
     }
 }
