@@ -11,6 +11,7 @@ use std::path::Path;
 use std::string::ToString as _;
 use std::sync::Arc;
 
+use node_io::peer::Stop;
 use node_io::{ClusterId, Directory as _, Folder, Identity, file};
 use quorum::NodeId;
 use raft_core::GroupId;
@@ -19,10 +20,13 @@ use raft_core::error::RestoreError;
 use crate::Failure;
 use crate::files::JOURNAL;
 
-const PROGRAM: &str = "raft-driver";
+pub(crate) const PROGRAM: &str = "raft-driver";
 /// Exists once the node has learned that it has lost acknowledged entries. Without it, a node that
 /// a supervisor restarts could vote before it is told again.
 const LOST: &str = "lost-entries";
+/// Exists after another cluster has claimed this node's id and address. The next start then waits
+/// for that cluster before it acknowledges anything.
+const DISPLACED: &str = "displaced";
 const REJOIN: &str = "start it with an empty directory, and it joins again";
 
 /// A locked directory, and the identity of its node.
@@ -89,6 +93,27 @@ impl Data {
         found.store(&mut self.folder)?;
         (self.identity, self.is_stored) = (found, true);
         Ok(())
+    }
+
+    /// Says why a peer has stopped the node and what to do, and prepares the next start for it.
+    pub(crate) fn note_stop(&mut self, stop: Stop) -> Error {
+        let (marker, cure) = match stop {
+            Stop::RolledBack { .. } => (Some(LOST), " (the leader removes it by itself)"),
+            Stop::Displaced { .. } => (Some(DISPLACED), " (start it with `join`)"),
+            _ => (None, ""),
+        };
+        if let Some(Err(error)) = marker.map(|name| file::store(&mut self.folder, name, b"")) {
+            tracing::error!("do not restart this node from its directory: {error}");
+        }
+        within(self.folder.path(), Error::other(format!("{stop}{cure}")))
+    }
+
+    pub(crate) fn was_displaced(&mut self) -> Result<bool> {
+        Ok(self.folder.len(DISPLACED)?.is_some())
+    }
+
+    pub(crate) fn forget_displaced(&mut self) -> Result<()> {
+        self.folder.remove(DISPLACED)
     }
 
     /// Says why the node has stopped and what to do, and remembers a loss of entries.

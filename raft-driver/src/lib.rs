@@ -63,6 +63,7 @@
 //! |---|---|
 //! | define the state machine and its snapshots | [`State`], [`Sink`], [`Source`] |
 //! | start a server node, or add one to a cluster | [`tcp::start`], [`tcp::join`], or [`udp`] |
+//! | use TLS, or listen at another address | [`tcp::Options`] |
 //! | write, at any node | [`Member::execute`] or [`Member::submit`], which give an [`Outcome`] |
 //! | read linearizably, at any node | [`Member::read`] |
 //! | remove a member, transfer leadership, get the status | [`Member::operate`] |
@@ -79,6 +80,7 @@
 //! | Feature | Default | Adds |
 //! |---|---|---|
 //! | `std` | no | [`tcp`], [`udp`], [`Member`], [`Files`], [`Threaded`], and the default features |
+//! | `tls` | no | mutual TLS for [`tcp`], and `std` |
 //! | `flash` | no | [`Flash`], storage on NOR flash |
 //! | `admission` | yes | bootstrap from [seed nodes](Origin::Seeds), and adding members automatically |
 //! | `reads`, `quiet`, `witnesses` | yes | the features of [`raft_core`] with these names |
@@ -87,8 +89,8 @@
 //!
 //! # Limits
 //!
-//! - [`tcp`] and [`udp`] neither authenticate nor encrypt, so use a private network. They have
-//!   fixed timeouts, at most 7 members, and commands of up to 64,000 and 1,300 bytes.
+//! - Without TLS, which only [`tcp`] has, peers prove nothing, so use a private network. [`tcp`] and
+//!   [`udp`] have fixed timeouts, at most 7 members, and commands of up to 64,000 and 1,300 bytes.
 //! - The state lives in memory, and every snapshot writes all of it. With tens of megabytes of
 //!   state and steady writes, a new member may not catch up until the writes pause.
 //! - [`State::apply`] runs on the Raft thread, so a slow command delays heartbeats.
@@ -112,6 +114,8 @@ mod flash;
 mod letter;
 #[cfg(feature = "std")]
 mod member;
+#[cfg(feature = "std")]
+mod network;
 mod node;
 mod output;
 mod state;

@@ -1,32 +1,34 @@
-//! UDP transport: starts a node for commands of up to 1,300 bytes. It is faster than TCP.
+//! UDP transport: starts a node for commands of up to 1,300 bytes.
 //!
-//! A datagram is the sender's number (8 bytes, little endian) and what it has to say.
+//! The connections are those of [`node_io::peer::udp`], with the same checks as over
+//! [TCP](crate::tcp). They neither authenticate nor encrypt, and log a warning outside loopback.
+//!
+//! Names are resolved once, at the start, and their addresses are tried in turn. A node listens at
+//! the address that it is given for itself, which may be `0.0.0.0:PORT`. The others reach it at the
+//! address in their own list, or else at the source of its datagrams.
 
-use std::boxed::Box;
 use std::io::{Error, ErrorKind, Result};
-use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::string::ToString;
 use std::vec::Vec;
 
+use node_io::peer::Security;
 use quorum::NodeId;
 
-use crate::State;
-use crate::book::{Addresses, Arrived, Book};
-use crate::member::{Inbox, Member, Post, Start, unlisted};
+use crate::book::Listed;
+use crate::network::{Protocol, Setup, unlisted};
+use crate::{Member, State};
 
 const FRAME_BYTES_MAX: usize = 1392;
-const HEADER_BYTES: usize = 8;
 
-/// Starts the member `id` with what is in the directory `path`. If that is empty it founds the group together with the other first
-/// `members`, or joins it. All of them are told the same addresses.
+/// Starts the initial member `id` from the directory `path`, as [`tcp::start`](crate::tcp::start)
+/// does.
 ///
 /// # Errors
 ///
-/// What the system says, or what is wrong with the directory.
+/// `id` is not in the list, a name has no address, the node cannot listen at its address, or the
+/// directory is in use, damaged or another node's.
 pub fn start<S>(
     id: u64,
     members: &[(u64, impl ToSocketAddrs)],
@@ -36,13 +38,12 @@ where
     S: State + Clone + Send + 'static,
     S::Answer: Send + 'static,
 {
-    let members = resolve(members)?;
-    let me = members.get(&NodeId::new(id));
-    let address = *me.ok_or_else(|| unlisted(id))?;
-    open(id, address, members, path.as_ref())
+    let own = members.iter().rfind(|(member, _)| *member == id);
+    let setup = setup(id, &own.ok_or_else(|| unlisted(id))?.1, members)?;
+    Member::start::<FRAME_BYTES_MAX>(setup, path.as_ref())
 }
 
-/// Starts a member that comes later: it brings its own `address`, and knows some `members` of the group.
+/// Starts a member that joins later. It has its own `address`, and knows some `members`.
 ///
 /// # Errors
 ///
@@ -57,117 +58,34 @@ where
     S: State + Clone + Send + 'static,
     S::Answer: Send + 'static,
 {
-    let mut members = resolve(members)?;
-    members.remove(&NodeId::new(id));
-    open(id, first(address)?, members, path.as_ref())
+    let mut setup = setup(id, address, members)?;
+    setup.listed.remove(&setup.id);
+    Member::start::<FRAME_BYTES_MAX>(setup, path.as_ref())
 }
 
-fn first(address: impl ToSocketAddrs) -> Result<SocketAddr> {
-    let found = address.to_socket_addrs()?.next();
-    found.ok_or_else(|| Error::new(ErrorKind::NotFound, "a member has no address"))
+fn no_address() -> Error {
+    Error::new(ErrorKind::NotFound, "a member has no address")
 }
 
-fn resolve(members: &[(u64, impl ToSocketAddrs)]) -> Result<Addresses<SocketAddr>> {
-    let known = |(id, address): &(u64, _)| Ok((NodeId::new(*id), first(address)?));
-    members.iter().map(known).collect()
-}
-
-fn open<S>(
-    id: u64,
-    address: SocketAddr,
-    members: Addresses<SocketAddr>,
-    path: &Path,
-) -> Result<Member<S>>
-where
-    S: State + Clone + Send + 'static,
-    S::Answer: Send + 'static,
-{
-    let (id, seeds) = (NodeId::new(id), members.keys().copied().collect::<Vec<_>>());
-    let seeds = &seeds;
-    Member::start::<Sender, FRAME_BYTES_MAX>(&Start { id, seeds, path }, |inbox| {
-        let socket = UdpSocket::bind(address)?;
-        // A receiver that misses its last datagram sees all the same that it is to stop.
-        socket.set_read_timeout(Some(Duration::from_millis(200)))?;
-        let network = Arc::new(Network {
-            book: Book::new(id, members, path),
-            socket,
-            is_over: AtomicBool::new(false),
-        });
-        let receiver = Arc::clone(&network);
-        let thread = thread::spawn(move || receiver.receive(&inbox));
-        let stop = Stop(Arc::clone(&network), Some(thread));
-        Ok((Sender(network), Box::new(stop)))
+fn setup(id: u64, own: impl ToSocketAddrs, members: &[(u64, impl ToSocketAddrs)]) -> Result<Setup> {
+    let own = own.to_socket_addrs()?.next().ok_or_else(no_address)?;
+    let mut listed = Listed::new();
+    for (member, name) in members {
+        let mut addresses: Vec<SocketAddr> = name.to_socket_addrs()?.collect();
+        if addresses.is_empty() {
+            return Err(no_address());
+        }
+        // The socket reaches those of its own family, so they come first.
+        addresses.sort_by_key(|address| address.is_ipv4() != own.is_ipv4());
+        let addresses = addresses.iter().map(ToString::to_string);
+        listed.insert(NodeId::new(*member), addresses.collect());
+    }
+    Ok(Setup {
+        id: NodeId::new(id),
+        protocol: Protocol::Udp,
+        listen: own.to_string(),
+        announce: own.to_string(),
+        security: Security::Insecure,
+        listed,
     })
-}
-
-struct Network {
-    book: Book<SocketAddr>,
-    socket: UdpSocket,
-    is_over: AtomicBool,
-}
-
-impl Network {
-    fn post(&self, to: SocketAddr, bytes: &[u8]) {
-        let mut datagram = Vec::with_capacity(HEADER_BYTES + bytes.len());
-        datagram.extend_from_slice(&self.book.id.value().to_le_bytes());
-        datagram.extend_from_slice(bytes);
-        // What does not leave is lost, as on the way.
-        let _ = self.socket.send_to(&datagram, to);
-    }
-
-    fn receive(&self, inbox: &Inbox) {
-        let mut buffer = std::vec![0; 1 << 16];
-        while !self.is_over.load(Ordering::Relaxed) {
-            // An error is a timeout, or comes from something that was sent.
-            let Ok((len, source)) = self.socket.recv_from(&mut buffer) else {
-                continue;
-            };
-            let datagram = buffer.get(..len).unwrap_or_default();
-            let Some((sender, letter)) = datagram.split_first_chunk::<HEADER_BYTES>() else {
-                continue;
-            };
-            let from = NodeId::new(u64::from_le_bytes(*sender));
-            self.book.note(from, source);
-            match self.book.take(letter) {
-                Arrived::Letter if !inbox(from, letter) => return,
-                Arrived::Letter | Arrived::Noted => {}
-                Arrived::Answer(answer) => self.post(source, &answer),
-            }
-        }
-    }
-}
-
-struct Sender(Arc<Network>);
-
-impl Post for Sender {
-    fn send(&mut self, to: NodeId, bytes: &[u8]) {
-        match self.0.book.address(to) {
-            Some(address) => self.0.post(address, bytes),
-            None => self.look_for(to),
-        }
-    }
-
-    fn look_for(&mut self, member: NodeId) {
-        let book = &self.0.book;
-        if let Some((question, known)) = book.question(member) {
-            let addresses = known.into_iter().filter_map(|node| book.address(node));
-            addresses.for_each(|address| self.0.post(address, &question));
-        }
-    }
-}
-
-/// Ends the receiver when it is dropped.
-struct Stop(Arc<Network>, Option<JoinHandle<()>>);
-
-impl Drop for Stop {
-    fn drop(&mut self) {
-        let Stop(network, thread) = self;
-        network.is_over.store(true, Ordering::Relaxed);
-        if let Ok(address) = network.socket.local_addr() {
-            let _ = network.socket.send_to(&[], address);
-        }
-        if let Some(thread) = thread.take() {
-            let _ = thread.join();
-        }
-    }
 }

@@ -2,14 +2,18 @@
 
 mod admission;
 mod amnesia;
+mod bounds;
 mod contract;
 mod directories;
 mod files;
 mod forwarding;
 mod letters;
 mod lines;
+mod log;
 mod members;
+mod options;
 mod outcomes;
+mod peers;
 mod snapshots;
 mod stored;
 mod upgrade;

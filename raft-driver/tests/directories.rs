@@ -38,14 +38,14 @@ fn identity(path: &Path) -> Identity {
     stored.unwrap().unwrap()
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy(from: &Path, to: &Path) {
     for file in fs::read_dir(from).unwrap().map(Result::unwrap) {
         fs::copy(file.path(), to.join(file.file_name())).unwrap();
     }
 }
 
 #[track_caller]
-fn wait_for<T>(mut get: impl FnMut() -> Option<T>) -> T {
+pub(crate) fn wait_for<T>(mut get: impl FnMut() -> Option<T>) -> T {
     let pause = || sleep(Duration::from_millis(10));
     let found = (0..6000).find_map(|_| get().ok_or_else(pause).ok());
     found.expect("it does not come to that")

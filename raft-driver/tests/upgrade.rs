@@ -1,5 +1,5 @@
 //! Rolling upgrades: processes of a released service are replaced by today's, one at a time, and
-//! back. The services are `examples/map.rs` over TCP and the `udp` program of `minimal`.
+//! one is rolled back. The services are `examples/map.rs` over TCP and the `udp` program of `minimal`.
 //!
 //! `cargo xtask upgrade` builds both versions of both programs and runs these tests.
 
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
@@ -92,9 +92,13 @@ impl Node {
     /// Kills the process once it has printed another line. Returns all output not read before.
     fn kill_while_busy(&mut self) -> Vec<String> {
         let first = self.line();
+        self.kill();
+        iter::once(first).chain(&self.output).collect()
+    }
+
+    fn kill(&mut self) {
         self.process.kill().expect("the node runs");
         self.process.wait().expect("the node exits");
-        iter::once(first).chain(&self.output).collect()
     }
 }
 
@@ -135,21 +139,125 @@ impl Group {
         commands
     }
 
+    fn directory(&self, index: usize) -> PathBuf {
+        self.root.path().join(format!("node-{}", index + 1))
+    }
+
+    fn files(&self, index: usize) -> impl Iterator<Item = fs::DirEntry> {
+        let files = fs::read_dir(self.directory(index));
+        files.into_iter().flatten().flatten()
+    }
+
     /// The names of a node's snapshot files, which contain index, term and checksum.
     fn snapshots(&self, index: usize) -> BTreeSet<String> {
-        let directory = self.root.path().join(format!("node-{}", index + 1));
-        let files = fs::read_dir(directory).expect("the node has a directory");
-        let names = files.flatten().map(|file| file.file_name());
+        let names = self.files(index).map(|file| file.file_name());
         let names = names.filter_map(|name| name.into_string().ok());
-        names.filter(|name| name.starts_with("snapshot-")).collect()
+        let names = names.filter(|name| name.starts_with("snapshot-"));
+        names.map(|name| name.replace(".blocks", "")).collect()
+    }
+
+    fn wipe(&self, index: usize) {
+        fs::remove_dir_all(self.directory(index)).expect("the node has a directory");
+    }
+
+    /// Checks that a program exits with an error on a stopped node's directory, and leaves it alone.
+    fn assert_refuses_directory(&mut self, index: usize, program: &str) {
+        let contents = |group: &Self| -> BTreeMap<_, _> {
+            let read = |file: fs::DirEntry| (file.path(), fs::read(file.path()).expect("a file"));
+            group.files(index).map(read).collect()
+        };
+        let before = contents(self);
+        self.restart(index, program);
+        let process = &mut self.nodes[index].process;
+        repeat_until("a refusal", || !matches!(process.try_wait(), Ok(None)));
+        assert_eq!(process.wait().expect("it has exited").code(), Some(1));
+        assert!(contents(self) == before, "the directory was changed");
+    }
+
+    /// Whether the node has stored that it no longer speaks the released protocol.
+    fn is_upgraded(&self, index: usize) -> bool {
+        let text = fs::read_to_string(self.directory(index).join("peers"));
+        text.is_ok_and(|text| text.lines().any(|line| line == "upgraded"))
     }
 }
 
-/// Which node is restarted with which program: first all with today's, then all with the released.
-fn steps<'a>(order: &str, released: &'a str, today: &'a str) -> Vec<(usize, &'a str)> {
-    let indices = || order.bytes().map(|digit| usize::from(digit - b'1'));
-    let pass = |program| indices().map(move |index| (index, program));
-    pass(today).chain(pass(released)).collect()
+/// A running cluster of one of the two programs, and what it has acknowledged.
+trait Service {
+    /// Starts three nodes, and writes.
+    fn start(program: &str) -> Self;
+
+    fn group(&mut self) -> &mut Group;
+
+    /// Kills a node while all nodes have commands in flight, and goes on writing at the others.
+    fn kill_under_writes(&mut self, index: usize);
+
+    /// Checks that a node can write, and has all that was acknowledged.
+    fn check(&mut self, index: usize);
+
+    /// Checks that a node with an empty directory gets no command committed.
+    fn check_left_out(&mut self, index: usize);
+
+    fn restart(&mut self, index: usize, program: &str) {
+        self.group().restart(index, program);
+        self.check(index);
+    }
+
+    /// Restarts a node so that it needs a snapshot from the others, if the program can take one.
+    fn restart_far_behind(&mut self, index: usize, program: &str) {
+        self.restart(index, program);
+    }
+}
+
+/// For each order of the nodes: the two programs, and the indices of the nodes.
+fn for_each_order(name: &str, test: fn(&str, &str, [usize; 3])) {
+    let [released, today] = ["RELEASED", "TODAY"].map(|it| variable(&format!("{name}_{it}")));
+    let _ports = reserve_ports();
+    for order in variable("UPGRADE_ORDERS").split_whitespace() {
+        let index = |position: usize| usize::from(order.as_bytes()[position] - b'1');
+        test(&released, &today, [0, 1, 2].map(index));
+    }
+}
+
+fn upgrade<S: Service>(released: &str, today: &str, [first, second, last]: [usize; 3]) {
+    let mut service = S::start(released);
+    // The leader is sure to run the release.
+    service.kill_under_writes(first);
+    service.restart_far_behind(first, today);
+    // This node migrates a snapshot of the release, and catches up from the log.
+    service.kill_under_writes(second);
+    service.restart(second, today);
+    // The leader is sure to run today's program.
+    service.kill_under_writes(last);
+    service.restart_far_behind(last, released);
+    // While the leader replaces its incarnation, all remaining members run today's program.
+    service.kill_under_writes(last);
+    service.group().wipe(last);
+    service.restart(last, released);
+
+    service.kill_under_writes(last);
+    service.restart(last, today);
+    repeat_until("the end of the released protocol", || {
+        (0..3).all(|index| service.group().is_upgraded(index))
+    });
+    service.kill_under_writes(last);
+    service.group().assert_refuses_directory(last, released);
+    service.group().wipe(last);
+    service.group().restart(last, released);
+    service.check_left_out(last);
+    service.group().nodes[last].kill();
+    service.restart(last, today);
+}
+
+fn roll_back<S: Service>(released: &str, today: &str, [first, second, _]: [usize; 3]) {
+    let mut service = S::start(released);
+    for index in [first, second] {
+        service.kill_under_writes(index);
+        service.restart(index, today);
+    }
+    service.kill_under_writes(first);
+    service.group().assert_refuses_directory(first, released);
+    service.group().wipe(first);
+    service.restart(first, released);
 }
 
 /// `map` prints the outcome of each command, with what its own copy held under that key before.
@@ -179,22 +287,6 @@ impl Map {
         });
     }
 
-    /// Kills a node while all nodes have commands in flight, and goes on writing at the others.
-    fn kill_under_writes(&mut self, index: usize) {
-        let batches = [0, 1, 2].map(|node| self.group.submit_batch(node));
-        let outcomes = self.group.nodes[index].kill_while_busy();
-        for (command, outcome) in batches[index].iter().zip(outcomes) {
-            self.note(command, &outcome);
-        }
-        for other in others(index) {
-            for command in &batches[other] {
-                let outcome = self.group.nodes[other].line();
-                self.note(command, &outcome);
-            }
-            self.execute(other, &format!("missed{}-{other}=", self.group.submitted));
-        }
-    }
-
     /// Writes large values until both other nodes have compacted their logs beyond this node's.
     fn outrun(&mut self, index: usize) {
         let before = others(index).map(|other| (other, self.group.snapshots(other)));
@@ -215,6 +307,48 @@ impl Map {
             let theirs = others(index).map(|other| self.group.snapshots(other));
             theirs.iter().any(|theirs| !theirs.is_disjoint(&own))
         });
+    }
+}
+
+impl Service for Map {
+    fn start(program: &str) -> Self {
+        let mut map = Map {
+            group: Group::start(program),
+            acknowledged: BTreeMap::new(),
+        };
+        map.execute(0, "first=write");
+        map
+    }
+
+    fn group(&mut self) -> &mut Group {
+        &mut self.group
+    }
+
+    fn kill_under_writes(&mut self, index: usize) {
+        let batches = [0, 1, 2].map(|node| self.group.submit_batch(node));
+        let outcomes = self.group.nodes[index].kill_while_busy();
+        for (command, outcome) in batches[index].iter().zip(outcomes) {
+            self.note(command, &outcome);
+        }
+        for other in others(index) {
+            for command in &batches[other] {
+                let outcome = self.group.nodes[other].line();
+                self.note(command, &outcome);
+            }
+            self.execute(other, &format!("missed{}-{other}=", self.group.submitted));
+        }
+    }
+
+    fn restart_far_behind(&mut self, index: usize, program: &str) {
+        self.outrun(index);
+        self.group.restart(index, program);
+        self.wait_for_snapshot_of_another_node(index);
+        self.check(index);
+    }
+
+    fn check_left_out(&mut self, index: usize) {
+        self.group.nodes[index].submit("left=out");
+        assert_eq!(self.group.nodes[index].line(), "Not(NoLeader)");
     }
 
     /// Reads a node's copy of every key by writing the same value again. A write with an unknown
@@ -244,30 +378,13 @@ impl Map {
 #[test]
 #[ignore = "cargo xtask upgrade"]
 fn tcp_nodes_exchange_snapshots_and_lose_no_acknowledged_write() {
-    let (released, today) = (variable("MAP_RELEASED"), variable("MAP_TODAY"));
-    let _ports = reserve_ports();
-    for order in variable("UPGRADE_ORDERS").split_whitespace() {
-        let mut map = Map {
-            group: Group::start(&released),
-            acknowledged: BTreeMap::new(),
-        };
-        map.execute(0, "first=write");
-        for (step, (index, program)) in steps(order, &released, &today).into_iter().enumerate() {
-            map.kill_under_writes(index);
-            // At the first step of each pass the leader is sure to run the other release. At the
-            // other steps the node opens the other release's snapshot and catches up from the log.
-            if step % 3 == 0 {
-                map.outrun(index);
-                map.group.restart(index, program);
-                map.wait_for_snapshot_of_another_node(index);
-            } else {
-                map.group.restart(index, program);
-            }
-            map.check(index);
-        }
-        let count = map.acknowledged.len();
-        println!("raft-driver over TCP, order {order}: {count} keys");
-    }
+    for_each_order("MAP", upgrade::<Map>);
+}
+
+#[test]
+#[ignore = "cargo xtask upgrade"]
+fn tcp_node_is_rolled_back_with_an_empty_directory() {
+    for_each_order("MAP", roll_back::<Map>);
 }
 
 /// `udp` prints every command that it applies, after its log index. The log stays too short for a
@@ -287,6 +404,28 @@ impl Log {
         let known = self.committed.entry(position).or_insert(command.into());
         assert_eq!(known, command, "node {}, entry {position}", index + 1);
         self.applied[index].insert(position);
+    }
+}
+
+impl Service for Log {
+    fn start(program: &str) -> Self {
+        let mut log = Log {
+            group: Group::start(program),
+            committed: BTreeMap::new(),
+            applied: Default::default(),
+        };
+        (0..3).for_each(|index| log.check(index));
+        log
+    }
+
+    fn group(&mut self) -> &mut Group {
+        &mut self.group
+    }
+
+    fn check_left_out(&mut self, index: usize) {
+        self.group.nodes[index].submit("left out");
+        let line = self.group.nodes[index].line_within(Duration::from_secs(5));
+        assert_eq!(line, None);
     }
 
     /// Repeats a new command until the node applies it. It must have applied all earlier ones.
@@ -308,7 +447,7 @@ impl Log {
         assert!(lost.is_empty(), "node {} lost {lost:?}", index + 1);
     }
 
-    fn replace(&mut self, index: usize, program: &str) {
+    fn kill_under_writes(&mut self, index: usize) {
         for node in 0..3 {
             self.group.submit_batch(node);
         }
@@ -319,27 +458,17 @@ impl Log {
             self.check(other);
         }
         self.applied[index].clear();
-        self.group.restart(index, program);
-        self.check(index);
     }
 }
 
 #[test]
 #[ignore = "cargo xtask upgrade"]
 fn udp_nodes_agree_on_the_log_and_lose_no_committed_entry() {
-    let (released, today) = (variable("UDP_RELEASED"), variable("UDP_TODAY"));
-    let _ports = reserve_ports();
-    for order in variable("UPGRADE_ORDERS").split_whitespace() {
-        let mut log = Log {
-            group: Group::start(&released),
-            committed: BTreeMap::new(),
-            applied: Default::default(),
-        };
-        (0..3).for_each(|index| log.check(index));
-        for (index, program) in steps(order, &released, &today) {
-            log.replace(index, program);
-        }
-        let count = log.committed.len();
-        println!("raft-driver over UDP, order {order}: {count} entries");
-    }
+    for_each_order("UDP", upgrade::<Log>);
+}
+
+#[test]
+#[ignore = "cargo xtask upgrade"]
+fn udp_node_is_rolled_back_with_an_empty_directory() {
+    for_each_order("UDP", roll_back::<Log>);
 }

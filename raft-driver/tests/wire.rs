@@ -13,7 +13,11 @@ use std::time::Duration;
 use raft_core::{Identity, Incarnation};
 use raft_driver::{Disk, Instant, Member, NodeId, Origin, Outcome, Output, Why, tcp, udp};
 
+use crate::bounds::connect;
+use crate::directories::wait_for;
+use crate::log::has_line;
 use crate::members::addresses;
+use crate::peers::{Site, TCP, UDP, write};
 use crate::stored::{Command, Driver, LOGGED, empty_flash, start, stored_cluster};
 use crate::world::List;
 
@@ -241,9 +245,14 @@ impl Peer for UdpSocket {
 
     fn receive(&mut self, _: &str) -> Vec<u8> {
         let mut datagram = [0; 1500];
-        let len = self.recv(&mut datagram).unwrap();
-        assert_eq!(&datagram[..8], NODE_2);
-        datagram[8..len].to_vec()
+        loop {
+            let len = self.recv(&mut datagram).unwrap();
+            assert_eq!(&datagram[..8], NODE_2);
+            // The release drops the new handshake, as a Raft frame of an unknown version.
+            if !datagram[8..len].starts_with(b"\xffnio") {
+                return datagram[8..len].to_vec();
+            }
+        }
     }
 }
 
@@ -263,6 +272,11 @@ impl TcpPeer {
         let expected = [NODE_2, &with_length(member.as_bytes())].concat();
         let mut handshake = vec![0; expected.len()];
         stream.read_exact(&mut handshake).unwrap();
+        // The release hangs up on the new handshake.
+        if handshake.starts_with(b"node-io\n") {
+            drop(stream);
+            return self.accept(member);
+        }
         assert_eq!(handshake, expected);
         stream
     }
@@ -292,7 +306,7 @@ impl Peer for TcpPeer {
     }
 
     fn receive(&mut self, member: &str) -> Vec<u8> {
-        // The member replaces a connection when its peer has been silent for a second.
+        // The member may replace its connection.
         loop {
             let mut stream = self.incoming.take().unwrap_or_else(|| self.accept(member));
             let mut len = [0; 4];
@@ -331,7 +345,8 @@ fn frames_messages_and_looks_up_addresses<P: Peer>() {
         NEWCOMER,
     );
     assert_eq!(leader.receive(&address)[..9], [NEWCOMER, GROUP].concat());
-    let learned = fs::read_to_string(directory.path().join("addresses")).unwrap();
+    let read = || fs::read_to_string(directory.path().join("addresses")).unwrap();
+    let learned = wait_for(|| Some(read()).filter(|text| *text != stored));
     assert_eq!(learned, format!("{stored}9 {}\n", leader.address()));
 }
 
@@ -343,4 +358,25 @@ fn udp_has_the_released_framing_and_address_lookup() {
 #[test]
 fn tcp_has_the_released_framing_and_address_lookup() {
     frames_messages_and_looks_up_addresses::<TcpPeer>();
+}
+
+#[test]
+fn the_released_protocol_is_refused_once_all_members_have_spoken_the_new_one() {
+    let site = Site::new(TCP, 3);
+    let members = site.start_all();
+    let mut stream = connect(&site.all[0].1, 41);
+    stream.set_read_timeout(TIMEOUT).unwrap();
+    assert_eq!(stream.read(&mut [0]).unwrap(), 0, "it hangs up");
+    assert!(has_line(&["node 41", "earlier release", "upgrade it"]));
+    write(&members[0], 1);
+
+    let (site, socket) = (Site::new(UDP, 3), <UdpSocket as Peer>::bind());
+    let _members = site.start_all();
+    wait_for(|| {
+        let blank = [NODE_9, BLANK, STAMP].concat();
+        socket.send_to(&blank, &site.all[0].1).unwrap();
+        has_line(&["127.0.0.1: it is not a peer, or runs an earlier release"]).then_some(())
+    });
+    socket.set_nonblocking(true).unwrap();
+    assert!(socket.recv(&mut [0; 64]).is_err(), "it does not answer");
 }

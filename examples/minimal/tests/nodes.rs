@@ -90,6 +90,8 @@ fn nodes_agree_and_go_on_with_what_the_first_release_stored() {
 
     // The words of that release.
     let mut second = start(TOKIO, &["2", "join", "8161cb5e02108015"]);
+    // It sends bare datagrams, which a cluster of two `udp` nodes would no longer accept.
+    agree(&mut [&mut first, &mut second], "four and a half");
     let mut third = start(UDP, &["3", "join", "8161cb5e02108015"]);
     agree(&mut [&mut third, &mut first, &mut second], "five");
     drop((first, second, third));

@@ -1,0 +1,57 @@
+//! Keeps a node whose directory was wiped from creating a second cluster.
+//!
+//! The initial member with the lowest id creates the cluster once all other initial members have
+//! reported empty storage, and at once if it is the only one. Members that joined later are not
+//! asked. But they keep dialling it, and their hello says that they have met it. So the node
+//! listens for such a hello before it creates a cluster.
+
+use std::collections::BTreeSet;
+use std::format;
+use std::io::{Error, Result};
+use std::sync::{Arc, OnceLock};
+
+use node_io::ClusterId;
+use quorum::NodeId;
+
+use crate::letter::Letter;
+
+/// A member of a running cluster that has met this node's id at this address.
+pub(super) type Witness = Arc<OnceLock<(NodeId, ClusterId)>>;
+
+/// The checks of a node with empty storage that would create the cluster.
+pub(super) struct Bootstrap {
+    witness: Witness,
+    /// The other initial members that have not reported empty storage.
+    undecided: BTreeSet<NodeId>,
+}
+
+impl Bootstrap {
+    /// Returns `None` if it is not up to this node to create the cluster.
+    pub(super) fn new(id: NodeId, seeds: &[NodeId], witness: Witness) -> Option<Self> {
+        let undecided = seeds.iter().copied().filter(|it| *it != id).collect();
+        (seeds.iter().min() == Some(&id)).then_some(Bootstrap { witness, undecided })
+    }
+
+    pub(super) fn has_witness(&self) -> bool {
+        self.witness.get().is_some()
+    }
+
+    pub(super) fn handle_frame(&mut self, from: NodeId, frame: &[u8]) {
+        if let Some(Letter::BlankToo { .. }) = Letter::read(frame) {
+            self.undecided.remove(&from);
+        }
+    }
+
+    /// Fails if the node would now create a cluster although its own is running.
+    pub(super) fn check(&self) -> Result<()> {
+        match self.witness.get() {
+            Some((peer, cluster)) if self.undecided.is_empty() => Err(Error::other(format!(
+                "the data directory was wiped: node {peer} of the running cluster {cluster} knows \
+                 this id at this address, and this node must not create a second cluster; put the \
+                 right directory back, or keep the empty directory and start the node with `join` \
+                 and the addresses of the running members"
+            ))),
+            Some(_) | None => Ok(()),
+        }
+    }
+}

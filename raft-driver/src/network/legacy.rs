@@ -1,0 +1,53 @@
+//! The handshake of commit a278bbd8 over TCP, for a rolling upgrade.
+//!
+//! The dialer sends its id (8 bytes, little endian) and its address (a length of 4 bytes, and the
+//! text). There is no answer. Over UDP that release has no handshake.
+
+use std::string::String;
+use std::vec::Vec;
+
+use node_io::peer::{Greeting, Legacy, Parsed, push_frame};
+use quorum::NodeId;
+
+use crate::book::{ADDRESS_BYTES_MAX, is_address};
+use crate::data::PROGRAM;
+
+#[derive(Debug)]
+pub(super) struct Released;
+
+impl Legacy for Released {
+    fn hello(&self, own: &Greeting) -> Vec<u8> {
+        let mut hello = Vec::from(own.node().value().to_le_bytes());
+        push_frame(&mut hello, &[own.address.as_bytes()]);
+        hello
+    }
+
+    fn read_hello(&self, bytes: &[u8]) -> Parsed<Greeting> {
+        let Some((&[node @ .., a, b, c, d], rest)) = bytes.split_first_chunk::<12>() else {
+            return Parsed::Incomplete;
+        };
+        let len = usize::try_from(u32::from_le_bytes([a, b, c, d])).ok();
+        let Some(len) = len.filter(|len| *len <= ADDRESS_BYTES_MAX) else {
+            return Parsed::Invalid;
+        };
+        match rest.get(..len).map(str::from_utf8) {
+            None => Parsed::Incomplete,
+            Some(Ok(address)) if is_address(address) => {
+                let node = NodeId::new(u64::from_le_bytes(node));
+                let mut hello = Greeting::new(PROGRAM, None, node, 0);
+                hello.address = address.into();
+                Parsed::Done(hello, bytes.len() - rest.len() + len)
+            }
+            Some(_) => Parsed::Invalid,
+        }
+    }
+
+    fn answer(&self, _own: Result<&Greeting, &str>) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn read_answer(&self, own: &Greeting, _bytes: &[u8]) -> Parsed<Result<Greeting, String>> {
+        let answer = |node| Parsed::Done(Ok(Greeting::new(PROGRAM, None, node, 0)), 0);
+        own.to.map_or(Parsed::Invalid, answer)
+    }
+}
