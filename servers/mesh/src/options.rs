@@ -45,13 +45,15 @@ pub struct Options {
     /// The most connections of clients at a time.
     #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
     pub max_clients: u32,
-    /// The certificate of this node, in PEM: it names node-ID.mesh and the addresses that clients use.
+    /// The certificate of this node, in PEM: it names node-ID.mesh and the addresses that clients
+    /// use.
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
     pub tls_cert: Option<PathBuf>,
     /// Its private key.
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
-    /// The certificate of the authority that signs those of all nodes of the mesh, and nothing else.
+    /// The certificate of the authority that signs those of all nodes of the mesh, and nothing
+    /// else.
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub tls_ca: Option<PathBuf>,
     /// Allow addresses that other machines reach without certificates, and without a password.

@@ -75,7 +75,8 @@ impl<'a, const NODES: usize> State<'a> for Text<'a, NODES> {
         self.has_lost_changes(slot, other)
     }
 
-    /// Every change of a string replaces the node's earlier value, so its slot can always be raised.
+    /// Every change of a string replaces the node's earlier value, so its slot can always be
+    /// raised.
     fn raise(&mut self, me: Member, floor: Floor) -> Result<(), ChangeError> {
         if floor.dots > 0 {
             self.join(&slots::seen_up_to(me, floor.dots)?);

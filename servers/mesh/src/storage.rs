@@ -98,7 +98,7 @@ impl Contents {
         if let Some(meta) = self.meta.take_if(|meta| meta.id != id) {
             ensure!(
                 meta.roster.is_alone() && self.store.bytes() == 0,
-                "it belongs to node {}; start each node with its own directory",
+                "the directory belongs to node {}; start each node with its own directory",
                 meta.id.number()
             );
         }

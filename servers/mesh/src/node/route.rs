@@ -296,8 +296,8 @@ impl<D: Directory> Node<D> {
         }
     }
 
-    /// The best of the reachable `candidates` for a key. If no owner is reachable that is this node,
-    /// which then keeps a write until it can hand it over, unless it is removed.
+    /// The best of the reachable `candidates` for a key. If no owner is reachable that is this
+    /// node, which then keeps a write until it can hand it over, unless it is removed.
     fn route(&self, hash: Key, candidates: MemberSet) -> Option<Id> {
         let (owners, me) = (self.owners.of(hash), self.id.member());
         if self.is_caught_up() && owners.contains(me) {

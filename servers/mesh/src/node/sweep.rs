@@ -6,7 +6,8 @@
 //! **A tombstone** may go only when no older state of its key exists anywhere, because that would
 //! revive the key. The first owner of the key leads three steps, which need all admitted nodes:
 //!
-//! 1. `Prepare`: each node joins the tombstone with what it holds, and confirms when that is sealed.
+//! 1. `Prepare`: each node joins the tombstone with what it holds, and confirms when that is
+//! sealed.
 //!    It declines unless it has caught up with every peer under the same roster, so from then on no
 //!    record is in flight to a node that is no owner.
 //! 2. `Collect`: no node has an older state any more, but one may still be in flight. So each node
@@ -23,7 +24,7 @@ use hashring::Key;
 use node_io::Directory;
 use replication_core::{Duration, Instant, MemberSet};
 
-use super::{Link, Node};
+use super::{Link, Node, Protocol};
 use crate::frame::{self, Bytes, Damaged, Kind, Message, Note, Presence, Record};
 use crate::roster::{Id, NODES_MAX, View};
 use crate::store::Entry;
@@ -84,6 +85,17 @@ impl Sweep {
 }
 
 impl<D: Directory> Node<D> {
+    /// Whether it has strays that it is about to drop. While a member is away or not upgraded, they
+    /// may have to stay.
+    pub fn is_handing_over(&self) -> bool {
+        self.store.strays() > 0
+            && self.view().members.is_subset(self.connected())
+            && self
+                .links
+                .values()
+                .all(|it| it.protocol == Protocol::Current)
+    }
+
     pub(super) fn advance_sweep(&mut self, now: Instant) {
         if self.storage.is_full() {
             return self.sweep.abandon();

@@ -1,6 +1,7 @@
 //! The handshake of a278bbd8: one [`Message::Hello`] in each direction.
 //!
-//! Today's handshake carries the same frame as the program's part, so this only wraps and unwraps it.
+//! Today's handshake carries the same frame as the program's part, so this only wraps and unwraps
+//! it.
 
 use node_io::NodeId;
 use node_io::peer::{Greeting, Legacy, Parsed};

@@ -86,7 +86,10 @@ fn former_owners_kept_their_copies_and_showed_deleted_values() {
     let mut network = Network::of(3);
     keys(100).for_each(|key| _ = network.ask(1, &key, set("value")));
     network.join(4, 4, 1);
+    network.calm();
+    assert!(network.node(1).is_handing_over());
     network.sweep();
+    assert!(!network.node(1).is_handing_over());
     assert_eq!(network.total(Store::live), 300);
     assert!(network.node(1).store.live() < 100);
     keys(100).for_each(|key| assert_eq!(network.ask(1, &key, Delete), "1"));

@@ -1,4 +1,5 @@
-//! What clients of a node see: their own writes, scans, the password, TLS, and the limits of the port.
+//! What clients of a node see: their own writes, scans, the password, TLS, and the limits of the
+//! port.
 
 use std::collections::BTreeSet;
 use std::fs;
