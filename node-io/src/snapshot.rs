@@ -282,7 +282,7 @@ impl Reader {
         read.map_err(Error::io(&self.name))?;
         for (number, stored) in (first..).zip(buffer.chunks(STORED_BYTES)) {
             let sound = stored.split_last_chunk();
-            if !sound.is_some_and(|(block, sum)| *sum == checksum(self.salt, number, block)) {
+            if sound.is_none_or(|(block, sum)| *sum != checksum(self.salt, number, block)) {
                 let offset = start() + number * STORED_BYTES as u64;
                 return Err(Error::damaged(&self.name, offset, "a checksum is wrong"));
             }

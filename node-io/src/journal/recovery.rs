@@ -5,6 +5,8 @@
 //! of the last segment. The journal is damaged if a number is missing before a later header, or
 //! before the number that the manifest calls durable.
 
+use std::ops::Range;
+
 use super::batch::{self, Batch, HEADER_BYTES, Header, Record};
 use super::manifest::{self, Manifest};
 use super::{BLOCK_BYTES, Position, segments};
@@ -44,7 +46,8 @@ struct Window {
     name: String,
     len: u64,
     read_bytes: u64,
-    start: u64,
+    /// The part of the segment that is at the front of `bytes`.
+    buffered: Range<u64>,
     bytes: Vec<u8>,
 }
 
@@ -53,7 +56,7 @@ impl Window {
         self.name = segments::name(generation);
         let len = directory.len(&self.name).map_err(Error::io(&self.name))?;
         self.len = len.ok_or_else(|| Error::damaged(&self.name, 0, "it is missing"))?;
-        self.start = u64::MAX;
+        self.buffered = 0..0;
         match self.len >= BLOCK_BYTES && self.len.is_multiple_of(BLOCK_BYTES) {
             true => Ok(()),
             false => Err(Error::damaged(&self.name, self.len, "it is cut off")),
@@ -65,7 +68,7 @@ impl Window {
             name: String::new(),
             len: 0,
             read_bytes,
-            start: u64::MAX,
+            buffered: 0..0,
             bytes: Vec::new(),
         }
     }
@@ -81,14 +84,22 @@ impl Window {
         if end > self.len {
             return Ok(None);
         }
-        if offset < self.start || end > self.start + self.bytes.len() as u64 {
-            let wanted = self.read_bytes.max(len as u64).min(self.len - offset);
-            self.bytes.resize(wanted as usize, 0);
-            let read = directory.read(&self.name, offset, &mut self.bytes);
-            read.map_err(Error::io(&self.name))?;
-            self.start = offset;
+        if !self.buffered.contains(&offset) {
+            self.buffered = offset..offset;
         }
-        Ok(Some(&self.bytes[(offset - self.start) as usize..][..len]))
+        if end > self.buffered.end {
+            // What is there already is not read again.
+            let [from, to] = [offset, self.buffered.end].map(|it| it - self.buffered.start);
+            self.bytes.copy_within(from as usize..to as usize, 0);
+            let wanted = self.read_bytes.max(len as u64).min(self.len - offset);
+            self.bytes.resize(self.bytes.len().max(wanted as usize), 0);
+            let rest = &mut self.bytes[(to - from) as usize..wanted as usize];
+            let read = directory.read(&self.name, self.buffered.end, rest);
+            read.map_err(Error::io(&self.name))?;
+            self.buffered = offset..offset + wanted;
+        }
+        let from = (offset - self.buffered.start) as usize;
+        Ok(Some(&self.bytes[from..][..len]))
     }
 
     fn header(
@@ -107,8 +118,9 @@ impl Window {
         directory: &mut dyn Directory,
         header: &Header,
     ) -> Result<Option<&[u8]>, Error> {
-        let offset = header.position.offset + HEADER_BYTES as u64;
-        let bytes = self.at(directory, offset, header.len)?;
+        let stored = batch::stored_bytes(header.len) as usize;
+        let blocks = self.at(directory, header.position.offset, stored)?;
+        let bytes = blocks.map(|blocks| &blocks[HEADER_BYTES..][..header.len]);
         Ok(bytes.filter(|bytes| crc32fast::hash(bytes) == header.checksum))
     }
 }
