@@ -109,9 +109,12 @@ fn a_torn_batch_was_reported_again_at_every_start() {
     let (mut journal, found, _) = open(&directory).unwrap();
     assert_eq!(found, Recovery::Torn);
     journal.close().unwrap();
-    directory.power_cycle(0);
-    let (opened, lines) = warnings(|| open(&directory).unwrap());
-    assert_eq!((opened.1, lines), (Recovery::Closed, Vec::new()));
+    for seed in 0..20 {
+        let directory = directory.fork();
+        directory.power_cycle(seed);
+        let (opened, lines) = warnings(|| open(&directory).unwrap());
+        assert_eq!((opened.1, lines), (Recovery::Closed, Vec::new()));
+    }
 }
 
 #[test]
@@ -161,11 +164,16 @@ fn two_different_batches_with_one_number_are_refused() {
 
 #[test]
 fn either_copy_of_the_manifest_is_enough() {
+    let (whole, mut journal) = with(&[b"a"]);
+    journal.replace(&mut batch(b"b")).unwrap();
     for copy in [1, 2] {
-        let (directory, mut journal) = with(&[b"a"]);
-        journal.replace(&mut batch(b"b")).unwrap();
-        Damage::Zero(copy).inflict(&directory, "journal");
-        assert_eq!(open(&directory).unwrap().2, [b"b"]);
+        let flips = (0..76 * 8).map(|bit| Damage::Flip(copy * BLOCK * 8 + bit));
+        for damage in flips.chain([Damage::Zero(copy)]) {
+            let directory = whole.fork();
+            damage.inflict(&directory, "journal");
+            let (_, found, records) = open(&directory).unwrap();
+            assert_eq!((found, records), (Recovery::Crashed, vec![b"b".to_vec()]));
+        }
     }
 }
 
@@ -190,6 +198,33 @@ fn a_clone_took_a_dropped_batch_for_damage() {
     assert!(matches!(clone.read(positions[0]), Err(Error::Misuse(_))));
     let read = clone.read(positions[7]).unwrap();
     assert_eq!(read.records().next().unwrap().bytes, [7]);
+}
+
+#[test]
+fn a_start_makes_the_names_of_other_files_durable() {
+    for seed in 0..8 {
+        let (mut directory, _) = with(&[]);
+        directory.inject(3, Fault::PowerCut);
+        node_io::file::replace(&mut directory, "snapshot", b"a").unwrap_err();
+        directory.restart();
+        open(&directory).unwrap();
+        directory.power_cycle(seed);
+        assert_eq!(directory.files()["snapshot"], b"a");
+    }
+}
+
+#[test]
+fn a_segment_that_an_older_manifest_does_not_know_cannot_go_missing() {
+    let (mut directory, mut journal) = with(&[]);
+    let older = directory.files().remove("journal").unwrap();
+    for _ in 0..12 {
+        append(&mut journal, b"a");
+    }
+    directory.put("journal", &older);
+    assert_eq!(open(&directory.fork()).unwrap().2.len(), 12);
+    directory.remove("segment-0000000002").unwrap();
+    let text = open(&directory).unwrap_err().to_string();
+    assert!(text.starts_with("segment-0000000002 is damaged"), "{text}");
 }
 
 #[test]

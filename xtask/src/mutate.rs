@@ -37,7 +37,7 @@ const fn whole(name: &'static str) -> Subject {
     }
 }
 
-const SUBJECTS: [Subject; 7] = [
+const SUBJECTS: [Subject; 8] = [
     whole("pbft-core"),
     whole("coordination-core"),
     whole("replication-core"),
@@ -62,6 +62,7 @@ const SUBJECTS: [Subject; 7] = [
         // The others test types, allocations and threads.
         tests: &["--lib", "--test=all"],
     },
+    whole("node-io"),
 ];
 
 /// Files without protocol, and one that is not compiled when all features are on.
