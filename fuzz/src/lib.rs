@@ -25,6 +25,8 @@
 //! | [`clock_values`] | operations on clocks | numbers of unlimited size say the same |
 //! | [`swim_frames`] | operations on a group whose members watch each other | no frame changes what refuses it; an honest group finds itself again |
 //! | [`time_servers`] | operations on an NTP client, and answers | what it refuses changes nothing; it believes no more than it may |
+//! | [`journal_files`] | calls of node-io's journal and faults of its disk, then damage or a forged field | no acknowledged batch is missing without an error; what is refused is unchanged |
+//! | [`snapshot_files`] | chunks of a snapshot, damage, then reads | a read gives the written bytes or an error |
 //! | [`kv_resp`] | what a client sends to the servers in `examples` | pieces mean what the whole means, in bounded memory |
 //!
 //! [`raft_messages`] reads its
@@ -55,6 +57,7 @@ mod clock_values;
 mod coordination_calls;
 mod host;
 mod invent;
+mod journal_files;
 mod kv_resp;
 mod paxos;
 mod pbft_frames;
@@ -67,6 +70,7 @@ mod replication_calls;
 mod saga_calls;
 mod service_calls;
 mod session_table;
+mod snapshot_files;
 mod swim_frames;
 mod time_servers;
 mod wire_decode;
@@ -77,6 +81,7 @@ pub use clock_values::clock_values;
 pub use coordination_calls::coordination_calls;
 pub use harness::bytes::Bytes;
 pub use harness::driver_letters::driver_letters;
+pub use journal_files::journal_files;
 pub use kv_resp::kv_resp;
 pub use paxos::{paxos_frames, paxos_journal, paxos_messages};
 pub use pbft_frames::pbft_frames;
@@ -88,6 +93,7 @@ pub use replica_exchanges::replica_exchanges;
 pub use replication_calls::replication_calls;
 pub use service_calls::service_calls;
 pub use session_table::session_table;
+pub use snapshot_files::snapshot_files;
 pub use swim_frames::swim_frames;
 pub use time_servers::time_servers;
 pub use wire_decode::wire_decode;
