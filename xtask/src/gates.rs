@@ -46,7 +46,7 @@ pub(crate) const GATES: &[Gate] = &[
     },
     Gate {
         word: "clippy",
-        what: "no warnings, without and with all features",
+        what: "no warnings, without and with all features; node-io for Windows and macOS too",
         run: lints::clippy,
     },
     Gate {

@@ -1,5 +1,6 @@
 //! The gates `clippy` and `doc`: what the compiler's tools warn of. Both check the crates in the same way, so that happens once.
 
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
@@ -15,6 +16,8 @@ const CLIPPY: [(&str, &str); 2] = [
     ("CLIPPY_ARGS", "-Dwarnings"),
 ];
 
+const OTHER_SYSTEMS: [&str; 2] = ["x86_64-pc-windows-msvc", "aarch64-apple-darwin"];
+
 /// Gives all warnings, and writes no pages. The variable is for rustdoc alone: cargo would build much anew because of it.
 const RUSTDOC: &str =
     "#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc -Zunstable-options --check \"$@\"\n";
@@ -26,7 +29,32 @@ pub(crate) fn clippy(context: &Context) -> Result<()> {
     context.run(&mut check(&["-p", "conformance"]))?;
     // With their default features; all others but the core crates would be the same once more.
     context.run(&mut check(&["--lib", "-p", "raft-driver", "-p", "device"]))?;
-    context.run(check(&["--lib", "--no-default-features"]).args(gates::packages()))
+    context.run(check(&["--lib", "--no-default-features"]).args(gates::packages()))?;
+    other_systems(context)
+}
+
+/// Checks node-io for Windows and macOS. Nothing is linked, so their standard libraries are enough.
+/// The feature `tls` is left out, because it needs a C compiler for each system.
+fn other_systems(context: &Context) -> Result<()> {
+    let is_installed = |target: &&str| {
+        let mut rustc = Command::new("rustc");
+        rustc.args(["--print", "target-libdir", "--target", target]);
+        let exists = |text: &str| text.lines().any(|line| Path::new(line).is_dir());
+        tools::capture(&mut rustc).is_ok_and(|(_, output)| exists(&output))
+    };
+    if !OTHER_SYSTEMS.iter().all(is_installed) {
+        let _alone = tools::alone(&context.root)?;
+        let mut rustup = Command::new("rustup");
+        if !tools::succeeds(rustup.args(["target", "add"]).args(OTHER_SYSTEMS)) {
+            let command = tools::line(&rustup);
+            return tools::skip(format!(
+                "node-io is not checked for other systems; {command}"
+            ));
+        }
+    }
+    let mut check = cargo(context, &["check", "--lib", "-p", "node-io"]);
+    check.args(["--features", "tcp,testing,tokio"]);
+    context.run(check.args(OTHER_SYSTEMS.map(|target| format!("--target={target}"))))
 }
 
 /// With private items: what is wrong without them is a warning with them too.
