@@ -214,3 +214,26 @@ fn a_window_that_is_full_at_a_restart_moves_on_to_the_state() {
     table.lead(0);
     assert_eq!(table.nodes[0].propose(9), Ok(Slot::new(WINDOW as u64)));
 }
+
+#[test]
+fn a_gap_before_what_the_leader_has_heard_proves_lost_votes() {
+    let mut table = Table::led_by(3, 0);
+    table.settle();
+    let image = (table.journals[2].clone(), table.applied[2].clone());
+    assert!(table.chooses(7));
+    let held = table.nodes[0].held(member(2)).expect("it leads");
+    assert_eq!(held, table.nodes[0].chosen());
+    assert_eq!(table.nodes[0].held(member(0)), None);
+    assert_eq!(table.nodes[1].held(member(2)), None);
+    table.restart(2);
+    assert!(!table.nodes[2].has_lost(held));
+
+    (table.journals[2], table.applied[2]) = image;
+    table.restart(2);
+    assert!(table.nodes[2].has_lost(held));
+    // It accepts a later slot, so the end of its log shows nothing.
+    table.nodes[0].propose(8).expect("it leads");
+    table.settle();
+    assert!(table.nodes[2].window().end > held);
+    assert!(table.nodes[2].has_lost(held));
+}

@@ -2,9 +2,6 @@
 //!
 //! The examination keeps the files of snapshots in its own way.
 
-use std::io::{ErrorKind, Result as IoResult};
-
-use node_io::Directory;
 use raft_core::{RECORD_HEADER_BYTES_MAX, Snapshot, Write};
 use simulator::contract::{
     self, Blow, Driver, Failed, Fate, Fault, Files, History, Medium, Point, Refusal, Store, replay,
@@ -14,56 +11,9 @@ use super::Journal;
 use super::layout::{self, Layout};
 use super::tests::{create, open};
 
-#[derive(Clone)]
-struct Disk(Files);
-
-fn failed(_: Failed) -> std::io::Error {
-    ErrorKind::Other.into()
-}
-
-impl Directory for Disk {
-    fn names(&mut self) -> IoResult<Vec<String>> {
-        Ok(self.0.names())
-    }
-
-    fn len(&mut self, name: &str) -> IoResult<Option<u64>> {
-        Ok(self.0.len(name).map(|len| len as u64))
-    }
-
-    fn read(&mut self, name: &str, offset: u64, into: &mut [u8]) -> IoResult<()> {
-        let bytes = self.0.read(name).unwrap_or_default();
-        let part = bytes.get(offset as usize..offset as usize + into.len());
-        into.copy_from_slice(part.ok_or(ErrorKind::UnexpectedEof)?);
-        Ok(())
-    }
-
-    fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> IoResult<()> {
-        if offset == 0 {
-            self.0.set_len(name, 0).map_err(failed)?;
-        }
-        self.0.write(name, offset as usize, bytes).map_err(failed)
-    }
-
-    fn sync(&mut self, name: &str) -> IoResult<()> {
-        self.0.sync(name).map_err(failed)
-    }
-
-    fn rename(&mut self, from: &str, to: &str) -> IoResult<()> {
-        self.0.rename(from, to).map_err(failed)
-    }
-
-    fn remove(&mut self, name: &str) -> IoResult<()> {
-        self.0.remove(name).map_err(failed)
-    }
-
-    fn sync_names(&mut self) -> IoResult<()> {
-        self.0.sync_names().map_err(failed)
-    }
-}
-
 struct Examined {
     files: Files,
-    journal: Option<Journal<Disk>>,
+    journal: Option<Journal<Files>>,
     snapshots: contract::Journal,
 }
 
@@ -80,7 +30,7 @@ impl Examined {
     fn read(&mut self) -> anyhow::Result<Vec<Vec<u8>>> {
         // The process that had the journal was killed, and does not close it.
         core::mem::forget(self.journal.take());
-        let mut disk = Disk(self.files.clone());
+        let mut disk = self.files.clone();
         if layout::inspect(&mut disk)? != Layout::Current {
             return Ok(Vec::new());
         }
@@ -91,7 +41,7 @@ impl Examined {
 
     fn create(&mut self, record: &[u8]) -> anyhow::Result<()> {
         if self.read()?.is_empty() {
-            self.journal = Some(create(Disk(self.files.clone()), record)?);
+            self.journal = Some(create(self.files.clone(), record)?);
             return Ok(());
         }
         // An earlier attempt has failed after its last step.
