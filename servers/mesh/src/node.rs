@@ -30,7 +30,7 @@ use crate::meta::Meta;
 use crate::roster::{Entry, Id, NODES_MAX, Owners, Roster, View};
 use crate::storage::{BATCH_BYTES_MAX, Contents, Storage};
 use crate::store::Store;
-use crate::value::{Answer, Change, Operation, Slot};
+use crate::value::Change;
 
 use barrier::Barrier;
 pub use hello::Refusal;
@@ -363,25 +363,6 @@ impl<D: Directory> Node<D> {
     fn connected(&self) -> MemberSet {
         let nodes = self.links.keys().chain([&self.id]);
         nodes.map(|id| id.member()).collect()
-    }
-
-    fn perform_here(&mut self, hash: Key, key: &[u8], operation: &Operation<'_>) -> Answer {
-        if self.storage.is_full() && operation.may_grow() {
-            let id = self.id.number();
-            return Answer::Error(format!(
-                "OOM the disk of node {id} is full; free some space"
-            ));
-        }
-        let slot = Slot {
-            me: self.id.member(),
-            floor: self.meta.floor,
-            key,
-            held: self.store.held(hash, key),
-            out: &mut self.change,
-        };
-        let answer = slot.perform(operation);
-        self.publish_change(hash);
-        answer
     }
 
     /// Keeps a change of this node, and stages its copies for the other owners.

@@ -7,11 +7,11 @@ use node_io::Directory;
 use replication_core::{Duration, Instant, MemberSet};
 use tokio::sync::oneshot;
 
-use super::{Node, Protocol, reread};
+use super::{Link, Node, Protocol, reread};
 use crate::frame::{Bytes, Message};
 use crate::roster::{COPIES, Id};
 use crate::scan::{Items, Scan};
-use crate::value::{Answer, Operation};
+use crate::value::{Answer, Operation, Slot};
 
 /// While operations are in flight, this often those at silent nodes are looked for.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -72,6 +72,8 @@ enum Rank {
     Behind,
     /// A node that has caught up once. It may be a former owner that still has the key.
     Established,
+    /// Any of those that is slow to answer. Only a new node waits for it.
+    Slow,
     /// A new node that owns the key.
     New,
 }
@@ -128,7 +130,7 @@ impl<D: Directory> Node<D> {
         count: u32,
         items: Items<'_>,
     ) -> Result<Vec<Outcome>, String> {
-        let is_old = |(_, link): &(_, &super::Link)| link.protocol == Protocol::Released;
+        let is_old = |(_, link): &(_, &Link)| link.protocol == Protocol::Released;
         if let Some((peer, _)) = self.links.iter().find(is_old) {
             return Err(format!(
                 "ERR node {} is to be upgraded first",
@@ -202,7 +204,10 @@ impl<D: Directory> Node<D> {
             self.forwards.pending.retain(|_, it| !it.client.is_closed());
             let silent = self.links.keys().filter(|it| !self.reaches(**it));
             let silent: MemberSet = silent.map(|it| it.member()).collect();
-            self.retry_forwards(|node| silent.contains(node.member()), Writes::Await);
+            // A new node may have no other choice, and waits until the connection ends.
+            if !self.is_new() {
+                self.retry_forwards(|node| silent.contains(node.member()), Writes::Await);
+            }
         }
     }
 
@@ -250,6 +255,37 @@ impl<D: Directory> Node<D> {
         };
         self.links.get_mut(&peer)?.send_answer(&answer);
         Some(())
+    }
+
+    fn perform_here(&mut self, hash: Key, key: &[u8], operation: &Operation<'_>) -> Answer {
+        if self.storage.is_full() && operation.may_grow() {
+            let id = self.id.number();
+            return Answer::Error(format!(
+                "OOM the disk of node {id} is full; free some space"
+            ));
+        }
+        // It would say that the key does not exist, and a deletion would have no effect.
+        if self.is_new() && !operation.may_grow() {
+            return Answer::Error(
+                "TRYAGAIN this node is new and reaches no node that has the key; use another node"
+                    .into(),
+            );
+        }
+        let slot = Slot {
+            me: self.id.member(),
+            floor: self.meta.floor,
+            key,
+            held: self.store.held(hash, key),
+            out: &mut self.change,
+        };
+        let answer = slot.perform(operation);
+        self.publish_change(hash);
+        answer
+    }
+
+    /// Whether this node has yet to catch up for the first time.
+    fn is_new(&self) -> bool {
+        self.meta.settled.is_empty()
     }
 
     fn scan_here(&self, scan: &Scan<'_>) -> Answer {
@@ -303,9 +339,11 @@ impl<D: Directory> Node<D> {
         if self.is_caught_up() && owners.contains(me) {
             return Some(self.id);
         }
-        let is_reachable = |node: &Id| {
-            candidates.contains(node.member()) && (*node == self.id || self.reaches(*node))
-        };
+        let is_quick = |node: Id| node == self.id || self.reaches(node);
+        let is_awaited =
+            |node: &Id| self.is_new() && self.links.get(node).is_some_and(Link::is_open);
+        let is_reachable =
+            |node: &Id| candidates.contains(node.member()) && (is_quick(*node) || is_awaited(node));
         let (mut best, mut has_owner) = (None, false);
         for node in self.owners.in_order(hash).filter(is_reachable) {
             let ((settled, is_current), member) = (self.standing(node), node.member());
@@ -314,6 +352,8 @@ impl<D: Directory> Node<D> {
                 && (settled == self.view().members
                     || self.owners.among(hash, settled).contains(member));
             let rank = match has_key {
+                _ if !is_quick(node) && settled.is_empty() => continue,
+                _ if !is_quick(node) => Rank::Slow,
                 true if is_current => Rank::Current,
                 true => Rank::Behind,
                 false if !settled.is_empty() => Rank::Established,

@@ -66,6 +66,29 @@ fn a_new_node_answered_from_its_empty_store() {
 }
 
 #[test]
+fn a_new_node_took_a_slow_or_absent_peer_for_proof_that_a_key_does_not_exist() {
+    let mut network = Network::of(1);
+    network.ask(1, "key", set("value"));
+    network.join(2, 2, 1);
+    for operation in [Get, Delete] {
+        assert!(network.ask(2, "key", operation).starts_with("TRYAGAIN"));
+    }
+    assert_eq!(network.ask(2, "other", set("taken")), "OK");
+    network.dial(2, 1);
+    network.advance(1);
+    network.deliver(1, 2, 1);
+    network.frozen.insert(1);
+    network.run(Duration::from_millis(1500));
+    assert!(!network.node(2).reaches(id(1)));
+    let Outcome::Read(mut answer) = network.node(2).perform(b"key", Get) else {
+        panic!("it has not caught up");
+    };
+    network.frozen.clear();
+    network.calm();
+    assert_eq!(words(answer.try_recv().unwrap()), "value");
+}
+
+#[test]
 fn a_node_that_forwards_after_a_cut_still_reads_its_own_writes() {
     let mut network = Network::of(3);
     network.cut(&[3]);
