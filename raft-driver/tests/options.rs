@@ -50,6 +50,16 @@ fn outside_loopback_the_new_calls_need_an_opt_out_and_the_released_ones_warn() {
 }
 
 #[test]
+fn an_address_that_does_not_resolve_is_logged() {
+    capture();
+    let (directory, mut all) = (tempdir().unwrap(), addresses(1));
+    // Without a port it fails before any name server is asked.
+    all.push((2, "portless".into()));
+    let _member = tcp::start::<List>(1, &all, &directory).unwrap();
+    wait_for_line(&["cannot resolve \"portless\""]);
+}
+
+#[test]
 fn udp_tries_every_address_of_a_member() {
     let (root, silent) = (tempdir().unwrap(), UdpSocket::bind("127.0.0.1:0").unwrap());
     let both = |(_, address): &(u64, String)| -> [SocketAddr; 2] {

@@ -15,7 +15,7 @@ use crate::peer::{Closed, Connection, Dialer, Peers, Phase, lock, socket};
 enum Step {
     Waiting,
     /// A thread resolves the name, because that may take seconds.
-    Resolving(Receiver<Vec<SocketAddr>>),
+    Resolving(Receiver<Result<Vec<SocketAddr>, String>>),
     Connecting(Socket, SocketAddr),
     Connected(Socket, Box<Connection>),
 }
@@ -95,9 +95,14 @@ impl Outgoing {
             Step::Waiting if self.addresses.is_empty() => self.resolve(now, context),
             Step::Waiting => self.connect(now, context),
             Step::Resolving(result) => match result.try_recv() {
-                Ok(addresses) => {
+                Ok(Ok(addresses)) => {
                     self.addresses = addresses;
+                    self.addresses.reverse();
                     self.connect(now, context)
+                }
+                Ok(Err(text)) => {
+                    context.peers.complaints().report(now, &text);
+                    Err(unknown)
                 }
                 Err(TryRecvError::Empty) => {
                     self.deadline = now + context.peers.settings().tick();
@@ -152,14 +157,18 @@ impl Outgoing {
         }
         let ((found, result), sender) = (channel(), context.sender.clone());
         let resolve = move || {
-            let mut addresses: Vec<_> = name.to_socket_addrs().into_iter().flatten().collect();
-            addresses.reverse();
-            if found.send(addresses).is_ok() {
+            let addresses = name.to_socket_addrs().map(Iterator::collect);
+            let explain = |error| format!("cannot resolve {name:?}: {error}; check that address");
+            if found.send(addresses.map_err(explain)).is_ok() {
                 sender.wake();
             }
         };
         let spawned = thread::Builder::new().name("resolve".into()).spawn(resolve);
-        spawned.map_err(|error| Closed::Lost(error.kind()))?;
+        if let Err(error) = spawned {
+            let text = format!("cannot start a thread to resolve a peer's name: {error}");
+            context.peers.complaints().report(now, &text);
+            return Err(Closed::Lost(error.kind()));
+        }
         self.step = Step::Resolving(result);
         Ok(())
     }
