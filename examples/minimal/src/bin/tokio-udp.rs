@@ -1,4 +1,7 @@
-//! The same node as `udp`, as a task of tokio: one loop, one `select!`. The two understand each other.
+//! The same node as `udp`, as a task of tokio: one loop, one `select!`.
+//!
+//! It sends bare datagrams, without the handshake of `udp`. The two understand each other until all
+//! members of a cluster have run `udp` together; from then on that cluster refuses this program.
 //!
 //! ```text
 //! cargo run --bin tokio-udp -- 1
