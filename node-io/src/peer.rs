@@ -24,9 +24,11 @@
 //!
 //! Each start of a node draws a random start number, and so does each hour that it runs. The node
 //! stores all of its numbers before it announces one, and its peers store the latest that they have
-//! seen. A directory that was put back from a copy lacks that number, so the node stops before it
-//! has sent a frame. This misses a copy that was taken while the node ran, within the hour before it
-//! stopped. Only the protocol above can notice that, by what the node had acknowledged.
+//! seen. A directory that was put back from a copy lacks that number, so the node stops at its first
+//! handshake with a peer that has seen it. Until then it talks to peers that have not, such as one
+//! that was down meanwhile. The numbers also miss a copy that was taken while the node ran, within
+//! the hour before it stopped. Only the protocol above can notice these, by what the node had
+//! acknowledged.
 //!
 //! One peer's word is enough to stop a node, so this does not suit Byzantine protocols.
 

@@ -91,6 +91,8 @@ pub enum Refusal {
     Busy,
     /// Another process with its id is connected, and answers.
     Duplicate,
+    /// The same, but this node has no cluster yet, so either may be a stranger. Neither stops.
+    Contested,
     /// It speaks TLS, and this node does not.
     UnexpectedTls,
     /// TLS failed, or its certificate is not that of its id.
@@ -131,6 +133,10 @@ impl fmt::Display for Refusal {
             Self::Busy => f.write_str("an earlier process with its id is still connected"),
             Self::Duplicate => f.write_str(
                 "another process with the same id is running; stop one, or give it another id",
+            ),
+            Self::Contested => f.write_str(
+                "another process with the same id is connected, perhaps of another cluster; \
+                 correct the lists of addresses, or stop one of the two",
             ),
             Self::UnexpectedTls => {
                 f.write_str("only one of the two speaks TLS; give every node a certificate")

@@ -1,8 +1,10 @@
 //! The file `peers`: what a node remembers of its own starts and of its peers.
 //!
 //! It has a line `own START` for each start of this node, a line `node ID INCARNATION START ADDRESS`
-//! for each peer, `settled ADDRESS`, and `upgraded`. Start numbers are hexadecimal.
+//! for each peer, `told ID START` for the own start that a member has met last, `settled ADDRESS`, and
+//! `upgraded`. Start numbers are hexadecimal.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use quorum::NodeId;
@@ -21,6 +23,8 @@ const SIGHTINGS_MAX: usize = 1024;
 pub struct History {
     /// The start numbers of this node, the oldest first.
     pub(super) starts: Vec<u64>,
+    /// The start that each member has met last. It is kept however many starts follow.
+    pub(super) told: BTreeMap<NodeId, u64>,
     /// One for each incarnation of a peer, the most recent last.
     sightings: Vec<(NodeId, Sighting)>,
     /// The address that this node announced when it last met a member of its cluster.
@@ -62,6 +66,9 @@ impl History {
                 it.start, it.address
             );
         }
+        for (node, start) in &self.told {
+            let _ = writeln!(text, "told {} {start:x}", node.value());
+        }
         if let Some(address) = &self.settled {
             let _ = writeln!(text, "settled {address}");
         }
@@ -84,6 +91,10 @@ impl History {
                     sighting.address = address.concat();
                     history.meet(NodeId::new(node.parse().ok()?), sighting, |_| true);
                 }
+                ["told", node, start] => {
+                    let node = NodeId::new(node.parse().ok()?);
+                    history.told.insert(node, hexadecimal(start)?);
+                }
                 ["settled", address] => history.settled = Some(address.to_owned()),
                 ["upgraded"] => history.is_upgraded = true,
                 _ => return None,
@@ -95,8 +106,12 @@ impl History {
     /// Adds a start number. Store the history before the number is announced.
     pub fn add_start(&mut self, start: u64) {
         self.starts.push(start.max(1));
-        let excess = self.starts.len().saturating_sub(STARTS_MAX);
-        self.starts.drain(..excess);
+        let is_told = |start: &u64| self.told.values().any(|told| told == start);
+        if self.starts.len() > STARTS_MAX
+            && let Some(oldest) = self.starts.iter().position(|start| !is_told(start))
+        {
+            self.starts.remove(oldest);
+        }
     }
 
     /// The latest sighting of a node, in this incarnation or in any.

@@ -337,6 +337,16 @@ impl State {
             return;
         }
         self.settle();
+        if let Some(own) = self
+            .start
+            .filter(|_| start.is_none() && self.members.contains(&peer.node()))
+            && self.history.told.insert(peer.node(), own) != Some(own)
+        {
+            self.history
+                .told
+                .retain(|node, _| self.members.contains(node));
+            self.note_change();
+        }
         if let Some(start) = start {
             let mut sighting = Sighting::new(peer.identity.incarnation, start);
             sighting.address.clone_from(&peer.address);

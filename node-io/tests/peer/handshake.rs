@@ -356,3 +356,28 @@ fn version_1_of_the_handshake_and_of_the_file_keeps_its_bytes() {
     let text = format!("{}\n{}\n", hex(&dialled), hex(&accepted));
     assert_eq!(text, include_str!("../specimens/peers-1/handshake.hex"));
 }
+
+#[test]
+fn a_node_without_a_cluster_stopped_the_member_whose_id_a_stranger_had_taken() {
+    let (wiped, stranger, member) = (node(0, 1), node(2, 2), node(1, 2));
+    let mut link = Pair::connect(&stranger, &wiped);
+    Pair::connect(&member, &wiped);
+    link.tick();
+    let refused = Pair::connect(&member, &wiped);
+    assert_eq!(refused.acceptor.closed(), Some(&Refusal::Contested.into()));
+    assert_eq!(member.stop(), None);
+}
+
+#[test]
+fn a_restart_loop_pushed_out_the_start_that_a_member_remembered() {
+    let (first, peer) = (with_legacy(1, 1, History::default()), node(1, 2));
+    let mut pair = Pair::connect(&first, &peer);
+    pair.tick();
+    let (mut directory, mut history) = (SimulatedDirectory::new(), first.history());
+    (1..=20_000).for_each(|start| history.add_start(start));
+    history.store(&mut directory).unwrap();
+    assert!(directory.files()["peers"].len() < 100_000);
+    drop(pair);
+    let history = History::load(&mut directory).unwrap().unwrap();
+    assert!(Pair::connect(&with_legacy(1, 1, history), &peer).carries(b"a"));
+}

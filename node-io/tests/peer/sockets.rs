@@ -378,12 +378,24 @@ fn an_earlier_release_gets_its_own_datagrams_until_all_members_are_upgraded() {
         old.send_to(from_old, first.address).unwrap();
         first.inbox.try_recv() == Ok((id(2), b"old".to_vec()))
     });
+    // The address that it sends from counts, whichever of its name's was dialled.
+    let other = UdpSocket::bind("127.0.0.1:0").unwrap();
+    other.set_nonblocking(true).unwrap();
+    eventually(|| {
+        other.send_to(from_old, first.address).unwrap();
+        first.send(2, b"new");
+        other.recv(&mut buffer).is_ok()
+    });
     first.peers.set_members([1, 3].map(id));
     over_udp(node(1, 3), &book).reaches(&first, b"a");
     eventually(|| {
         old.send_to(from_old, first.address).unwrap();
         first.peers.refusals() > 0
     });
+    first.inbox.try_iter().for_each(drop);
+    let refusals = first.peers.refusals();
+    old.send_to(from_old, first.address).unwrap();
+    eventually(|| first.peers.refusals() > refusals);
     assert!(first.inbox.try_iter().all(|(from, _)| from == id(3)));
 }
 

@@ -100,9 +100,14 @@ impl Connection {
         }
         let state = &mut *self.peers.state();
         state.judge(hello)?;
-        let ticket = state
+        let claimed = state
             .speakers
-            .claim(hello.node(), hello.process, &state.members)?;
+            .claim(hello.node(), hello.process, &state.members);
+        let ticket = claimed.map_err(|refusal| match refusal {
+            // Without a cluster, this node cannot tell which of the two is a stranger.
+            Refusal::Duplicate if state.identity.cluster.is_none() => Refusal::Contested,
+            refusal => refusal,
+        })?;
         self.role = Role::Acceptor {
             ticket: Some(ticket),
         };

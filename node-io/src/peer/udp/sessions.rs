@@ -225,7 +225,7 @@ impl Sessions {
                 session.connection.handle_timeout(now);
                 if session.connection.phase() == Phase::Handshake {
                     session.greet(&self.port, HELLO);
-                    outgoing.legacy = Some(session.connection.remote());
+                    outgoing.legacy.get_or_insert(session.connection.remote());
                 }
             }
             outgoing.advance(now, &self.port);
@@ -370,7 +370,7 @@ impl Sessions {
     }
 
     fn handle_legacy<'a>(
-        &self,
+        &mut self,
         now: Instant,
         remote: SocketAddr,
         from: NodeId,
@@ -391,6 +391,14 @@ impl Sessions {
             return Arrived::Nothing;
         }
         state.note_protocol(&peer);
+        // It listens at only one address of its name, and no answer to a hello says which.
+        if let Some(legacy) = self
+            .outgoing
+            .get_mut(&from)
+            .and_then(|it| it.legacy.as_mut())
+        {
+            *legacy = remote;
+        }
         Arrived::Legacy(Box::new(peer), frame)
     }
 }
