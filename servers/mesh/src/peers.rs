@@ -33,6 +33,8 @@ use crate::storage;
 
 /// How long a starting node waits for its peers before it serves clients.
 const MEETING_TIME_MAX: Duration = Duration::from_secs(3);
+/// How much longer a node that has just joined waits for its first connection.
+const JOINING_TIME_MAX: Duration = Duration::from_secs(30);
 /// Of what a peer sends before this node has reached it.
 const EARLY_BYTES_MAX: usize = 1 << 20;
 
@@ -145,6 +147,7 @@ pub fn dial_new(server: &Rc<Server>) {
 /// # Errors
 /// The node at `contact` refuses this one.
 pub async fn meet(server: &Rc<Server>, contact: Option<&str>) -> anyhow::Result<()> {
+    let is_joining = contact.is_some() && server.node.borrow().meta.roster.is_alone();
     match contact {
         Some(contact) => greet_contact(server, contact).await?,
         None if server.node.borrow().is_blank() => {
@@ -153,6 +156,15 @@ pub async fn meet(server: &Rc<Server>, contact: Option<&str>) -> anyhow::Result<
         None => {}
     }
     dial_new(server);
+    let has_peer = || {
+        let node = server.node.borrow();
+        node.links.keys().any(|peer| node.reaches(*peer))
+    };
+    // Its contact runs, but has to place all its keys anew before it connects.
+    let deadline = Instant::now() + JOINING_TIME_MAX;
+    while is_joining && !has_peer() && Instant::now() < deadline {
+        sleep(Duration::from_millis(5)).await;
+    }
     let deadline = Instant::now() + MEETING_TIME_MAX;
     let is_met = |(peer, task): (&Id, &Rc<Task>)| {
         task.is_unreachable.get() || server.node.borrow().reaches(*peer)
