@@ -16,4 +16,7 @@ pub mod tls;
 pub mod version;
 pub mod watch;
 
-pub use server_kit::{complaints, glob};
+pub use server_kit::glob;
+
+/// The name of this program in data directories, handshakes and certificates.
+pub const PROGRAM: &str = "kv";

@@ -41,8 +41,8 @@ mod layers;
 // Released paths. Code in this crate names the layer instead.
 pub use admin::{backup, overview, recover, restore};
 pub use base::{
-    allocator, backlog, complaints, endpoint, files, glob, outbox, port, protection, protocol,
-    stream, timestamp, tls, version, watch,
+    allocator, backlog, endpoint, files, glob, outbox, port, protection, protocol, stream,
+    timestamp, tls, version, watch,
 };
 pub use chaos::{demo, storm};
 pub use io::{access, clients, pubsub, script, session, settings, slots, storage, transport};

@@ -366,11 +366,13 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             secret,
         } => {
             let settings = place.settings()?;
-            let tls = place.shield.protection().load(place.id)?;
+            let protection = place.shield.protection();
+            protection.load(place.id)?;
+            let authority = protection.files.as_ref().map(|files| &*files.authority);
             let access = Access {
                 password: secret.read()?,
-                tls: tls.map(|tls| tls.dialer().clone()),
-                trust: place.shield.protection().trust,
+                tls: authority.map(tls::client).transpose()?,
+                trust: protection.trust,
             };
             let joined = setup::join(&place.dir, &settings, &member, &access);
             tokio::runtime::Runtime::new()?.block_on(joined)?;

@@ -4,10 +4,13 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
+use std::time::Instant;
 
 use kv::transport::handshake::Hello;
+use kv::transport::released::Released;
+use node_io::ClusterId;
+use node_io::peer::{Dialer, Greeting, History, Legacy, Peers, Settings};
 use quorum::NodeId;
-use raft_core::{GroupId, Identity, Incarnation};
 
 use crate::support::{self, Client, Node, free_addresses, refusal, wait_for};
 
@@ -145,6 +148,21 @@ fn tell_peer_port(node: &Node, bytes: &[u8]) -> Vec<u8> {
     answer
 }
 
+/// The bytes of a hello, in today's handshake and in the released one.
+fn hellos(node: &Node, group: u64, (from, to): (u64, u64), own_part: &[u8]) -> [Vec<u8>; 2] {
+    let mut hello = Greeting::new("kv", Some(ClusterId::new(group)), NodeId::new(from), 1);
+    hello.to = Some(NodeId::new(to));
+    hello.address = "127.0.0.1:1".into();
+    hello.application = own_part.to_vec();
+    let settings = Settings::new(&hello.address);
+    let peers = Peers::new(hello.identity.clone(), settings, History::default(), 1).unwrap();
+    let today = Dialer::new(&peers, hello.to).connect(Instant::now(), node.peer, own_part);
+    [
+        today.poll_output().to_vec(),
+        Released::default().hello(&hello),
+    ]
+}
+
 #[test]
 fn strangers_on_either_port_are_sent_away_and_the_node_goes_on() {
     let root = tempfile::tempdir().unwrap();
@@ -179,53 +197,41 @@ fn strangers_on_either_port_are_sent_away_and_the_node_goes_on() {
     // Garbage, another group, another node, and a frame without end.
     assert_eq!(tell_peer_port(&node, b"GET / HTTP/1.1\r\n\r\n"), b"");
     let group = node.field("raft_group").unwrap();
-    let group = GroupId::new(u64::from_str_radix(&group, 16).unwrap());
-    let hello = Hello {
-        group,
-        from: Identity::new(NodeId::new(9), Incarnation::new(1)),
-        to: NodeId::new(1),
-        peer: "127.0.0.1:1".into(),
-        client: "127.0.0.1:2".into(),
-        life: 0,
-        is_moved: false,
+    let group = u64::from_str_radix(&group, 16).unwrap();
+    let own_part = Hello::encode("127.0.0.1:2", false);
+    let told = |hello: &[u8], more: &[u8]| {
+        String::from_utf8_lossy(&tell_peer_port(&node, &[hello, more].concat())).into_owned()
     };
-    let told = |hello: &Hello, more: &[u8]| {
-        let bytes = [&hello.encode(), more].concat();
-        String::from_utf8_lossy(&tell_peer_port(&node, &bytes)).into_owned()
-    };
-    let foreign = Hello {
-        group: GroupId::new(group.value() ^ 1),
-        ..hello.clone()
-    };
-    check(&told(&foreign, &[]), "it belongs to another group");
-    let misled = Hello {
-        to: NodeId::new(2),
-        ..hello.clone()
-    };
-    check(&told(&misled, &[]), "it wants to reach node 2");
-    let twin = Hello {
-        from: Identity::new(NodeId::new(1), Incarnation::new(1)),
-        ..hello.clone()
-    };
-    check(&told(&twin, &[]), "the same id");
-    // What it says of itself to a member stands before anything else.
-    assert!(told(&hello, &[0xff; 64]).starts_with("\0\u{a}"));
-    // A frame of the right length that is none, and then one without end.
-    let noise = [&[3, 0, 0, 0, 1, 2, 3][..], &[0xff; 4]].concat();
-    assert!(told(&hello, &noise).starts_with("\0\u{a}"));
+    for (group, nodes, expected) in [
+        (group ^ 1, (9, 1), "it belongs to another cluster"),
+        (group, (9, 2), "node 2 was dialled, and node 1 is there"),
+        (group, (1, 1), "the same id"),
+    ] {
+        for hello in hellos(&node, group, nodes, &own_part) {
+            check(&told(&hello, &[]), expected);
+        }
+    }
+    let [odd, _] = hellos(&node, group, (8, 1), &[]);
+    check(&told(&odd, &[]), "its hello makes no sense to kv");
+    let [today, released] = hellos(&node, group, (9, 1), &own_part);
+    for (hello, answer) in [(released, "\0\u{a}"), (today, &node.peer.to_string())] {
+        check(&told(&hello, &[0xff; 64]), answer);
+        // A frame of the right length that is none, and then one without end.
+        let noise = [&[3, 0, 0, 0, 1, 2, 3][..], &[0xff; 4]].concat();
+        check(&told(&hello, &noise), answer);
 
-    // Many who say nothing keep nobody out.
-    let silent = |_| TcpStream::connect(node.peer).unwrap();
-    let silent: Vec<TcpStream> = (0..300).map(silent).collect();
-    // What it says of itself to a member stands before anything else.
-    assert!(told(&hello, &[0xff; 64]).starts_with("\0\u{a}"));
-    drop(silent);
+        // Many that say nothing keep no node out.
+        let silent = |_| TcpStream::connect(node.peer).unwrap();
+        let silent: Vec<TcpStream> = (0..300).map(silent).collect();
+        check(&told(&hello, &[0xff; 64]), answer);
+        drop(silent);
+    }
 
     let log = wait_for("the log", || {
         let log = node.log();
         log.contains("too long").then_some(log)
     });
-    for expected in ["not a kv node", "another group", "is damaged"] {
+    for expected in ["it is not a peer", "another cluster", "is damaged"] {
         check(&log, expected);
     }
     assert_eq!(node.connect().call(&["SET", "still", "here"]), "+OK");

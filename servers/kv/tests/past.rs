@@ -2,12 +2,12 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
 use crate::support::{
-    Client, Node, ask_leader, for_both, leader, refusal, run, signal, trio, wait_for,
+    Client, Node, ask_leader, copy_directory, for_both, leader, refusal, run, signal, trio,
+    wait_for,
 };
 
 for_both! {
@@ -15,16 +15,16 @@ for_both! {
     a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure;
 }
 
-/// Waits until `other` has met the second life of `node`.
+/// Waits until `other` has met the second start of `node`.
 fn wait_until_met(other: &Node, node: &Node) {
-    let read = |node: &Node| fs::read_to_string(node.directory.join("lives")).unwrap_or_default();
-    wait_for("the life to be noted", || {
+    let read = |node: &Node| fs::read_to_string(node.directory.join("peers")).unwrap_or_default();
+    wait_for("the start to be noted", || {
         let own = read(node);
-        let life = own
+        let start = own
             .lines()
             .filter_map(|line| line.strip_prefix("own "))
             .nth(1)?;
-        read(other).contains(life).then_some(())
+        read(other).contains(start).then_some(())
     });
 }
 
@@ -34,9 +34,7 @@ fn put_back(protocol: &str, root: &Path) -> Vec<Node> {
     let [other, witness, old] = [0, 1, 2];
     nodes[old].end();
     let copy = root.join("copy");
-    let mut copying = Command::new("cp");
-    let copied = copying.arg("-a").arg(&nodes[old].directory).arg(&copy);
-    assert!(copied.status().unwrap().success());
+    copy_directory(&nodes[old].directory, &copy);
     nodes[old].start();
     wait_until_met(&nodes[witness], &nodes[old]);
     nodes[witness].end();
@@ -62,13 +60,12 @@ fn a_node_from_the_past_ends_and_nothing_acknowledged_is_lost(protocol: &str) {
     nodes[witness].start();
     for _ in 0..2 {
         nodes[old].start();
-        let status = wait_for("its end", || {
-            nodes[old].process.as_mut()?.try_wait().unwrap()
-        });
-        assert_eq!(status.code(), Some(1));
-        nodes[old].process = None;
-        let log = nodes[old].log();
-        assert!(log.contains("kv: this node comes from the past"), "{log}");
+        let said = nodes[old].last_words();
+        assert!(
+            said.starts_with("kv: the data directory is an older copy"),
+            "{said}"
+        );
+        assert!(said.contains("`RAFT.NODE REMOVE 3`"), "{said}");
     }
     nodes[other].start();
     wait_for("the value", || {
@@ -96,12 +93,8 @@ fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &s
         let index = (leading + 1) % 3;
         write(&nodes, index);
         signal(&nodes[index], "STOP");
-        let copied = Command::new("cp")
-            .arg("-a")
-            .args([&nodes[index].directory, &image])
-            .status();
+        copy_directory(&nodes[index].directory, &image);
         signal(&nodes[index], "CONT");
-        assert!(copied.unwrap().success());
         (0..5).for_each(|_| write(&nodes, index));
         nodes[index].kill();
         fs::remove_dir_all(&nodes[index].directory).unwrap();
@@ -153,7 +146,7 @@ fn a_node_whose_log_contradicts_the_leader_s_says_so_once() {
     let mut nodes = put_back("raft", root.path());
     // Nobody remembers whom it has met, as after an upgrade from the first release.
     for node in &nodes {
-        fs::remove_file(node.directory.join("lives")).unwrap();
+        fs::remove_file(node.directory.join("peers")).unwrap();
     }
     nodes[1..].iter_mut().for_each(Node::start);
     wait_for("a leader", || leader(&nodes[1..]));

@@ -2,23 +2,27 @@
 
 #[path = "support/certificates.rs"]
 mod certificates;
+mod files;
+mod upgrade;
 
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
+use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use certificates::{Authority, options};
 use kv::access::Access;
-use kv::protection::Password;
+use kv::protection::{Password, Protection};
 use kv::stream::Stream;
-use kv::tls::{Files, Tls, address_name, client, node_name};
-use kv::transport::handshake::{self, Hello};
-use kv::version::Version;
+use kv::tls::{Files, address_name, client};
+use kv::transport::handshake::{Hello, Welcome};
+use node_io::ClusterId;
+use node_io::peer::tokio::{Listener, dial};
+use node_io::peer::{Dialer, Greeting, History, Peers, Settings};
 use quorum::NodeId;
-use raft_core::{GroupId, Identity, Incarnation};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
@@ -47,13 +51,14 @@ fn make(word: &str, node: &Node, more: &[&str]) -> std::process::Output {
         _ => &options[..],
     };
     let words = node.words(word, &[options, more].concat());
-    run(&words.iter().map(String::as_str).collect::<Vec<_>>())
+    Command::new(&node.program).args(words).output().unwrap()
 }
 
 #[track_caller]
 fn found(node: &mut Node) {
     let output = make("init", node, &[]);
     assert!(output.status.success(), "{output:?}");
+    node.skip_wait();
     node.start();
 }
 
@@ -239,7 +244,7 @@ fn certificates_that_are_of_no_use_are_refused_at_the_start() {
                 certificate: root.path().join("none"),
                 ..right.clone()
             },
-            "cannot read certificates in",
+            "none: No such file",
         ),
         (
             Files {
@@ -269,7 +274,7 @@ fn certificates_that_are_of_no_use_are_refused_at_the_start() {
     plain.start();
     wait_for("a leader", || plain.leads().then_some(()));
     let told = call(plain.client, &ours, &["PING"]).unwrap_err();
-    assert!(told.contains("it does not seem to speak TLS"), "{told}");
+    assert!(told.contains("it does not speak TLS"), "{told}");
     plain.end();
     let here = plain.directory.to_str().unwrap();
     let told = refusal(&["serve", "--dir", here, "--metrics", "192.0.2.1:9"]);
@@ -280,32 +285,37 @@ fn certificates_that_are_of_no_use_are_refused_at_the_start() {
     assert!(told.contains("give --password-file"), "{told}");
 }
 
-/// A stranger at the peer port: the answer to its hello, or why there is none.
-fn greet(
-    node: &Node,
-    connector: &TlsConnector,
-    from: u64,
-    group: GroupId,
-) -> Result<Result<Version, String>, String> {
-    let hello = Hello {
-        group,
-        from: Identity::new(NodeId::new(from), Incarnation::new(1)),
-        to: NodeId::new(node.id),
-        peer: "127.0.0.1:1".into(),
-        client: "127.0.0.1:2".into(),
-        life: 0,
-        is_moved: false,
+/// A stand-in that has the certificate of node `owner`, and claims to be node `id`.
+fn stand_in(files: &Files, owner: u64, id: u64, group: Option<ClusterId>) -> Peers {
+    let protection = Protection {
+        files: Some(files.clone()),
+        ..Protection::default()
     };
-    let name = node_name(NodeId::new(node.id)).unwrap();
+    let mut settings = Settings::new("127.0.0.1:1");
+    settings.security = protection.security(protection.load(owner).unwrap());
+    let identity = Greeting::new("kv", group, NodeId::new(id), 1).identity;
+    Peers::new(identity, settings, History::default(), 1).unwrap()
+}
+
+/// The answer of a node to a stand-in, or why there is none.
+fn greet(node: &Node, stand_in: &Peers) -> Result<Welcome, String> {
+    let mut dialer = Dialer::new(stand_in, Some(NodeId::new(node.id)));
+    let hello = Hello::encode("127.0.0.1:2", false);
     block_on(async {
-        let secure = Some((connector, name));
-        let mut stream = Stream::connect(&node.peer.to_string(), secure).await?;
-        stream.write_all(&hello.encode()).await?;
-        stream.flush().await?;
-        let answer = handshake::read_answer(&mut stream).await?;
-        Ok::<_, std::io::Error>(answer.map(|welcome| welcome.reads))
+        let dialled = dial(&mut dialer, &node.peer.to_string(), &hello).await;
+        let link = dialled.map_err(|closed| closed.to_string())?;
+        Ok(Welcome::decode(&link.peer().application))
     })
-    .map_err(|error| error.to_string())
+}
+
+/// Why a TLS client gets no byte from the peer port.
+fn failure(node: &Node, connector: &TlsConnector) -> String {
+    let secure = Some((connector, address_name(node.peer.ip())));
+    let read = block_on(async {
+        let mut stream = Stream::connect(&node.peer.to_string(), secure).await?;
+        stream.read_u8().await
+    });
+    read.unwrap_err().to_string()
 }
 
 #[test]
@@ -321,52 +331,64 @@ fn a_peer_has_to_prove_by_certificate_which_node_it_is() {
         let digits = status.lines().nth(1)?;
         u64::from_str_radix(digits, 16).ok()
     });
-    let group = GroupId::new(group);
+    let group = Some(ClusterId::new(group));
 
-    let dialer = |files: &Files, id| Tls::load(files, id).unwrap().dialer().clone();
     // Node 3 is node 3, and not node 2.
-    let accepted = greet(&first, &dialer(&three, 3), 3, group);
-    assert_eq!(accepted, Ok(Ok(Version::LATEST)));
-    let told = greet(&first, &dialer(&three, 3), 2, group).unwrap();
+    assert_eq!(
+        greet(&first, &stand_in(&three, 3, 3, group)),
+        Ok(Welcome::OWN)
+    );
+    let told = greet(&first, &stand_in(&three, 3, 2, group)).unwrap_err();
     assert!(
-        told.unwrap_err()
-            .contains("its certificate is not that of node 2")
+        told.contains("its certificate is not that of node 2"),
+        "{told}"
     );
     wait_for_line(
         &first,
-        "it says it is node 2, but its certificate is not that of node 2",
+        "it says that it is node 2, but its certificate is not that of node 2",
     );
     // Another authority, and none.
     let foreign = theirs.sign("node-2.kv");
     let config = foreign_dialer(&foreign, &ours);
-    let told = greet(&first, &config, 2, group).unwrap_err();
+    let told = failure(&first, &config);
     assert!(told.contains("alert"), "{told}");
     wait_for_line(
         &first,
         "its certificate is not accepted: invalid peer certificate: UnknownIssuer",
     );
     let anonymous = client(&ours.certificate()).unwrap();
-    let told = greet(&first, &anonymous, 2, group).unwrap_err();
+    let told = failure(&first, &anonymous);
     assert!(told.contains("alert"), "{told}");
     wait_for_line(&first, "it shows no certificate");
-    // Somebody who does not speak TLS is told in words that its log can show.
-    let told = tell(first.peer, b"kv-peer\n");
-    assert!(told.contains("this node takes only TLS"), "{told}");
+    // A node without TLS is told so.
+    let identity = Greeting::new("kv", group, NodeId::new(3), 1).identity;
+    let plain = Peers::new(
+        identity,
+        Settings::new("127.0.0.1:1"),
+        History::default(),
+        1,
+    );
+    let told = greet(&first, &plain.unwrap()).unwrap_err();
+    assert!(told.contains("only one of the two speaks TLS"), "{told}");
+    wait_for_line(&first, "it does not speak TLS");
 
     // Where node 2 should be, node 3 answers.
     let mut second = node(root.path(), 2, &two);
     join(&mut second, &first);
     wait_for_line(&second, "node 1 leads");
     second.kill();
-    let acceptor = Tls::load(&three, 3).unwrap().peers().clone();
     block_on(async {
         let listener = TcpListener::bind(second.peer).await.unwrap();
-        let (stream, _) = listener.accept().await.unwrap();
-        let error = acceptor.accept(stream).await.unwrap_err();
-        assert!(error.to_string().contains("alert"), "{error}");
+        let mut listener = Listener::new(&stand_in(&three, 3, 2, group), listener).unwrap();
+        while !first.log().contains("not valid for name \"node-2.kv\"") {
+            let next = timeout(Duration::from_millis(50), listener.next()).await;
+            assert!(next.is_err(), "node 1 has sent its hello");
+        }
     });
-    wait_for_line(&first, "does not prove who it is");
-    wait_for_line(&first, "not valid for name \"node-2.kv\"");
+    wait_for_line(
+        &first,
+        &format!("node 2 at {}: the peer is refused", second.peer),
+    );
 }
 
 /// Trusts our authority and is signed by another, which no node would start with.

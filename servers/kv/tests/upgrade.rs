@@ -4,6 +4,7 @@
 //!
 //! `cargo xtask upgrade` builds each release and runs the ignored tests once for each.
 
+mod peers;
 mod writer;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,10 @@ use std::sync::{Arc, Mutex};
 use std::thread::{sleep, spawn};
 use std::time::Duration;
 
+use self::peers::{
+    a_wiped_founder_is_stopped_by_released_members,
+    an_older_copy_is_noticed_by_a_node_of_the_other_release,
+};
 use self::writer::Writer;
 use crate::support::{
     Client, Node, PROGRAM, ask_leader, for_both, form_group, free_addresses, leader, wait_for,
@@ -26,6 +31,8 @@ for_both! {
     #[ignore = "cargo xtask upgrade"] nodes_are_replaced_one_after_the_other_while_writes_go_on;
     #[ignore = "cargo xtask upgrade"] nothing_is_written_that_a_member_cannot_read;
     #[ignore = "cargo xtask upgrade"] a_member_that_went_back_too_late_is_sent_nothing_by_those_that_restart;
+    #[ignore = "cargo xtask upgrade"] an_older_copy_is_noticed_by_a_node_of_the_other_release;
+    #[ignore = "cargo xtask upgrade"] a_wiped_founder_is_stopped_by_released_members;
 }
 
 /// Where the earlier release is, and in which orders to replace nodes: digits, one word for each order.
@@ -52,7 +59,7 @@ impl Program {
     }
 
     /// Takes the place of what a node ran.
-    fn replace(self, node: &mut Node) {
+    pub(crate) fn replace(self, node: &mut Node) {
         node.end();
         node.program = self.path();
         node.start();
@@ -108,6 +115,9 @@ impl Greeter {
         // Magic, version, and the length of the rest.
         let mut head = [0; 11];
         stream.read_exact(&mut head)?;
+        if !head.starts_with(b"kv-peer\n") {
+            return Ok(());
+        }
         let len = u16::from_le_bytes([head[9], head[10]]);
         stream.read_exact(&mut vec![0; len.into()])?;
         let answer = *self.answer.lock().unwrap();
@@ -405,14 +415,21 @@ fn nothing_is_written_that_a_member_cannot_read(protocol: &str) {
     wait_for("the new entry", || (try_it(&nodes)? == "+OK").then_some(()));
     (0..3).for_each(|index| wait_until_level(&nodes, index));
 
-    // A newcomer that cannot read it is let in and sent nothing, so that it does not stop.
+    // A newcomer that cannot read it is let in and sent nothing, so that it does not stop. The
+    // members do not speak its handshake any more.
+    for node in &nodes {
+        wait_for("the end of the released handshake", || {
+            let history = fs::read_to_string(node.directory.join("peers")).ok()?;
+            history.contains("\nupgraded\n").then_some(())
+        });
+    }
     let mut newcomer = Node::new(root.path(), 4);
     newcomer.program = Program::Released.path();
     newcomer.join(&nodes[wait_for("a leader", || leader(&nodes))]);
     newcomer.start();
     let text = format!(
-        "node 4 is sent nothing: it reads operations up to version {}, and the log has some of version 200",
-        version_read_by(&newcomer)
+        "{}: the other end does not answer the handshake; check the address, and upgrade",
+        newcomer.peer
     );
     wait_for("the reason", || {
         let logs = nodes.iter().map(Node::log);

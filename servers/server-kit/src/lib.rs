@@ -8,8 +8,6 @@
 #![forbid(unsafe_code)]
 
 pub mod client;
-#[cfg(feature = "port")]
-pub mod complaints;
 pub mod glob;
 #[cfg(feature = "port")]
 pub mod http;

@@ -7,14 +7,14 @@ mod unproven;
 use core::net::SocketAddr;
 use core::time::Duration;
 use std::rc::Rc;
+use std::time::Instant;
 
 use anyhow::Context;
+use node_io::Complaints;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{spawn_local, yield_now};
 use tokio::time::sleep;
 use tracing::debug;
-
-use crate::complaints::Complaints;
 
 pub use unproven::Ticket;
 use unproven::Unproven;
@@ -75,9 +75,9 @@ impl Port {
             let (stream, address) = match self.listener.accept().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    complaints.report(format!(
-                        "cannot accept a connection to the port for {whom}: {error}"
-                    ));
+                    let text =
+                        format!("cannot accept a connection to the port for {whom}: {error}");
+                    complaints.report(Instant::now(), &text);
                     sleep(ACCEPT_DELAY).await;
                     continue;
                 }
@@ -89,7 +89,7 @@ impl Port {
             }
             if is_full() && !unproven.evict() {
                 let text = format!("on the port for {whom}, there are too many connections");
-                complaints.warn(address.ip(), text);
+                complaints.warn(Instant::now(), address.ip(), &text);
                 // If it cannot be told, closing says it too.
                 let _ = stream.try_write(self.farewell);
                 drop(stream);

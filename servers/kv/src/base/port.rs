@@ -3,11 +3,13 @@
 use core::net::SocketAddr;
 use std::io;
 use std::rc::Rc;
+use std::time::Instant;
 
+use node_io::Complaints;
+use node_io::tls::Tls;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
-use crate::base::complaints::Complaints;
 use crate::base::stream::Stream;
 use crate::base::tls::explain;
 
@@ -39,8 +41,8 @@ impl Port {
     }
 
     /// Takes only connections that are encrypted; to the others, `hint` is said.
-    pub fn secure(mut self, acceptor: &TlsAcceptor, hint: &[u8]) -> Self {
-        self.secure = Some((acceptor.clone(), hint.to_vec()));
+    pub fn secure(mut self, tls: &Tls, hint: &[u8]) -> Self {
+        self.secure = Some((tls.for_clients().into(), hint.to_vec()));
         self
     }
 
@@ -61,7 +63,7 @@ impl Port {
                     Ok(stream) => serve(stream, address, ticket).await,
                     Err(error) => {
                         let text = format!("on the port for {whom}, {}", explain(&error));
-                        complaints.warn(address.ip(), text);
+                        complaints.warn(Instant::now(), address.ip(), &text);
                     }
                 }
             }

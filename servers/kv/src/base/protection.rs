@@ -7,9 +7,13 @@
 use core::net::SocketAddr;
 
 use anyhow::bail;
+use node_io::peer::Security;
+use node_io::tls::{self, Tls};
+use quorum::NodeId;
 pub use server_kit::password::Password;
 
-use crate::base::tls::{Files, Tls};
+use crate::base::PROGRAM;
+use crate::base::tls::Files;
 
 /// What the operator has given.
 #[derive(Clone, Debug, Default)]
@@ -68,9 +72,23 @@ impl Protection {
     /// # Errors
     /// What is wrong with them.
     pub fn load(&self, id: u64) -> anyhow::Result<Option<Tls>> {
-        self.files
-            .as_ref()
-            .map(|files| Tls::load(files, id))
-            .transpose()
+        let Some(files) = &self.files else {
+            return Ok(None);
+        };
+        let files = tls::Files {
+            certificate: &files.certificate,
+            key: &files.key,
+            authority: &files.authority,
+        };
+        Ok(Some(Tls::load(files, PROGRAM, NodeId::new(id))?))
+    }
+
+    /// How peers prove who they are, given what [`load`](Self::load) has returned.
+    pub fn security(&self, tls: Option<Tls>) -> Security {
+        match (tls, self.trust) {
+            (Some(tls), _) => Security::Tls(tls),
+            (None, Trust::Machine) => Security::Loopback,
+            (None, Trust::Network) => Security::Insecure,
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! A connection, encrypted or not, and how one is made either way.
+//! A client's connection, encrypted or not, and how one is made either way.
 
 use core::pin::Pin;
 use core::task::{Context, Poll};
@@ -8,10 +8,8 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
+use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
-
-use crate::base::tls::NoTls;
 
 /// The first byte of everybody who speaks TLS.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -66,42 +64,10 @@ impl Stream {
         };
         match connector.connect(name, stream).await {
             Ok(stream) => Ok(Self::Tls(Box::new(stream.into()))),
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                Err(io::Error::other(NoTls))
-            }
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(io::Error::other(
+                "it ended the TLS handshake; does it speak TLS?",
+            )),
             Err(error) => Err(error),
-        }
-    }
-
-    /// Gives the connection up when the other end has not confirmed for so long what was sent. Left to itself, the
-    /// kernel repeats it after ever longer pauses, and a cut that is over lasts on.
-    ///
-    /// # Errors
-    /// What the system says.
-    #[cfg(target_os = "linux")]
-    pub fn give_up_after(&self, silence: Duration) -> io::Result<()> {
-        let stream = match self {
-            Self::Plain(stream) => stream,
-            Self::Tls(stream) => stream.get_ref().0,
-        };
-        let millis = u32::try_from(silence.as_millis()).unwrap_or(u32::MAX);
-        Ok(rustix::net::sockopt::set_tcp_user_timeout(stream, millis)?)
-    }
-
-    /// Only Linux can do that.
-    ///
-    /// # Errors
-    /// None.
-    #[cfg(not(target_os = "linux"))]
-    pub fn give_up_after(&self, _: Duration) -> io::Result<()> {
-        Ok(())
-    }
-
-    /// The certificate that the other end has shown.
-    pub fn certificate(&self) -> Option<&CertificateDer<'static>> {
-        match self {
-            Self::Plain(_) => None,
-            Self::Tls(stream) => stream.get_ref().1.peer_certificates()?.first(),
         }
     }
 }
@@ -197,30 +163,5 @@ impl AsyncWrite for Stream {
             Self::Plain(stream) => Pin::new(stream).poll_shutdown(context),
             Self::Tls(stream) => Pin::new(stream).poll_shutdown(context),
         }
-    }
-}
-
-#[cfg(all(test, target_os = "linux"))]
-mod tests {
-    use super::*;
-    use core::net::Ipv4Addr;
-    use tokio::net::TcpListener;
-
-    #[tokio::test]
-    async fn a_connection_on_which_nothing_is_confirmed_is_given_up() {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        let mut stream = Stream::connect(&address, None).await.unwrap();
-        let _silent = listener.accept().await.unwrap();
-        stream.give_up_after(Duration::from_millis(100)).unwrap();
-        let sending = async {
-            loop {
-                if let Err(error) = stream.write_all(&[0; 64 * 1024]).await {
-                    break error.kind();
-                }
-            }
-        };
-        let ended = timeout(Duration::from_secs(60), sending).await;
-        assert_eq!(ended.expect("an end"), io::ErrorKind::TimedOut);
     }
 }

@@ -7,9 +7,9 @@
 #[cfg(test)]
 mod contract;
 mod data;
+pub mod history;
 mod journal;
 mod layout;
-pub(crate) mod notes;
 mod released;
 mod snapshots;
 mod source;

@@ -1,47 +1,41 @@
-//! Connections between the nodes: one in each direction that somebody has something to say.
+//! What is queued for each peer, and what is known of it. [`node_io::peer`] carries the frames.
 //!
-//! A node dials every member and keeps the connection; what the other has to say comes over the
-//! connection that the other dials. So each connection carries frames one way, each node decides alone
-//! where it sends, and no two nodes ever argue over which of two connections to keep.
-//!
-//! A connection begins with a [`handshake`], then frames follow, each behind its length (4 bytes, little
-//! endian). A length above the limit is refused before anything is read for it. Whoever is not connected, or
-//! has not taken what was sent, is not [ready](Links::ready), so that messages are not made for it at all:
-//! what is due to it gathers in the machine and is newest when it leaves.
+//! A node dials every member and sends only on the connections that it has dialled. A peer that is
+//! not connected, or has not taken what was sent, is not [ready](Links::ready), so no messages are
+//! made for it: what is due to it gathers in the engine, and is up to date when it leaves.
 
 pub mod handshake;
-pub mod lives;
-pub mod speaking;
+pub mod released;
 
 use core::cell::{Cell, RefCell};
-use core::task::Waker;
+use core::future::poll_fn;
+use core::task::{Poll, Waker};
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::io;
 use std::rc::Rc;
 use std::time::Instant as Clock;
 
+use node_io::peer::push_frame;
 use quorum::NodeId;
 use raft_core::{Identity, wire};
+use tokio::sync::Notify;
 
 use crate::base::version::Version;
 use handshake::Hello;
 
 /// The longest frame, without its length.
 pub const FRAME_BYTES_MAX: usize = 1024 * 1024;
-/// Bytes of the length in front of each frame.
-pub const LENGTH_BYTES: usize = 4;
-/// The empty frame with which a dialer confirms that it goes on from the life that it was told.
-pub const CONFIRMATION: [u8; LENGTH_BYTES] = [0; LENGTH_BYTES];
 /// With more than this unsent, a peer gets no more for now.
-pub(crate) const QUEUED_BYTES_MAX: usize = 1024 * 1024;
+const QUEUED_BYTES_MAX: usize = 1024 * 1024;
 
 /// What is queued for one peer.
 #[derive(Debug, Default)]
 pub struct Link {
     pub(crate) queued: RefCell<Vec<u8>>,
     pub(crate) is_connected: Cell<bool>,
-    pub(crate) waker: RefCell<Option<Waker>>,
+    waker: RefCell<Option<Waker>>,
+    /// The peer has dialled this node, so it is worth dialling at once.
+    pub(crate) greeted: Notify,
     /// What the peer itself said when it connected last.
     hint: RefCell<Option<Hello>>,
     pub(crate) is_wanted: Cell<bool>,
@@ -118,6 +112,23 @@ impl Link {
         self.queued.borrow().len() >= QUEUED_BYTES_MAX
     }
 
+    /// Whether the connection has to end, before anything more is sent on it.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        !self.is_wanted.get() || !self.is_connected()
+    }
+
+    /// Waits for a condition on the queue or on the connection. Only the sending task may wait.
+    pub(crate) async fn until(&self, is_met: impl Fn(&Self) -> bool) {
+        poll_fn(|context| {
+            if is_met(self) {
+                return Poll::Ready(());
+            }
+            *self.waker.borrow_mut() = Some(context.waker().clone());
+            Poll::Pending
+        })
+        .await;
+    }
+
     fn wake(&self) {
         if let Some(waker) = self.waker.borrow_mut().take() {
             waker.wake();
@@ -134,11 +145,7 @@ impl Link {
 
     /// Queues a frame that is made of these parts. Together they are not longer than a frame may be.
     pub fn push_parts(&self, parts: &[&[u8]]) {
-        let len: usize = parts.iter().map(|part| part.len()).sum();
-        let mut queued = self.queued.borrow_mut();
-        queued.extend_from_slice(&u32::try_from(len).unwrap_or(u32::MAX).to_le_bytes());
-        parts.iter().for_each(|part| queued.extend_from_slice(part));
-        drop(queued);
+        push_frame(&mut self.queued.borrow_mut(), parts);
         self.wake();
     }
 }
@@ -202,6 +209,8 @@ impl Links {
     pub fn hint(&self, hello: &Hello) {
         if let Some(link) = self.links.get(&hello.from.node) {
             *link.hint.borrow_mut() = Some(hello.clone());
+            link.hear();
+            link.greeted.notify_waiters();
         }
     }
 
@@ -229,14 +238,6 @@ impl Links {
         self.expected.get(&peer).cloned()
     }
 
-    /// Ends the connection to a peer; the next one follows at once.
-    pub fn reconnect(&self, peer: NodeId) {
-        if let Some(link) = self.links.get(&peer) {
-            link.is_connected.set(false);
-            link.wake();
-        }
-    }
-
     /// Gives up the link to a peer that was removed.
     pub fn remove(&mut self, peer: NodeId) {
         if let Some(link) = self.links.remove(&peer) {
@@ -250,24 +251,6 @@ impl Links {
         out.clear();
         let ready = self.links.iter().filter(|(_, link)| link.is_ready());
         out.extend(ready.map(|(peer, _)| *peer));
-    }
-}
-
-/// Splits the first whole frame off.
-///
-/// # Errors
-/// It is longer than any frame.
-pub fn split(bytes: &[u8]) -> io::Result<Option<(&[u8], &[u8])>> {
-    let Some((length, rest)) = bytes.split_first_chunk::<LENGTH_BYTES>() else {
-        return Ok(None);
-    };
-    Ok(rest.split_at_checked(check(*length)?))
-}
-
-pub(crate) fn check(length: [u8; LENGTH_BYTES]) -> io::Result<usize> {
-    match usize::try_from(u32::from_le_bytes(length)) {
-        Ok(len) if len <= FRAME_BYTES_MAX => Ok(len),
-        _ => Err(io::Error::other("it sent a frame that is too long")),
     }
 }
 

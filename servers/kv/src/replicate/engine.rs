@@ -38,12 +38,12 @@ use std::time::Instant as Clock;
 
 use anyhow::{Context, bail};
 use clocks::Instant;
+use node_io::Complaints;
 use quorum::NodeId;
 use raft_core::error::FrameError;
 use raft_core::{Body, Committed, EntryKind, LogIndex, Ready, Role, Term, Ticket, wire};
 use tracing::{debug, info, warn};
 
-use crate::base::complaints::Complaints;
 use crate::base::watch::Watch;
 use crate::io::settings::Settings;
 use crate::io::storage::{Done, Job, Storage, Trouble};

@@ -43,6 +43,8 @@ pub struct Metrics {
     pub turns: IntCounter,
     /// Frames of peers that could not be decoded.
     pub bad_frames: IntCounter,
+    /// Peer connections that this node has refused, or was refused.
+    pub refusals: IntCounter,
     /// Messages that the Raft node did not want.
     pub dropped: IntCounter,
     /// Candidacies of this node.
@@ -85,6 +87,10 @@ impl Metrics {
             commands: counter("kv_commands_total", "Requests taken.")?,
             turns: counter("kv_turns_total", "Turns of the engine.")?,
             bad_frames: counter("raft_bad_frames_total", "Damaged frames of peers.")?,
+            refusals: counter(
+                "kv_peer_refusals_total",
+                "Peer connections that either end refused.",
+            )?,
             dropped: counter("raft_dropped_messages_total", "Messages of peers dropped.")?,
             candidacies: counter("raft_candidacies_total", "Candidacies of this node.")?,
             leader_changes: counter("raft_leader_changes_total", "New leaders heard of.")?,
@@ -114,6 +120,7 @@ impl Metrics {
             &self.commands,
             &self.turns,
             &self.bad_frames,
+            &self.refusals,
             &self.dropped,
             &self.candidacies,
             &self.leader_changes,

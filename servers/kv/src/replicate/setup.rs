@@ -29,10 +29,10 @@ pub(crate) const SMALL_WINDOW_BYTES: usize = 64 * 1024;
 /// One line that says why not; nothing was changed.
 pub fn init(directory: &Path, settings: &Settings, protocol: Protocol) -> anyhow::Result<()> {
     let made = NewDirectory::open(directory)?;
-    let founded = match protocol {
+    let founded = made.begin_bootstrap().and_then(|()| match protocol {
         Protocol::Raft => found_by_raft(&made, settings),
         Protocol::Paxos => paxos::setup::found(&made, settings, seed(), Snapshot::default()),
-    };
+    });
     founded.inspect_err(|_| made.undo())
 }
 

@@ -71,7 +71,7 @@ fn answer(node: &Node, method: &Method, path: &str) -> Response<Full<Bytes>> {
             None => plain(StatusCode::OK, "ok\n"),
             Some(text) => plain(StatusCode::SERVICE_UNAVAILABLE, format!("{text}\n")),
         },
-        "/metrics" => match node.look(|engine| engine.metrics().text(&engine.facts())) {
+        "/metrics" => match node.metrics() {
             Ok(text) => respond(StatusCode::OK, EXPOSITION, text),
             Err(error) => plain(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
         },

@@ -6,47 +6,39 @@
 mod effort;
 mod expire;
 pub mod incoming;
+pub mod network;
 mod outgoing;
 
 use core::cell::{Cell, RefCell};
 use core::future::{Future, poll_fn};
-use core::net::SocketAddr;
 use core::task::{Poll, Waker};
-use std::io;
 use std::pin::pin;
 use std::rc::Rc;
 
-use anyhow::anyhow;
+use node_io::peer;
 use quorum::NodeId;
 use raft_core::GroupId;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::watch;
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
 use crate::base::backlog::Backlog;
-use crate::base::complaints::Complaints;
 use crate::base::protection::Password;
-use crate::base::tls::Tls;
 use crate::base::version::Version;
 use crate::io::clients::Clients;
 use crate::io::script::{Ahead, Scripts};
-use crate::io::settings::seed;
 use crate::io::storage::{Done, Storage};
+use crate::io::transport::Link;
 use crate::io::transport::handshake::Hello;
-use crate::io::transport::lives::{LIFE_TIME, Lives};
-use crate::io::transport::speaking::Speaking;
-use crate::io::transport::{self, Link};
 use crate::replicate::blocking::Demands;
 use crate::replicate::replica::Replica;
 use effort::Effort;
+use network::Network;
 
 /// How long the loop sleeps when nothing is due.
 const IDLE_TIME: core::time::Duration = core::time::Duration::from_secs(3600);
-
-/// How long to wait between connections that are made anew.
-const RECONNECT_INTERVAL: core::time::Duration = core::time::Duration::from_secs(1);
 
 /// The engine of one server, and what its tasks share.
 #[derive(Debug)]
@@ -55,8 +47,7 @@ pub struct Node {
     id: NodeId,
     group: GroupId,
     password: Option<Password>,
-    tls: Option<Tls>,
-    lives: Lives,
+    network: Network,
     is_due: Cell<bool>,
     turner: RefCell<Option<Waker>>,
     /// Connections whose request found no room.
@@ -64,8 +55,6 @@ pub struct Node {
     /// Connections whose request waits for this node to catch up. Room does not help them.
     postponed: RefCell<Vec<Waker>>,
     failure: RefCell<Option<anyhow::Error>>,
-    /// Over which connections peers speak.
-    pub(crate) speaking: Speaking,
     next_client: Cell<u64>,
     /// Who is connected to the port for clients.
     pub(crate) clients: Clients,
@@ -80,17 +69,11 @@ pub struct Node {
     pub(crate) demands: Demands,
     is_ending: watch::Sender<bool>,
     dismissal: Notify,
-    complaints: Complaints,
 }
 
 impl Node {
     /// A node around its engine.
-    pub fn new(
-        engine: Box<dyn Replica>,
-        password: Option<Password>,
-        tls: Option<Tls>,
-        lives: Lives,
-    ) -> Rc<Self> {
+    pub fn new(engine: Box<dyn Replica>, password: Option<Password>, network: Network) -> Rc<Self> {
         let (id, group) = (engine.identity().node, engine.group());
         // From now on a leap of the wall clock is noticed.
         engine.time();
@@ -100,14 +83,12 @@ impl Node {
             id,
             group,
             password,
-            tls,
-            lives,
+            network,
             is_due: Cell::new(true),
             turner: RefCell::default(),
             stalled: RefCell::default(),
             postponed: RefCell::default(),
             failure: RefCell::default(),
-            speaking: Speaking::default(),
             next_client: Cell::new(1),
             clients: Clients::default(),
             scripts: RefCell::default(),
@@ -117,7 +98,6 @@ impl Node {
             demands: Demands::default(),
             is_ending: watch::Sender::new(false),
             dismissal: Notify::new(),
-            complaints: Complaints::default(),
         })
     }
 
@@ -136,15 +116,21 @@ impl Node {
         self.password.as_ref()
     }
 
-    /// How this node proves who it is, if connections are encrypted.
-    pub fn tls(&self) -> Option<&Tls> {
-        self.tls.as_ref()
+    /// What its peer connections share.
+    pub fn network(&self) -> &Network {
+        &self.network
     }
 
-    /// Tells the log why somebody on the port for nodes is refused.
-    pub fn complain(&self, address: SocketAddr, text: String) {
-        let text = format!("on the port for other nodes, {text}");
-        self.complaints.warn(address.ip(), text);
+    /// Its metrics, as Prometheus reads them.
+    ///
+    /// # Errors
+    /// A name that Prometheus does not allow, which is a mistake of this program.
+    pub fn metrics(&self) -> prometheus::Result<String> {
+        self.look(|engine| {
+            let refusals = &engine.metrics().refusals;
+            refusals.inc_by(self.network.peers().refusals() - refusals.get());
+            engine.metrics().text(&engine.facts())
+        })
     }
 
     /// A number for a new client.
@@ -228,55 +214,26 @@ impl Node {
 
     // ----- for the transport -----
 
-    /// Hands on the whole frames in what arrived from a peer; says how many bytes they were.
-    ///
-    /// # Errors
-    /// One of them is longer than any frame.
-    pub fn receive(&self, peer: NodeId, arrived: &[u8]) -> io::Result<usize> {
+    /// Hands on whole frames of a peer, each behind its length.
+    pub fn receive(&self, peer: NodeId, frames: &[u8]) {
         let mut engine = self.engine.borrow_mut();
         if let Some(link) = engine.links().find(peer) {
             link.hear();
         }
-        let mut rest = arrived;
-        while let Some((frame, tail)) = transport::split(rest)? {
-            if !frame.is_empty() {
-                self.fail(engine.receive(peer, frame));
-            }
-            rest = tail;
+        for frame in peer::frames(frames).filter(|frame| !frame.is_empty()) {
+            self.fail(engine.receive(peer, frame));
         }
         drop(engine);
         self.notify();
-        Ok(arrived.len() - rest.len())
     }
 
-    /// The lives of this node, and those of others that it has met.
-    pub fn lives(&self) -> &Lives {
-        &self.lives
-    }
-
-    /// Begins another life every now and then, and tells the others: one after the other, as each loses a moment.
-    pub async fn live_on(self: Rc<Self>) {
-        loop {
-            sleep(LIFE_TIME).await;
-            if !self.lives.renew(seed()).await {
-                continue;
-            }
-            for member in self.look(|engine| engine.members()) {
-                self.engine.borrow_mut().links().reconnect(member);
-                sleep(RECONNECT_INTERVAL).await;
-            }
+    /// Makes the loop end before its next turn if a peer has stopped this node.
+    pub fn check_stop(&self) {
+        if let Some(stop) = self.network.peers().stop() {
+            self.fail(Err(
+                self.look(|engine| self.network.conclude(stop, engine.settings()))
+            ));
         }
-    }
-
-    /// A peer goes on from the life that was known here.
-    pub fn meet(&self, hello: &Hello) {
-        let members = self.look(|engine| engine.members());
-        self.lives.meet(hello.from, hello.life, &members);
-    }
-
-    /// This node cannot go on.
-    pub fn end_with(&self, reason: String) {
-        self.fail(Err(anyhow!(reason)));
     }
 
     /// The connection to a peer broke.
@@ -309,20 +266,23 @@ impl Node {
     }
 
     /// Where a peer listens and what to say to it first.
-    pub fn introduction(&self, peer: NodeId, attempt: usize) -> Option<(String, Hello)> {
+    pub fn introduction(&self, peer: NodeId, attempt: usize) -> Option<(Box<str>, Vec<u8>)> {
         let mut engine = self.engine.borrow_mut();
         let address = engine.peer_address(peer, attempt)?;
         let settings = engine.settings();
-        let hello = Hello {
-            group: self.group,
-            from: engine.identity(),
-            to: peer,
-            peer: settings.peer(),
-            client: settings.client(),
-            life: self.lives.current(),
-            is_moved: settings.is_moved,
-        };
-        Some((address.into(), hello))
+        Some((
+            address,
+            Hello::encode(&settings.client(), settings.is_moved),
+        ))
+    }
+
+    /// Tells the connections who the members are. The released handshake ends for good once all of
+    /// them have spoken today's, and a node that is catching up may see the members of long ago. So
+    /// it leaves itself out, and such a list ends nothing.
+    fn publish_members(&self, has_caught_up: bool) {
+        let mut members = self.look(|engine| engine.members());
+        members.retain(|member| has_caught_up || *member != self.id);
+        self.network.peers().set_members(members);
     }
 
     /// The links to members that had none.
@@ -348,6 +308,7 @@ impl Node {
     pub async fn run(self: Rc<Self>, mut reports: UnboundedReceiver<Done>) -> anyhow::Result<()> {
         let mut alarm = pin!(sleep_until(Instant::now()));
         let mut applied_before = self.look(|engine| engine.applied());
+        let mut had_caught_up = false;
         loop {
             let deadline = self.look(|engine| engine.deadline()).map(Instant::from_std);
             let deadline = deadline.unwrap_or_else(|| Instant::now() + IDLE_TIME);
@@ -376,12 +337,12 @@ impl Node {
             })
             .await;
             self.is_due.set(false);
-            self.look(|engine| engine.metrics().turns.inc());
-            let pumped = self.engine.borrow_mut().pump();
-            let has_room = pumped?;
             if let Some(failure) = self.failure.borrow_mut().take() {
                 return Err(failure);
             }
+            self.look(|engine| engine.metrics().turns.inc());
+            let pumped = self.engine.borrow_mut().pump();
+            let has_room = pumped?;
             let applied = self.look(|engine| engine.applied());
             self.ahead.borrow_mut().settle(applied);
             let is_exhausted = !self.effort.has_time();
@@ -405,7 +366,10 @@ impl Node {
                 }
                 (engine.is_behind(), engine.take_members_changed())
             };
-            if have_members_changed {
+            let has_caught_up = had_caught_up || self.look(|engine| engine.has_caught_up());
+            if have_members_changed || has_caught_up != had_caught_up {
+                had_caught_up = has_caught_up;
+                self.publish_members(has_caught_up);
                 self.dial_members();
             }
             if is_behind {

@@ -6,11 +6,14 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::rc::Rc;
 
-use anyhow::bail;
+use anyhow::{Context, bail};
+use node_io::peer::tokio::Listener;
+use node_io::tls::Tls;
 use quorum::NodeId;
+use tokio::net::TcpListener;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
-use tokio::task::{JoinHandle, LocalSet, spawn_blocking, spawn_local};
+use tokio::task::{LocalSet, spawn_blocking, spawn_local};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -18,24 +21,22 @@ use crate::base::endpoint::Endpoint;
 use crate::base::files;
 use crate::base::port::Port;
 use crate::base::protection::{Password, Protection};
-use crate::base::tls::Tls;
 use crate::base::watch::{Watch, set_wall_clock_ahead};
-use crate::io::settings::{Changes, Settings, seed};
+use crate::io::settings::{Changes, Settings};
 use crate::io::storage::{Done, Storage};
 use crate::io::transport::STRANGERS_MAX;
-use crate::io::transport::handshake::{self, Refusal};
-use crate::io::transport::lives::Lives;
 use crate::replicate::engine::Engine;
 use crate::replicate::engine::machine::MEMBERS_MAX;
 use crate::replicate::metrics::Metrics;
 use crate::replicate::paxos;
 use crate::replicate::replica::Replica;
 use crate::replicate::setup::{self, Member};
+use crate::run::node::network::Network;
 use crate::run::node::{Node, incoming};
 use crate::run::shutdown::Signals;
 use crate::run::{connection, http, shutdown};
 
-/// The most connections from other nodes, strangers included.
+/// Open files for connections from other nodes. `node-io` bounds handshakes and strangers below this.
 const PEERS_MAX: usize = 256;
 /// The most connections that are not those of clients, the ones to other nodes included.
 const OTHERS_MAX: usize = PEERS_MAX + MEMBERS_MAX + STRANGERS_MAX + http::CONNECTIONS_MAX;
@@ -78,13 +79,18 @@ pub fn serve(options: &Options) -> anyhow::Result<()> {
     let (node, mut signals) = local.block_on(&runtime, run(options))?;
     // All tasks end here, and with them their shares of the node.
     drop(local);
+    // Dropping the last clone waits for the disk.
+    let peers = node.network().peers().clone();
     let Some(storage) = node.into_storage() else {
         bail!("the storage is left open");
     };
     // A disk that hangs must not keep the process from being ended.
     let closing = async {
         tokio::select! {
-            closed = spawn_blocking(move || storage.close()) => closed,
+            closed = spawn_blocking(move || {
+                storage.close();
+                drop(peers);
+            }) => closed,
             () = signals.exit_at_next() => Ok(()),
         }
     };
@@ -103,19 +109,19 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     let tls = options.protection.load(settings.id)?;
     let found = located.open(options.window_len, options.drift)?;
     let ports = Ports::open(options, &settings, tls.as_ref()).await?;
-    let lives = Lives::begin(&options.directory, seed())?;
+    let (identity, security) = (found.identity().clone(), options.protection.security(tls));
+    let network = Network::open(found.folder(), identity, &settings.peer(), security)?;
     let (mut engine, reports) = start(found, watch, options.window_len)?;
     for (peer, at) in &options.peers {
         engine.links().expect(NodeId::new(*peer), at.as_str());
     }
-    let node = Node::new(engine, options.password.clone(), tls, lives);
-    let accepting = ports.serve(&node);
-    spawn_local(Node::live_on(Rc::clone(&node)));
-    spawn_local(Node::keep_time(Rc::clone(&node)));
+    let node = Node::new(engine, options.password.clone(), network);
+    let clients = ports.serve(&node)?;
     // Not earlier: what takes long before may be ended like any program.
     let mut signals = Signals::new()?;
     let exits_with_stdin = options.exits_with_stdin;
-    let mut turning = pin!(Node::run(Rc::clone(&node), reports));
+    let (stop_accepting, stopped_accepting) = oneshot::channel::<()>();
+    let mut turning = pin!(turn(Rc::clone(&node), reports, clients, stopped_accepting));
     tokio::select! {
         ended = &mut turning => ended?,
         name = signals.next() => info!("{name}: ending"),
@@ -131,13 +137,38 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
             }
         }
     }
-    accepting.abort();
+    drop(stop_accepting);
     tokio::select! {
         ended = turning => ended?,
         () = shutdown::drain(&node) => {}
         () = signals.exit_at_next() => {}
     }
     Ok((node, signals))
+}
+
+/// Turns the engine until it cannot go on, and accepts clients until `stopped`. While a new group waits
+/// for an earlier one, the engine stands still and clients wait in the port's backlog.
+async fn turn(
+    node: Rc<Node>,
+    reports: UnboundedReceiver<Done>,
+    clients: Port,
+    stopped: oneshot::Receiver<()>,
+) -> anyhow::Result<()> {
+    node.network().wait_for_earlier_group().await;
+    node.check_stop();
+    let shared = Rc::clone(&node);
+    let accepting = clients.accept(move |stream, address, ticket| {
+        connection::run(Rc::clone(&shared), stream, address, ticket)
+    });
+    spawn_local(async {
+        tokio::select! {
+            biased;
+            _ = stopped => {}
+            () = accepting => {}
+        }
+    });
+    spawn_local(Node::keep_time(Rc::clone(&node)));
+    node.run(reports).await
 }
 
 /// Starts the engine of what was found, and the threads that store things.
@@ -197,7 +228,7 @@ impl Options {
 /// The ports of a node.
 struct Ports {
     clients: Port,
-    peers: Port,
+    peers: TcpListener,
     metrics: Option<Port>,
 }
 
@@ -210,7 +241,9 @@ impl Ports {
         let refusal = b"-ERR max number of clients reached\r\n";
         let clients_max = files::clients_max(OTHERS_MAX)?;
         let clients = Port::open(settings.listen, "clients", clients_max, refusal).await?;
-        let peers = Port::open(settings.peer_listen, "other nodes", PEERS_MAX, b"").await?;
+        let at = settings.peer_listen;
+        let peers = TcpListener::bind(at).await;
+        let peers = peers.with_context(|| format!("cannot listen at {at} for other nodes"))?;
         let metrics = match options.metrics {
             Some(at) => Some(Port::open(at, "metrics", http::CONNECTIONS_MAX, b"").await?),
             None => None,
@@ -222,32 +255,24 @@ impl Ports {
                 metrics,
             });
         };
-        let refused = handshake::answer(&Err(Refusal::NoTls));
         Ok(Self {
-            clients: clients.secure(tls.clients(), connection::NO_TLS),
-            peers: peers.secure(tls.peers(), &refused),
-            metrics: metrics.map(|port| port.secure(tls.clients(), http::NO_TLS)),
+            clients: clients.secure(tls, connection::NO_TLS),
+            peers,
+            metrics: metrics.map(|port| port.secure(tls, http::NO_TLS)),
         })
     }
 
-    /// Serves whoever comes; says which task lets clients in.
-    fn serve(self, node: &Rc<Node>) -> JoinHandle<()> {
-        let shared = Rc::clone(node);
-        let peers = self.peers.accept(move |stream, address, ticket| {
-            incoming::run(Rc::clone(&shared), stream, address, ticket)
-        });
-        spawn_local(peers);
+    /// Serves peers and metrics, and returns the port for clients.
+    fn serve(self, node: &Rc<Node>) -> anyhow::Result<Port> {
+        let listener = Listener::new(node.network().peers(), self.peers)?;
+        spawn_local(incoming::listen(Rc::clone(node), listener));
         if let Some(port) = self.metrics {
             let shared = Rc::clone(node);
             spawn_local(
                 port.accept(move |stream, _, ticket| http::run(Rc::clone(&shared), stream, ticket)),
             );
         }
-        let shared = Rc::clone(node);
-        let clients = self.clients;
-        spawn_local(clients.accept(move |stream, address, ticket| {
-            connection::run(Rc::clone(&shared), stream, address, ticket)
-        }))
+        Ok(self.clients)
     }
 }
 

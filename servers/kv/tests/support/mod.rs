@@ -148,6 +148,13 @@ impl Node {
     #[track_caller]
     pub fn found(&self, protocol: &str) {
         self.make(&self.words("init", &["--protocol", protocol]));
+        self.skip_wait();
+    }
+
+    /// No earlier group has had its addresses, so it need not wait for one at its first start.
+    pub fn skip_wait(&self) {
+        // Earlier releases have no such file.
+        let _ = fs::remove_file(self.directory.join("bootstrap"));
     }
 
     /// A node that leads a group of its own.
@@ -163,6 +170,7 @@ impl Node {
     #[track_caller]
     pub fn init(&self) {
         self.make(&self.words("init", &[]));
+        self.skip_wait();
     }
 
     #[track_caller]
@@ -225,6 +233,17 @@ impl Node {
         assert!(status.success(), "{status}: {}", self.log());
     }
 
+    /// Waits until it stops with an error, and returns the line that says why.
+    #[track_caller]
+    pub fn last_words(&mut self) -> String {
+        let status = wait_for("its end", || self.process.as_mut()?.try_wait().unwrap());
+        self.process = None;
+        let log = self.log();
+        assert_eq!(status.code(), Some(1), "{log}");
+        let said = log.lines().rfind(|line| line.starts_with("kv: "));
+        said.unwrap_or_else(|| panic!("{log}")).to_owned()
+    }
+
     pub fn connect(&self) -> Client {
         let log = || self.log();
         wait_for(&format!("n{}; {}", self.id, log()), || {
@@ -253,6 +272,13 @@ impl Drop for Node {
             let _ = process.wait();
         }
     }
+}
+
+/// Copies a data directory.
+#[track_caller]
+pub fn copy_directory(from: &Path, to: &Path) {
+    let copied = Command::new("cp").arg("-a").args([from, to]).status();
+    assert!(copied.unwrap().success());
 }
 
 /// Sends a signal to the process of a node.

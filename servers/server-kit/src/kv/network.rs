@@ -20,9 +20,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// How kv's peer handshake begins: its magic bytes and its version. A test in kv sends a real
-/// handshake through this proxy, so the two cannot drift apart.
-const HELLO_PREFIX: &[u8] = b"kv-peer\n\x01";
+/// How the peer handshake of `node-io` begins: its magic bytes, its version and a filler. A test in kv
+/// sends a real handshake through this proxy, so the two cannot drift apart.
+const HELLO_PREFIX: &[u8] = b"node-io\n\x01\xff\xff\xff";
+const HELLO_BYTES_MAX: u32 = 16 << 10;
 
 /// How long each piece takes on a slow way.
 const SLOWNESS: Duration = Duration::from_millis(80);
@@ -149,12 +150,19 @@ async fn read_hello(dialer: &mut TcpStream) -> io::Result<(u64, Vec<u8>)> {
     if prefix != HELLO_PREFIX {
         return Err(io::ErrorKind::InvalidData.into());
     }
-    let len = dialer.read_u16_le().await?;
-    let mut body = vec![0; len.into()];
+    let len = dialer.read_u32_le().await?;
+    if len > HELLO_BYTES_MAX {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
+    let mut body = vec![0; len as usize];
     dialer.read_exact(&mut body).await?;
-    let mut fields = &body[..];
-    let _cluster_id = fields.read_u64_le().await?;
-    let from = fields.read_u64_le().await?;
+    // The kind of message, the program's name behind its length, and the optional cluster id.
+    let skipped = 2 + usize::from(body.get(1).copied().unwrap_or(0)) + 9;
+    let from = body
+        .get(skipped..)
+        .unwrap_or_default()
+        .read_u64_le()
+        .await?;
     Ok((from, [HELLO_PREFIX, &len.to_le_bytes(), &body].concat()))
 }
 

@@ -13,28 +13,27 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
-    use crate::io::transport::handshake::Hello;
-    use quorum::NodeId;
-    use raft_core::{GroupId, Identity, Incarnation};
+    use node_io::peer::{Dialer, History, Peers, Settings};
+    use node_io::{ClusterId, Identity, NodeId};
+    use std::time::Instant;
 
     #[tokio::test]
     async fn what_meets_a_closed_way_arrives_when_it_opens() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let node = (2, listener.local_addr().unwrap());
         let (network, addresses) = Network::between(&[node]).await.unwrap();
-        let hello = Hello {
-            group: GroupId::new(7),
-            from: Identity::new(NodeId::new(1), Incarnation::new(9)),
-            to: NodeId::new(2),
-            peer: "a".into(),
-            client: "b".into(),
-            life: 1,
-            is_moved: false,
-        };
+        let mut identity = Identity::new("kv", NodeId::new(1)).unwrap();
+        identity.cluster = Some(ClusterId::new(7));
+        let peers = Peers::new(identity, Settings::new("a:1"), History::default(), 1).unwrap();
+        let mut handshake = Dialer::new(&peers, Some(NodeId::new(2)));
+        let handshake = handshake.connect(Instant::now(), addresses[0], &[]);
+        let hello = handshake.poll_output();
         let mut dialer = TcpStream::connect(addresses[0]).await.unwrap();
-        dialer.write_all(&hello.encode()).await.unwrap();
+        dialer.write_all(hello).await.unwrap();
         let (mut stream, _) = listener.accept().await.unwrap();
-        assert_eq!(Hello::read(&mut stream).await, Ok(hello));
+        let mut arrived = vec![0; hello.len()];
+        stream.read_exact(&mut arrived).await.unwrap();
+        assert_eq!(arrived, hello);
         dialer.write_all(b"early").await.unwrap();
         let mut bytes = [0; 5];
         stream.read_exact(&mut bytes).await.unwrap();

@@ -13,9 +13,8 @@ use tracing::info;
 use super::layout::{self, ADDRESSES, AMNESIA, Layout, SETTINGS};
 use super::released::{self, Released};
 use super::watched::Watched;
-use super::{Journal, Snapshots};
-
-const PROGRAM: &str = "kv";
+use super::{Journal, Snapshots, history};
+use crate::base::PROGRAM;
 
 /// What the file `identity` says of a member of a group.
 pub fn identity(group: GroupId, member: raft_core::Identity) -> Identity {
@@ -298,6 +297,15 @@ impl NewDirectory {
     /// Its snapshots.
     pub fn snapshots(&self) -> Snapshots {
         Snapshots::new(self.folder.clone())
+    }
+
+    /// Makes the node wait for members of an earlier group at its first start.
+    ///
+    /// # Errors
+    /// The disk is full or failed.
+    pub fn begin_bootstrap(&self) -> anyhow::Result<()> {
+        let begun = history::begin_bootstrap(&mut self.folder.clone());
+        begun.with_context(|| format!("cannot make {}", self.folder.path().display()))
     }
 
     /// Stores the node with the first record of its journal, atomically.

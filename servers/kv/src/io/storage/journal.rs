@@ -5,8 +5,8 @@ use node_io::{Directory, Error, Folder, Identity};
 use prometheus::Histogram;
 use tracing::{error, info, warn};
 
-use super::layout;
 use super::watched::Watched;
+use super::{history, layout};
 
 /// The stream of all records: a node runs one group.
 pub(super) const STREAM: u32 = 0;
@@ -126,8 +126,10 @@ impl<D: Directory> Journal<D> {
         })?;
         self.replace(record)?;
         self.store_identity(identity)?;
-        // The new group has no acknowledgement that the node could have forgotten.
-        let removed = layout::remove_all(self.journal.directory(), |name| name == layout::AMNESIA);
+        // The new group has no acknowledgement that the node could have forgotten, and no peers yet.
+        let removed = layout::remove_all(self.journal.directory(), |name| {
+            name == layout::AMNESIA || history::is_own(name)
+        });
         Ok(removed?)
     }
 

@@ -107,7 +107,7 @@ pub(super) fn remove_all(
     directory.sync_names().map_err(Error::io("the directory"))
 }
 
-fn raise(directory: &mut dyn Directory, flag: &str) -> Result<(), Error> {
+pub(super) fn raise(directory: &mut dyn Directory, flag: &str) -> Result<(), Error> {
     directory.write(flag, 0, &[]).map_err(Error::io(flag))?;
     directory.sync(flag).map_err(Error::io(flag))?;
     directory.sync_names().map_err(Error::io(flag))
@@ -130,7 +130,7 @@ pub(super) fn undo_creation(directory: &mut dyn Directory) -> Result<(), Error> 
 
 fn remove_node(directory: &mut dyn Directory) -> Result<(), Error> {
     remove_all(directory, |name| {
-        is_rebuilt(name) || super::snapshots::is_own(name)
+        is_rebuilt(name) || super::snapshots::is_own(name) || super::history::is_own(name)
     })
 }
 

@@ -49,13 +49,14 @@ impl Engine {
                     self.metrics.dropped.inc_by(u64::from(count));
                     let is_contradiction = reason == DropReason::ConflictBelowCommit;
                     self.is_diverged |= is_contradiction;
-                    self.complaints.report(match is_contradiction {
+                    let text = match is_contradiction {
                         true => format!(
                             "node {from} leads without entries that were decided: the data directory of some node was put \
                              back, and what this node has alone is lost to the others"
                         ),
                         false => format!("drops messages of node {from}: {reason:?}"),
-                    });
+                    };
+                    self.complaints.report(std::time::Instant::now(), &text);
                 }
                 Event::WindowFull
                 | Event::NoRoomToCampaign

@@ -1,0 +1,120 @@
+//! The files that decide how a node treats its peers when it starts.
+//!
+//! `node-io` keeps a node's [`History`] in the file `peers`. Earlier releases had the same lines,
+//! without a checksum, in `lives`. The flag file `bootstrap` says that the node has to give the
+//! members of an earlier group time to reach it before it serves clients.
+
+use node_io::peer::History;
+use node_io::{Directory, Error, file};
+
+use super::layout::{raise, remove_all};
+
+const PEERS: &str = "peers";
+const LIVES: &str = "lives";
+const BOOTSTRAP: &str = "bootstrap";
+
+/// What kind of start this is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Start {
+    /// `kv init` has made the directory, and may have taken the place of a wiped member.
+    Bootstrap,
+    /// The first one after `kv join`, `kv restore` or `kv recover`. The operator has given the node
+    /// its address, whichever group had it before.
+    First,
+    /// Any other.
+    Later,
+}
+
+/// Migrates the file `lives`, and says what kind of start this is.
+///
+/// # Errors
+/// A file is damaged, or the disk is full or failed. Nothing is lost.
+pub fn prepare(directory: &mut dyn Directory) -> Result<Start, Error> {
+    let mut has_history = History::load(directory)?.is_some();
+    if let Some(lives) = file::read(directory, LIVES)? {
+        // Otherwise a crash has come between the two steps.
+        if !has_history {
+            let history = str::from_utf8(&lives).ok().and_then(History::parse);
+            let history = history.ok_or_else(|| Error::damaged(LIVES, 0, "a line makes no sense"));
+            history?.store(directory)?;
+            has_history = true;
+        }
+        remove_all(directory, |name| stem(name) == LIVES)?;
+    }
+    let flag = directory.len(BOOTSTRAP).map_err(Error::io(BOOTSTRAP))?;
+    Ok(match (flag, has_history) {
+        (Some(_), _) => Start::Bootstrap,
+        (None, false) => Start::First,
+        (None, true) => Start::Later,
+    })
+}
+
+/// Makes every start a [`Start::Bootstrap`], until [`end_bootstrap`].
+///
+/// # Errors
+/// The disk is full or failed.
+pub fn begin_bootstrap(directory: &mut dyn Directory) -> Result<(), Error> {
+    raise(directory, BOOTSTRAP)
+}
+
+/// Records that no earlier group has claimed the node.
+///
+/// # Errors
+/// The disk has failed.
+pub fn end_bootstrap(directory: &mut dyn Directory) -> Result<(), Error> {
+    remove_all(directory, |name| name == BOOTSTRAP)
+}
+
+/// Whether a file is one of these, which a node of a new group must not inherit.
+pub(super) fn is_own(name: &str) -> bool {
+    [PEERS, LIVES, BOOTSTRAP].contains(&stem(name))
+}
+
+fn stem(name: &str) -> &str {
+    name.strip_suffix(".tmp").unwrap_or(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use node_io::testing::{Fault, SimulatedDirectory};
+
+    use super::*;
+
+    const TEXT: &str = "own a\nown b\nnode 2 7 c\n";
+
+    fn released(text: &str) -> SimulatedDirectory {
+        let mut disk = SimulatedDirectory::new();
+        file::replace(&mut disk, LIVES, text.as_bytes()).unwrap();
+        disk
+    }
+
+    #[test]
+    fn lives_is_migrated_whole_whichever_operation_is_interrupted() {
+        let mut whole = released(TEXT).fork();
+        let before = whole.operations();
+        prepare(&mut whole).unwrap();
+        let operations = whole.operations() - before;
+        assert!(operations >= 5, "{operations}");
+        for operation in 0..operations {
+            for (fault, seed) in (0..8).flat_map(|it| [(Fault::PowerCut, it), (Fault::Error, it)]) {
+                let mut disk = released(TEXT);
+                disk.inject(operation, fault);
+                assert!(prepare(&mut disk).is_err(), "{operation} {fault:?}");
+                disk.power_cycle(seed);
+                assert_eq!(prepare(&mut disk).unwrap(), Start::Later);
+                disk.power_cycle(seed);
+                assert_eq!(History::load(&mut disk).unwrap(), History::parse(TEXT));
+                assert!(!disk.files().contains_key(LIVES));
+            }
+        }
+    }
+
+    #[test]
+    fn a_damaged_file_lives_is_named_and_kept() {
+        let mut disk = released("own a\nown");
+        let before = disk.files();
+        let said = prepare(&mut disk).unwrap_err().to_string();
+        assert!(said.contains("lives is damaged"), "{said}");
+        assert_eq!(disk.files(), before);
+    }
+}

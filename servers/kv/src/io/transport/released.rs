@@ -1,0 +1,236 @@
+//! The handshake of the releases before `node-io`, for a rolling upgrade.
+//!
+//! ```text
+//! hello:  "kv-peer\n" | 1 | length u16 | group u64 | from u64 | incarnation u32 | to u64
+//!         | length u8, peer address | length u8, client address
+//! answer: 0 | length u8 | version of operations u8 | the dialer's latest start number known there u64
+//!         | version of frames u8
+//!     or: 1 | length u8, the reason for the refusal
+//! ```
+//!
+//! The first release accepts with a length of 0, and skips what others say there. It takes the
+//! client address as it comes, so two words may follow that: the dialer's start number in
+//! hexadecimal, and `moved`. A dialer that is told a start number confirms it with an empty frame.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use node_io::ClusterId;
+use node_io::peer::{Greeting, Legacy, Parsed, Sighting};
+use quorum::NodeId;
+
+use super::handshake::{Hello, Welcome, push_text, take, take_text};
+use crate::base::PROGRAM;
+
+/// The magic bytes and the version.
+const PREFIX: &[u8] = b"kv-peer\n\x01";
+const BODY_BYTES_MAX: usize = 1024;
+const ACCEPT: u8 = 0;
+const REFUSE: u8 = 1;
+const EMPTY_FRAME: [u8; 4] = [0; 4];
+
+/// Translates between that handshake and today's greetings.
+#[derive(Debug, Default)]
+pub struct Released {
+    presumed: Mutex<Option<String>>,
+}
+
+impl Released {
+    /// A released hello does not say where its sender has met this node. While an address is given,
+    /// it is presumed to have met it there, so that a member of another group stops this node. That
+    /// is harmless only while the node is not serving yet.
+    pub fn presume_met_at(&self, address: Option<&str>) {
+        *self.presumed() = address.map(str::to_owned);
+    }
+
+    fn presumed(&self) -> MutexGuard<'_, Option<String>> {
+        self.presumed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn decode(&self, mut body: &[u8]) -> Option<Greeting> {
+        let rest = &mut body;
+        let group = ClusterId::new(u64::from_le_bytes(take(rest)?));
+        let node = NodeId::new(u64::from_le_bytes(take(rest)?));
+        let incarnation = u32::from_le_bytes(take(rest)?);
+        let mut hello = Greeting::new(PROGRAM, Some(group), node, incarnation.into());
+        hello.to = Some(NodeId::new(u64::from_le_bytes(take(rest)?)));
+        hello.address = take_text(rest)?.to_owned();
+        let mut words = take_text(rest)?.split(' ');
+        let client = words.next()?;
+        let start = u64::from_str_radix(words.next().unwrap_or("0"), 16).ok()?;
+        hello.start = (start != 0).then_some(start);
+        hello.application = Hello::encode(client, words.any(|word| word == "moved"));
+        hello.remembers = self.presumed().clone().map(|address| {
+            // kv's incarnations have 32 bits, so this one cannot be taken for a rollback.
+            let mut sighting = Sighting::new(u64::MAX, 0);
+            sighting.address = address;
+            sighting
+        });
+        rest.is_empty().then_some(hello)
+    }
+}
+
+impl Legacy for Released {
+    fn hello(&self, own: &Greeting) -> Vec<u8> {
+        // A node of kv always knows its group, and which node it dials.
+        let (Some(group), Some(to), Some(hello)) =
+            (own.identity.cluster, own.to, Hello::decode(own))
+        else {
+            return Vec::new();
+        };
+        let mut body = Vec::new();
+        body.extend(group.value().to_le_bytes());
+        body.extend(hello.from.node.value().to_le_bytes());
+        body.extend(hello.from.incarnation.value().to_le_bytes());
+        body.extend(to.value().to_le_bytes());
+        push_text(&mut body, &hello.peer);
+        let client = match (own.start.unwrap_or(0), hello.is_moved) {
+            (0, false) => hello.client,
+            (start, false) => format!("{} {start:x}", hello.client),
+            (start, true) => format!("{} {start:x} moved", hello.client),
+        };
+        push_text(&mut body, &client);
+        let len = u16::try_from(body.len()).unwrap_or(u16::MAX);
+        [PREFIX, &len.to_le_bytes(), &body].concat()
+    }
+
+    fn read_hello(&self, bytes: &[u8]) -> Parsed<Greeting> {
+        let Some(mut rest) = bytes.strip_prefix(PREFIX) else {
+            return match PREFIX.starts_with(bytes) {
+                true => Parsed::Incomplete,
+                false => Parsed::Invalid,
+            };
+        };
+        let body = match take(&mut rest).map(|len| usize::from(u16::from_le_bytes(len))) {
+            Some(len) if len > BODY_BYTES_MAX => return Parsed::Invalid,
+            len => len.and_then(|len| rest.split_off(..len)),
+        };
+        match body.map(|body| self.decode(body)) {
+            None => Parsed::Incomplete,
+            Some(None) => Parsed::Invalid,
+            Some(Some(hello)) => Parsed::Done(hello, bytes.len() - rest.len()),
+        }
+    }
+
+    fn answer(&self, own: Result<&Greeting, &str>) -> Vec<u8> {
+        match own {
+            Ok(own) => {
+                let [reads, frames] = Welcome::decode(&own.application).encode();
+                let known = own.remembers.as_ref().map_or(0, |seen| seen.start);
+                [&[ACCEPT, 10, reads][..], &known.to_le_bytes(), &[frames]].concat()
+            }
+            Err(reason) => {
+                let mut bytes = vec![REFUSE];
+                push_text(&mut bytes, reason);
+                bytes
+            }
+        }
+    }
+
+    fn read_answer(&self, own: &Greeting, bytes: &[u8]) -> Parsed<Result<Greeting, String>> {
+        let (verdict, said) = match bytes {
+            [] | [ACCEPT | REFUSE] => return Parsed::Incomplete,
+            [verdict @ (ACCEPT | REFUSE), len, rest @ ..] => match rest.get(..usize::from(*len)) {
+                Some(said) => (*verdict, said),
+                None => return Parsed::Incomplete,
+            },
+            _ => return Parsed::Invalid,
+        };
+        let len = 2 + said.len();
+        if verdict == REFUSE {
+            return Parsed::Done(Err(String::from_utf8_lossy(said).into_owned()), len);
+        }
+        let Some(to) = own.to else {
+            return Parsed::Invalid;
+        };
+        // It would have refused a hello for another group or node.
+        let mut answer = Greeting::new(PROGRAM, own.identity.cluster, to, 0);
+        let versions = said.first().into_iter().chain(said.get(9));
+        answer.application = versions.copied().collect();
+        let known = said.get(1..).and_then(|mut rest| take(&mut rest));
+        let known = known.map(u64::from_le_bytes).filter(|known| *known != 0);
+        answer.remembers = known.map(|start| Sighting::new(own.identity.incarnation, start));
+        Parsed::Done(Ok(answer), len)
+    }
+
+    fn confirmation(&self, answer: &Greeting) -> Vec<u8> {
+        // The release that names both versions is the one that knows start numbers.
+        match answer.application.len() >= 2 {
+            true => EMPTY_FRAME.to_vec(),
+            false => Vec::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::version::Version;
+
+    const HEAD: &[u8] = b"\x07\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x09\0\0\0\x02\0\0\0\0\0\0\0\x03a:1";
+
+    fn greeting(start: Option<u64>, is_moved: bool) -> Greeting {
+        let mut hello = Greeting::new("kv", Some(ClusterId::new(7)), NodeId::new(1), 9);
+        (hello.to, hello.start) = (Some(NodeId::new(2)), start);
+        hello.address = "a:1".into();
+        hello.application = Hello::encode("a:2", is_moved);
+        hello
+    }
+
+    #[test]
+    fn the_hellos_of_both_releases_are_written_and_read_and_nothing_else_is() {
+        let released = Released::default();
+        for (hello, len, tail) in [
+            (greeting(None, false), b"\x24\0", &b"\x03a:2"[..]),
+            (greeting(Some(0xab), true), b"\x2d\0", b"\x0ca:2 ab moved"),
+        ] {
+            let bytes = [b"kv-peer\n\x01", &len[..], HEAD, tail].concat();
+            assert_eq!(released.hello(&hello), bytes);
+            let followed = [&bytes[..], &EMPTY_FRAME].concat();
+            let expected = Parsed::Done(hello, bytes.len());
+            assert_eq!(released.read_hello(&followed), expected);
+            for end in 0..bytes.len() {
+                assert_eq!(released.read_hello(&bytes[..end]), Parsed::Incomplete);
+            }
+        }
+        for bytes in [
+            &b"GET / HTTP/1.1\r\n\r\n"[..],
+            b"kv-peer\n\x02",
+            b"kv-peer\n\x01\xff\xff",
+            b"kv-peer\n\x01\x01\0x",
+        ] {
+            assert_eq!(released.read_hello(bytes), Parsed::Invalid);
+        }
+    }
+
+    #[test]
+    fn an_answer_names_versions_and_a_start_number_and_the_first_release_says_nothing() {
+        let (released, own) = (Released::default(), greeting(Some(5), false));
+        let read = |bytes: &[u8]| {
+            for end in 0..bytes.len() {
+                let read = released.read_answer(&own, &bytes[..end]);
+                assert_eq!(read, Parsed::Incomplete);
+            }
+            let Parsed::Done(answer, len) = released.read_answer(&own, bytes) else {
+                panic!("{bytes:?} is no answer");
+            };
+            assert_eq!(len, bytes.len());
+            answer.map(|answer| {
+                let Welcome { reads, frames } = Welcome::decode(&answer.application);
+                let confirmation = released.confirmation(&answer);
+                (reads, frames, answer.remembers, confirmation.len())
+            })
+        };
+        assert_eq!(read(&[0, 0]), Ok((Version::FIRST, 1, None, 0)));
+        assert_eq!(read(&[0, 1, 2]), Ok((Version::SECOND, 1, None, 0)));
+        let unmet = [0, 10, 3, 0, 0, 0, 0, 0, 0, 0, 0, 2];
+        assert_eq!(read(&unmet), Ok((Version::THIRD, 2, None, 4)));
+        let (met, seen) = ([0, 10, 3, 5, 0, 0, 0, 0, 0, 0, 0, 2], Sighting::new(9, 5));
+        assert_eq!(read(&met), Ok((Version::THIRD, 2, Some(seen.clone()), 4)));
+        assert_eq!(read(&released.answer(Err("no"))), Err("no".to_owned()));
+        assert_eq!(released.read_answer(&own, b"HTTP"), Parsed::Invalid);
+
+        let mut answer = greeting(None, false);
+        (answer.application, answer.remembers) = (vec![3, 2], Some(seen));
+        assert_eq!(released.answer(Ok(&answer)), met);
+    }
+}

@@ -1,0 +1,43 @@
+//! A group with certificates in which some nodes run an earlier release.
+
+use super::certificates::Authority;
+use super::{call, join, make, node};
+use crate::support::{Node, for_both, is_excuse, wait_for};
+use crate::upgrade::Program;
+
+for_both! {
+    #[ignore = "cargo xtask upgrade"] a_group_with_certificates_is_upgraded_node_by_node;
+}
+
+fn a_group_with_certificates_is_upgraded_node_by_node(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let ours = Authority::new(root.path(), "ours");
+    let [mut first, mut second] = [1, 2].map(|id| {
+        let mut node = node(root.path(), id, &ours.sign(&format!("node-{id}.kv")));
+        node.program = Program::Released.path();
+        node
+    });
+    let output = make("init", &first, &["--protocol", protocol]);
+    assert!(output.status.success(), "{output:?}");
+    first.start();
+    let ask = |nodes: &[&Node], words: &[&str]| {
+        wait_for("an answer of the leader", || {
+            let mut answers = nodes
+                .iter()
+                .filter_map(|it| call(it.client, &ours, words).ok());
+            answers.find(|answer| !is_excuse(answer))
+        })
+    };
+    assert_eq!(ask(&[&first], &["SET", "0", "kept"]), "+OK");
+    join(&mut second, &first);
+    wait_for("both votes", || {
+        let status = call(first.client, &ours, &["RAFT.STATUS"]).ok()?;
+        (status.matches(" Voter ").count() == 2).then_some(())
+    });
+    // With two voters, each write needs the connections in both directions.
+    Program::Today.replace(&mut second);
+    assert_eq!(ask(&[&first, &second], &["SET", "1", "kept"]), "+OK");
+    Program::Today.replace(&mut first);
+    assert_eq!(ask(&[&first, &second], &["SET", "2", "kept"]), "+OK");
+    assert_eq!(ask(&[&first, &second], &["EXISTS", "0", "1", "2"]), ":3");
+}
