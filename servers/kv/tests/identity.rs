@@ -50,7 +50,7 @@ fn a_copy_of_a_running_member_stops_and_the_original_stays(protocol: &str) {
     let mut second = Node::new(&root.path().join("second"), 3);
     let join = second.words("join", &["--member", &nodes[0].client.to_string()]);
     let said = refusal(&join.iter().map(String::as_str).collect::<Vec<_>>());
-    assert!(said.contains("does not let this node in"), "{said}");
+    assert!(said.contains("run `kv join` with another id"), "{said}");
 
     fs::create_dir_all(root.path().join("second")).unwrap();
     signal(&nodes[2], "STOP");

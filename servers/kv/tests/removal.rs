@@ -109,10 +109,7 @@ fn a_newcomer_with_the_id_or_address_of_a_member_is_refused(protocol: &str) {
     let mut newcomer = Node::new(root.path(), nodes[(leading + 1) % 3].id);
     newcomer.directory = root.path().join("new");
     let said = join(&newcomer);
-    assert!(
-        said.contains("give the new node an id of its own"),
-        "{said}"
-    );
+    assert!(said.contains("run `kv join` with another id"), "{said}");
     let mut newcomer = Node::new(root.path(), 4);
     newcomer.peer = nodes[(leading + 1) % 3].peer;
     let said = join(&newcomer);

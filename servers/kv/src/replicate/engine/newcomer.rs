@@ -41,15 +41,17 @@ impl Newcomer<'_> {
             .iter()
             .find(|known| known.node == node && **known != self.identity);
         if let Some(known) = other_life {
-            let advice = match answers(links, node) {
-                true => "and answers: give the new node an id of its own".to_owned(),
+            // Followers send each other no frames, but a connection ends when its pings do.
+            let is_connected = links.find(node).is_some_and(|link| link.is_connected());
+            let advice = match is_connected || answers(links, node) {
+                true => "and answers: run `kv join` with another id".to_owned(),
                 false => {
                     format!("and does not answer; if it is lost, RAFT.NODE REMOVE {node} first")
                 }
             };
             let life = known.incarnation;
             return Some(format!(
-                "ERR node {node} is a member in another incarnation, {life}, {advice}"
+                "ERR node {node} is already a member in another incarnation, {life}, {advice}"
             ));
         }
         let others = members.iter().filter(|known| known.node != node);
@@ -106,6 +108,12 @@ mod tests {
         links.add(NodeId::new(2)).unwrap().hear();
         let alive = ask(2, 9, "c:1", "c:2", &links).unwrap();
         assert!(!alive.contains("REMOVE"), "{alive}");
-        assert!(alive.ends_with("an id of its own"), "{alive}");
+        assert!(alive.ends_with("with another id"), "{alive}");
+
+        // A follower is connected to the others, and hears no frame of theirs.
+        let mut links = Links::default();
+        let link = links.add(NodeId::new(2)).unwrap();
+        link.connect(crate::base::version::Version::LATEST);
+        assert_eq!(ask(2, 9, "c:1", "c:2", &links), Some(alive));
     }
 }
