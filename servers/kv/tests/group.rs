@@ -165,14 +165,13 @@ fn a_full_window_is_compacted_and_a_newcomer_is_sent_the_snapshot(protocol: &str
         "{}",
         newcomer.log()
     );
-    assert_eq!(client.call(&["SET", "last", "word"]), "+OK");
+    let mut nodes = [founder, newcomer];
+    assert_eq!(ask_leader(&nodes, &["SET", "last", "word"]), "+OK");
 
     // Both come back from a snapshot and the entries after it.
-    founder.kill();
-    newcomer.end();
-    founder.start();
-    newcomer.start();
-    let nodes = [founder, newcomer];
+    nodes[0].kill();
+    nodes[1].end();
+    nodes.iter_mut().for_each(Node::start);
     let leading = wait_for("a leader", || leader(&nodes));
     let mut client = nodes[leading].connect();
     assert_eq!(client.call(&["GET", "last"]), "word");
