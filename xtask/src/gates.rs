@@ -61,7 +61,7 @@ pub(crate) const GATES: &[Gate] = &[
     },
     Gate {
         word: "upgrade",
-        what: "rolling upgrades of kv, raft-driver and mesh from each release and back lose no write",
+        what: "rolling upgrades of kv, raft-driver and mesh from each release lose no write",
         run: upgrade::gate,
     },
     Gate {

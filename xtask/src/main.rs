@@ -90,7 +90,7 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         word: "upgrade",
-        what: "rolling upgrades of kv, raft-driver and mesh from each release, and back: [ORDER...], such as 231",
+        what: "rolling upgrades of kv, raft-driver and mesh from each release: [ORDER...], such as 231",
         run: upgrade::main,
     },
     Command {

@@ -1,4 +1,4 @@
-//! Rolling upgrades from each release to today's programs, and back, under writes.
+//! Rolling upgrades from each release to today's programs, under writes.
 //!
 //! Each release is built once from the repository's history. The tests that run it beside today's
 //! programs are the ignored ones in the `upgrade` modules of kv, raft-driver and mesh.
