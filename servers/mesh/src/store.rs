@@ -282,7 +282,9 @@ impl reconcile::Store for Shared<'_> {
         from: &[u8],
     ) -> impl Iterator<Item = Result<(impl AsRef<[u8]>, u64), Infallible>> {
         let (from, both) = (hash_of(from), self.1);
-        let buckets = self.0.buckets[bucket_of(from)..].iter();
+        // No session leaves its segment, and a sparse store would be searched to its end each time.
+        let end = (segment_of(from) + 1) * (BUCKETS / SEGMENTS);
+        let buckets = self.0.buckets[bucket_of(from)..end].iter();
         let groups =
             buckets.flat_map(|bucket| bucket.chunk_by(|one, other| one.hash == other.hash));
         // Records with the same hash are compared and sent together.

@@ -7,9 +7,8 @@
 //! revive the key. The first owner of the key leads three steps, which need all admitted nodes:
 //!
 //! 1. `Prepare`: each node joins the tombstone with what it holds, and confirms when that is
-//! sealed.
-//!    It declines unless it has caught up with every peer under the same roster, so from then on no
-//!    record is in flight to a node that is no owner.
+//!    sealed. It declines unless it has caught up with every peer under the same roster, so from
+//!    then on no record is in flight to a node that is no owner.
 //! 2. `Collect`: no node has an older state any more, but one may still be in flight. So each node
 //!    waits for a barrier that every peer has answered.
 //! 3. It drops its record unless that has changed, and raises its [floor](crate::slots).
