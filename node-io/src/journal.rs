@@ -214,14 +214,16 @@ impl<D: Directory> Journal<D> {
         Ok(found)
     }
 
-    /// Makes a batch durable, and empties it.
+    /// Makes a batch durable, and empties it. After an error the batch keeps its records.
     ///
     /// # Errors
     ///
     /// After [`Error::Failed`] the batch may or may not be there at the next start. After any other
     /// error, such as [`Error::Full`], it is not stored, and the journal can still be used.
     pub fn append(&mut self, batch: &mut Batch) -> Result<Position, Error> {
-        self.write(batch, Effect::Extend)
+        let position = self.write(batch, Effect::Extend)?;
+        batch.clear();
+        Ok(position)
     }
 
     /// Replaces all records of all streams with a batch, atomically, and empties the batch.
@@ -232,6 +234,7 @@ impl<D: Directory> Journal<D> {
     pub fn replace(&mut self, batch: &mut Batch) -> Result<Position, Error> {
         let position = self.write(batch, Effect::Replace)?;
         self.begin_at(position)?;
+        batch.clear();
         Ok(position)
     }
 
@@ -286,6 +289,12 @@ impl<D: Directory> Journal<D> {
             segments::trim_spares(&mut self.directory, self.manifest.first.generation, 0);
         }
         segments::release_reserve(&mut self.directory)
+    }
+
+    /// Tells a clone what the writer's [`replace`](Self::replace) has returned, so that its
+    /// [`release_space`](Self::release_space) frees the segments before that.
+    pub fn note_first(&mut self, first: Position) {
+        self.manifest.first = self.manifest.first.max(first);
     }
 
     /// Creates the reserve if it is missing and the disk has room, and logs nothing. Says whether
@@ -395,7 +404,6 @@ impl<D: Directory> Journal<D> {
         }
         let position = self.end;
         self.write_at(position, batch, effect)?;
-        batch.clear();
         self.recorded_oldest = self.manifest.first.sequence;
         self.end.sequence += 1;
         self.end.offset += bytes;

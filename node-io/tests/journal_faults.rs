@@ -1,8 +1,9 @@
 //! The journal beside its model, under power cuts, kills, failed operations and a full disk.
 
 use harness::journal_histories::{Counters, Step, World, small_options};
-use node_io::journal::BLOCK_BYTES;
-use node_io::testing::Fault;
+use node_io::Journal;
+use node_io::journal::{BLOCK_BYTES, Batch};
+use node_io::testing::{Fault, SimulatedDirectory};
 
 use crate::seeds::{each_seed, history};
 
@@ -271,4 +272,21 @@ fn a_start_on_a_full_disk_makes_the_last_batch_durable_in_place() {
     world.run(&[Step::Kill, Step::Start, Step::PowerCut(0), Step::Start]);
     assert!(!world.apply(&small()));
     counters.assert_reached(&["interrupted operation took effect", "full"]);
+}
+
+#[test]
+fn a_replacement_that_failed_at_the_manifest_emptied_the_batch_for_the_next_attempt() {
+    let directory = SimulatedDirectory::new();
+    Journal::open(directory.clone(), small_options(), |_, _| {}).unwrap();
+    let failures = (0..).take_while(|after| {
+        let copy = directory.fork();
+        let (mut journal, _) = Journal::open(copy.clone(), small_options(), |_, _| {}).unwrap();
+        let mut batch = Batch::new();
+        batch.push(0, &[b"all"]);
+        copy.inject(*after, Fault::Error);
+        let has_failed = journal.replace(&mut batch).is_err();
+        assert_eq!(batch.is_empty(), !has_failed);
+        has_failed
+    });
+    assert_eq!(failures.count(), 6);
 }
