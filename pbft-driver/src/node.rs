@@ -351,12 +351,12 @@ where
                     .as_mut()
                     .split_at_mut_checked(len)
                     .ok_or(Failure::Buffer)?;
-                if self
-                    .disk
-                    .read(&name(&checkpoint), offset, part)
-                    .map_err(Failure::Disk)?
-                    && let Some(frame) = self.replica.part(to, offset, part, rest)
-                {
+                // The state in memory is good, and the peer asks another member.
+                let is_there = match self.disk.read(&name(&checkpoint), offset, part) {
+                    Err(error) if self.disk.is_damage(&error) => false,
+                    read => read.map_err(Failure::Disk)?,
+                };
+                if is_there && let Some(frame) = self.replica.part(to, offset, part, rest) {
                     out(Output::Send(Party::Member(to), frame));
                 }
             }

@@ -133,6 +133,27 @@ fn a_damaged_snapshot_file_is_fetched_again() {
 }
 
 #[test]
+fn a_member_stopped_when_a_peer_fetched_its_damaged_snapshot() {
+    let root = tempfile::tempdir().unwrap();
+    let start = |me: u8| start(me, Files::open(root.path().join(me.to_string())).unwrap());
+    let mut members: Vec<_> = (0..3).map(start).collect();
+    request(&mut members, 1..=10);
+    for file in (0..3).flat_map(|me| std::fs::read_dir(root.path().join(me.to_string())).unwrap()) {
+        let file = file.unwrap();
+        if file.file_name().to_string_lossy().starts_with("snapshot") {
+            let mut bytes = std::fs::read(file.path()).unwrap();
+            bytes[100] ^= 1;
+            std::fs::write(file.path(), bytes).unwrap();
+        }
+    }
+    members.push(start(3));
+    settle(&mut members, Vec::new());
+    assert!(members[3].state().service().0.is_empty());
+    request(&mut members, 11..=11);
+    assert_eq!(members[0].state().service().0.len(), 1_100);
+}
+
+#[test]
 fn on_flash() {
     let chips = [(); 4].map(|()| RefCell::new(vec![0xff; 6 * Chip::ERASE_SIZE]));
     saves_fetches_and_restarts(|me| {

@@ -89,7 +89,14 @@ impl Data {
         }
         let mut found = self.identity.clone();
         found.cluster = cluster;
-        found.check(&self.identity)?;
+        if found.check(&self.identity).is_err() {
+            let found = format!(
+                "{found} by its journal (if `Raft::recover` made that cluster, remove the file \
+                 `identity`)"
+            );
+            let wanted = self.identity.to_string();
+            return Err(node_io::Error::Foreign { found, wanted });
+        }
         found.store(&mut self.folder)?;
         (self.identity, self.is_stored) = (found, true);
         Ok(())

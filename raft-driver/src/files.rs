@@ -17,7 +17,7 @@ use std::string::ToString as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use node_io::journal::{Batch, Options, Recovery};
+use node_io::journal::{BATCH_BYTES_MAX, Batch, Options, Position, Record, Recovery};
 use node_io::snapshot::{Reader, Writer};
 pub use node_io::{Directory, Folder};
 use node_io::{Error, Journal};
@@ -36,12 +36,15 @@ const SEGMENTS_PER_SNAPSHOT: u64 = 4;
 ///
 /// On a full disk it gives up the journal's reserve, and [asks for a snapshot](Disk::wants_snapshot)
 /// so that the journal's space can be reused. If that is not enough, the call fails with
-/// [`io::ErrorKind::StorageFull`]. Opening needs no free space, unless it migrates.
+/// [`io::ErrorKind::StorageFull`]. A snapshot that is being received does not use the reserve.
+/// Opening needs no free space, unless it migrates.
 #[derive(Clone, Debug)]
 pub struct Files<D = Folder> {
     journal: Journal<D>,
     options: Options,
     recovery: Option<Recovery>,
+    /// The size of the records in the journal, without the rest of their blocks.
+    record_bytes: u64,
     /// The snapshot that is being received.
     received: Option<Writer>,
     /// The snapshot that was read last, and [`Shared::snapshot_changes`] when it was opened.
@@ -52,8 +55,9 @@ pub struct Files<D = Folder> {
 /// What the clones of one [`Files`] tell each other.
 #[derive(Debug, Default)]
 struct Shared {
-    /// Held while files of the journal may be created or removed.
-    segments: Mutex<()>,
+    /// Where the journal was replaced last. It is held while files of the journal may be created or
+    /// removed.
+    segments: Mutex<Option<Position>>,
     journal_bytes: AtomicU64,
     /// The size of the snapshot that was stored or read last.
     snapshot_bytes: AtomicU64,
@@ -109,6 +113,7 @@ impl<D: Directory> Files<D> {
             journal: Journal::new(directory, options),
             options,
             recovery: None,
+            record_bytes: 0,
             received: None,
             reader: None,
             link: Link(OnceLock::new()),
@@ -144,7 +149,7 @@ impl<D: Directory> Files<D> {
 
     fn write(&mut self, batch: &mut Batch, replaces: bool) -> std::result::Result<(), Error> {
         let shared = self.link.shared();
-        let _held = (shared.segments.lock()).unwrap_or_else(PoisonError::into_inner);
+        let mut first = (shared.segments.lock()).unwrap_or_else(PoisonError::into_inner);
         let mut write = |journal: &mut Journal<D>| match replaces {
             true => journal.replace(batch),
             false => journal.append(batch),
@@ -156,18 +161,36 @@ impl<D: Directory> Files<D> {
             self.journal.release_space();
             written = write(&mut self.journal);
         }
-        written?;
+        let position = written?;
         if replaces {
+            *first = Some(position);
             shared.is_short_of_space.store(false, Ordering::SeqCst);
         }
         (shared.journal_bytes).store(self.journal.bytes(), Ordering::SeqCst);
         Ok(())
     }
 
+    /// Whether the records are to be written again as one batch. That bounds the journal of a caller
+    /// that never asks [`Disk::wants_snapshot`], such as a wrapper that is older than that method.
+    fn is_mostly_padding(&self) -> bool {
+        let bytes = self.journal.bytes();
+        bytes / 2 > self.journal_bytes_max()
+            && bytes / 4 > self.record_bytes
+            && self.record_bytes < BATCH_BYTES_MAX as u64 / 4
+    }
+
+    fn journal_bytes_max(&self) -> u64 {
+        let segments = SEGMENTS_PER_SNAPSHOT.saturating_mul(self.options.segment_bytes);
+        segments.max(self.link.shared().snapshot_bytes.load(Ordering::SeqCst))
+    }
+
     fn release_space(&mut self) {
         tracing::warn!("the disk is full, so a snapshot uses the reserve; free some space");
         let segments = &self.link.shared().segments;
-        let _held = segments.lock().unwrap_or_else(PoisonError::into_inner);
+        let first = segments.lock().unwrap_or_else(PoisonError::into_inner);
+        first
+            .iter()
+            .for_each(|first| self.journal.note_first(*first));
         self.journal.release_space();
     }
 
@@ -225,7 +248,14 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
 
     fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> std::result::Result<(), Self::Error> {
         (self.received, self.reader) = (None, None);
-        self.recovery = Some(self.open_journal(each).map_err(told)?);
+        let first = &self.link.shared().segments;
+        *first.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        let mut record_bytes = 0;
+        let opened = self.open_journal(&mut |record| {
+            record_bytes += record.len() as u64;
+            each(record);
+        });
+        (self.recovery, self.record_bytes) = (Some(opened.map_err(told)?), record_bytes);
         snapshots::remove_leftovers(self.directory());
         let bytes = &self.link.shared().journal_bytes;
         bytes.store(self.journal.bytes(), Ordering::SeqCst);
@@ -238,8 +268,18 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
         anew: Option<&Snapshot>,
     ) -> std::result::Result<Stored, Self::Error> {
         let mut batch = Batch::new();
+        let repacks = anew.is_none() && self.is_mostly_padding();
+        if repacks {
+            let reread = self.journal.close().and_then(|()| {
+                let each = |_, record: Record<'_>| batch.push(STREAM, &[record.bytes]);
+                self.journal.recover(each)
+            });
+            reread.map_err(told)?;
+        }
         batch.push(STREAM, record);
-        self.write(&mut batch, anew.is_some()).map_err(told)?;
+        let (replaces, len) = (repacks || anew.is_some(), batch.len() as u64);
+        self.write(&mut batch, replaces).map_err(told)?;
+        self.record_bytes = len + if replaces { 0 } else { self.record_bytes };
         if let Some(name) = anew {
             snapshots::prune(self.directory(), name);
             self.note_snapshot(name);
@@ -286,9 +326,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
 
     fn wants_snapshot(&self) -> bool {
         let shared = self.link.shared();
-        let segments = SEGMENTS_PER_SNAPSHOT.saturating_mul(self.options.segment_bytes);
-        let bytes_max = segments.max(shared.snapshot_bytes.load(Ordering::SeqCst));
-        shared.journal_bytes.load(Ordering::SeqCst) > bytes_max
+        shared.journal_bytes.load(Ordering::SeqCst) > self.journal_bytes_max()
             || shared.is_short_of_space.load(Ordering::SeqCst)
     }
 

@@ -296,3 +296,53 @@ fn without_any_space_the_disk_says_the_cure_and_opens_again() {
     assert!(error.to_string().contains("free some space"), "{error}");
     assert_eq!(records(&mut small(directory)).unwrap(), vec![b"x"; stored]);
 }
+
+#[test]
+fn the_snapshot_of_a_released_directory_without_a_journal_was_deleted() {
+    let mut old = fixture("files/1");
+    old.remove("journal");
+    let directory = holding(&old);
+    assert_eq!(records(&mut small(directory.clone())), Ok(Vec::new()));
+    assert!(
+        old.iter()
+            .all(|(name, bytes)| directory.files()[name] == *bytes)
+    );
+}
+
+#[test]
+fn a_repeated_migration_needed_room_for_two_copies_of_the_snapshot() {
+    let mut old = fixture("files/1");
+    old.insert("snapshot-15-1-c4b1b5ce".into(), vec![7; 200_000]);
+    let directory = holding(&old);
+    directory.set_capacity(Some(bytes(&directory) + 300_000));
+    directory.put("snapshot-15-1-c4b1b5ce.blocks", &vec![0; 200_100]);
+    assert!(!records(&mut small(directory)).unwrap().is_empty());
+}
+
+#[test]
+fn the_clone_that_saves_did_not_free_the_segments_that_the_writer_had_dropped() {
+    let directory = SimulatedDirectory::new();
+    let mut writer = small(directory.clone());
+    records(&mut writer).unwrap();
+    let mut keeper = writer.clone();
+    let name = save(&mut keeper, &List(Vec::new()));
+    for anew in (0..=30).map(|at| (at == 30).then_some(&name)) {
+        let _ = Disk::<List>::append(&mut writer, &[b"x"], anew).unwrap();
+    }
+    directory.set_capacity(Some(bytes(&directory)));
+    assert!(save(&mut keeper, &List(vec![1; 16_000])).size >= 16_000);
+}
+
+#[test]
+fn the_journal_of_a_caller_that_never_asks_for_snapshots_grew_by_a_block_per_record() {
+    let directory = SimulatedDirectory::new();
+    let mut disk = small(directory.clone());
+    records(&mut disk).unwrap();
+    let written: Vec<Vec<u8>> = (0..1000_u32).map(|it| it.to_le_bytes().into()).collect();
+    for record in &written {
+        let _ = Disk::<List>::append(&mut disk, &[record], None).unwrap();
+    }
+    assert!(bytes(&directory) < 100 * BLOCK as u64);
+    directory.power_cycle(1);
+    assert_eq!(records(&mut small(directory)).unwrap(), written);
+}

@@ -61,6 +61,11 @@ pub(super) fn migrate<D: Directory>(
 fn copy_snapshot(directory: &mut dyn Directory, file: &str) -> Result<(), Error> {
     let len = directory.len(file).map_err(Error::io(file))?;
     let len = len.ok_or_else(|| Error::damaged(file, 0, "it is missing"))?;
+    let copy = format!("{file}{}", snapshots::ENDING);
+    // An interrupted migration may have left one, and the disk may have no room for a second.
+    if directory.remove(&copy).is_ok() {
+        directory.sync_names().map_err(Error::io(&copy))?;
+    }
     let mut writer = Writer::new(snapshots::SAVED);
     while writer.size() < len {
         let left = usize::try_from(len - writer.size()).unwrap_or(usize::MAX);
@@ -69,7 +74,7 @@ fn copy_snapshot(directory: &mut dyn Directory, file: &str) -> Result<(), Error>
         read.map_err(Error::io(file))?;
         writer.write(directory, &bytes)?;
     }
-    writer.finish(directory, &format!("{file}{}", snapshots::ENDING))
+    writer.finish(directory, &copy)
 }
 
 /// What some bytes of a journal begin with.

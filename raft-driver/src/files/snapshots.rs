@@ -77,8 +77,10 @@ pub(super) fn prune(directory: &mut dyn Directory, name: &Snapshot) {
 
 /// Removes what a crash left incomplete, and what a migration has copied.
 pub(super) fn remove_leftovers(directory: &mut dyn Directory) {
+    let files = directory.names().unwrap_or_default();
     remove(directory, |file| {
-        [SAVED, RECEIVED, RELEASED_JOURNAL].contains(&file) || is_released(file)
+        let is_copied = is_released(file) && files.contains(&format!("{file}{ENDING}"));
+        [SAVED, RECEIVED, RELEASED_JOURNAL].contains(&file) || is_copied
     });
 }
 

@@ -216,8 +216,8 @@ impl<S: State + Clone + Send + 'static, const F: usize> Worker<S, F> {
         }
     }
 
-    /// Frees the port, and refuses the clients that the node has not taken. The journal is closed
-    /// only if the node has not failed.
+    /// Frees the port, and refuses the clients that the node has not taken. A failure to close
+    /// the journal is logged only if the node has not failed.
     pub(super) fn finish(mut self, has_failed: bool) {
         self.requeue();
         drop(self.desk);
