@@ -359,6 +359,25 @@ fn a_cluster_that_had_a_member_at_our_address_is_refused_and_reported() {
 }
 
 #[test]
+fn a_member_with_the_same_cluster_name_was_refused_after_its_absence() {
+    let mut first = serve("1", "127.0.0.1:0", &["--cluster", "a"]);
+    let ours = address_of(&mut first);
+    let mut second = serve(
+        "3",
+        "127.0.0.1:0",
+        &["--cluster", "a", "--join", &ours.to_string()],
+    );
+    address_of(&mut second);
+    // Node 2 was away while node 1 restarted and met node 3.
+    let absent = format!("\"0 0\\n1 1 in {ours} 4\\n2 9 in 127.0.0.1:1 4\\n\"");
+    let reply = ask(ours, &format!("CACHE.MEET a {absent}"));
+    assert!(reply.starts_with('+'), "{reply}");
+    for mut node in [first, second] {
+        assert!(node.wait().unwrap().success());
+    }
+}
+
+#[test]
 fn the_second_of_two_nodes_is_no_other_cluster_when_it_comes_back_at_another_address() {
     let mut first = serve("1", "127.0.0.1:0", &[]);
     let seed = address_of(&mut first).to_string();

@@ -79,6 +79,8 @@ pub(super) enum Complaint {
 struct Peer {
     admits: bool,
     objection: Option<Objection>,
+    /// The run that was heard last at its roster address.
+    run: Option<u64>,
     /// Up-to-date queries from its roster address.
     queries: u64,
     /// For each of its runs at another address: `queries` when that was first heard.
@@ -188,6 +190,10 @@ impl Admission {
         let (from, peer) = (notice.from, &mut self.peers[usize::from(notice.from)]);
         match notice.body {
             Body::Query { run, .. } if source != roster[usize::from(from)].address() => {
+                // A copy of a datagram is no second process.
+                if peer.run == Some(run) {
+                    return Ok(());
+                }
                 // A member that has restarted may be heard before the roster with its new port.
                 if peer.elsewhere.len() >= ENTRIES_MAX {
                     peer.elsewhere.clear();
@@ -204,6 +210,7 @@ impl Admission {
                 has_rejoined,
             } => {
                 let known = self.memory.peers[usize::from(from)].note(mark, has_rejoined);
+                peer.run = Some(run);
                 peer.queries += u64::from(known == mark);
                 self.send(source, from, Body::Answer { run, known });
                 if known != mark {

@@ -2,8 +2,8 @@
 //!
 //! A cache stores nothing, so it has no cluster id that survives a restart. Instead, each
 //! connection between nodes begins with `CACHE.MEET`, which names the sender's `--cluster` and its
-//! members. It is refused if the names differ, or if the members show that the sender expects
-//! another node at this address, see [`Members::is_apart`]. Earlier releases do not know the
+//! members. It is refused if the names differ, or if there are none and the members show that the
+//! sender expects another node at this address, see [`Members::is_apart`]. Earlier releases do not know the
 //! command, and count as nodes without a name.
 
 use core::error::Error;
@@ -47,8 +47,12 @@ impl Node {
         let is_apart = |own| self.members.borrow().is_apart(members, own);
         let why = if name != self.cluster.as_bytes() {
             "its --cluster differs; correct that, or the address"
-        } else if own.is_some_and(is_apart) && !others.iter().any(|it| met.contains(it)) {
-            "it has taken over the address of a member; remove that member with CACHE.LEAVE"
+        } else if name.is_empty()
+            && own.is_some_and(is_apart)
+            && !others.iter().any(|it| met.contains(it))
+        {
+            "it has taken over the address of a member; remove that member with CACHE.LEAVE, or, if \
+             both are one cluster, send it CACHE.JOIN with this node's address"
         } else {
             met.retain(|it| !others.contains(it));
             met.splice(..0, others);

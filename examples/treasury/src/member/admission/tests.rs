@@ -221,3 +221,27 @@ fn notices_of_the_first_version_keep_their_bytes() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/specimens/notices-1.bin");
     assert_eq!(encoded.concat(), std::fs::read(path).unwrap());
 }
+
+#[test]
+fn a_replayed_query_was_taken_for_a_second_process() {
+    let mut network = Network::new();
+    let body = Body::Query {
+        run: network.processes[3].run,
+        mark: mark(1, 10),
+        has_rejoined: false,
+    };
+    let query = Notice {
+        cluster: CLUSTER,
+        from: 3,
+        to: 0,
+        body,
+    };
+    for _ in 0..3 {
+        let (source, bytes) = (([127, 0, 0, 1], 999).into(), query.encode(&keys(3)));
+        assert_eq!(
+            network.processes[0].handle_notice(source, &bytes, &roster()),
+            Ok(())
+        );
+        network.run(ALL);
+    }
+}
