@@ -120,8 +120,8 @@ impl<D: Directory> Node<D> {
             // A mesh with several members is not stopped by a stranger that has its address.
             if is_alone && known_as == to && !self.meta.is_restored {
                 self.failure = Some(format!(
-                    "node {} expects an earlier node {id} at this address, so the directory of \
-                     that node was wiped or is not mounted; mount it, or {REPLACE}",
+                    "the id {id} is taken: node {} expects an earlier node at this address, so the \
+                     directory of that node was wiped or is not mounted; mount it, or {REPLACE}",
                     from.number()
                 ));
             }
