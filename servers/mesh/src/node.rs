@@ -28,7 +28,7 @@ use replication_core::{Duration, Instant, MemberSet};
 use crate::frame::{self, Bytes, Frame, Message, Note, Status};
 use crate::meta::Meta;
 use crate::roster::{Entry, Id, NODES_MAX, Owners, Roster, View};
-use crate::storage::{BATCH_BYTES_MAX, Contents, Storage};
+use crate::storage::{BATCH_BYTES_MAX, Contents, STEP_BYTES, Storage};
 use crate::store::Store;
 use crate::value::Change;
 
@@ -194,7 +194,7 @@ impl<D: Directory> Node<D> {
     /// # Errors
     /// As [`sync`](Self::sync).
     pub fn tidy(&mut self) -> anyhow::Result<()> {
-        self.sync_and_compact(BATCH_BYTES_MAX)
+        self.sync_and_compact(STEP_BYTES)
     }
 
     /// Lets the frames go that need no sync.

@@ -25,7 +25,11 @@ pub const BATCH_BYTES_MAX: usize = 1 << 20;
 const SLACK_BYTES: u64 = 8 << 20;
 /// Compaction writes this many bytes for each byte of other batches, so that it soon ends.
 const COMPACTION_PACE: usize = 4;
-const SEGMENT_BYTES: u64 = 2 << 20;
+/// Large batches of records aim at a multiple of this. No batch spans two segments, so one of just
+/// over half a segment would leave the other half empty.
+pub const STEP_BYTES: usize = 1 << 20;
+/// Room for two steps or two of the largest values, with their headers and a few small batches.
+const SEGMENT_BYTES: u64 = 2 * STEP_BYTES as u64 + (128 << 10);
 const RESERVE_BYTES: u64 = 4 << 20;
 
 /// Who a node is, on its disk and in its handshakes.
@@ -104,6 +108,15 @@ impl Contents {
         }
         Ok(())
     }
+}
+
+/// Appends records from `cursor` on, until one more like the last would exceed `limit`. Returns the
+/// next cursor.
+fn fill(frames: &mut Vec<u8>, store: &Store, cursor: u64, limit: usize) -> Option<u64> {
+    store.walk(cursor, |entry| {
+        frames.extend_from_slice(&entry.frame);
+        frames.len() + entry.frame.len() > limit
+    })
 }
 
 #[derive(Debug)]
@@ -206,8 +219,8 @@ impl<D: Directory> Storage<D> {
         self.is_full
     }
 
-    /// Makes the pending frames durable, and compacts the journal a little if that is due, by at
-    /// least `step_bytes`.
+    /// Makes the pending frames durable, and compacts the journal a little if that is due, with a
+    /// batch of about `step_bytes` or more.
     ///
     /// # Errors
     /// The disk is broken, or full beyond the reserve. The node has to stop.
@@ -237,11 +250,11 @@ impl<D: Directory> Storage<D> {
             .pending
             .len()
             .clamp(BLOCK_BYTES as usize, BATCH_BYTES_MAX);
-        let limit = self.pending.len() + step_bytes.max(COMPACTION_PACE * own_bytes);
-        let next = store.walk(cursor, |entry| {
-            self.pending.extend_from_slice(&entry.frame);
-            self.pending.len() >= limit
-        });
+        let mut limit = step_bytes.max(self.pending.len() + COMPACTION_PACE * own_bytes);
+        if limit > STEP_BYTES / 2 {
+            limit = limit.next_multiple_of(STEP_BYTES);
+        }
+        let next = fill(&mut self.pending, store, cursor, limit);
         let position = self.append()?;
         let first = self.compaction.take().map(|it| it.first).or(position);
         let first = first.expect("the first batch is not empty");
@@ -333,10 +346,7 @@ impl<D: Directory> Storage<D> {
         Note::Meta(Box::new(meta.clone())).write(&mut frames);
         let created = self.journal.create(|journal| {
             while let Some(from) = cursor {
-                cursor = store.walk(from, |entry| {
-                    frames.extend_from_slice(&entry.frame);
-                    frames.len() >= BATCH_BYTES_MAX
-                });
+                cursor = fill(&mut frames, store, from, STEP_BYTES);
                 batch.push(0, &[&frames]);
                 frames.clear();
                 journal.append(&mut batch)?;

@@ -166,6 +166,37 @@ fn a_crash_while_the_journal_is_compacted_loses_nothing() {
 }
 
 #[test]
+fn batches_just_over_half_a_segment_left_the_compacted_journal_at_twice_the_data() {
+    // The size of the values, and how much clients write into each batch of the compaction.
+    for (value_len, load) in [(4000, 0), (100_000, 0), (1 << 20, 0), (4000, 210_000)] {
+        let (disk, value) = (SimulatedDirectory::new(), vec![7; 1 << 20]);
+        let write = |node: &mut Simulated, key: &str, len: usize| {
+            perform(node, key, Operation::Set(Bytes(&value[..len])));
+        };
+        let mut node = open(&disk).unwrap();
+        (0..(12 << 20) / value_len).for_each(|key| write(&mut node, &key.to_string(), value_len));
+        node.sync().unwrap();
+        (0..22).for_each(|_| write(&mut node, "waste", 1 << 20));
+        perform(&mut node, "waste", Operation::Delete);
+        node.sync().unwrap();
+        let (before, mut written) = (node.storage.bytes(), 0);
+        while node.storage.bytes() >= before {
+            if load > 0 {
+                write(&mut node, "load", load);
+            }
+            node.tidy().unwrap();
+            written += load as u64;
+            assert!(node.storage.bytes() < 3 * before, "no compaction ends");
+        }
+        let (journal, store) = (node.storage.bytes() - written, node.store.bytes() as u64);
+        assert!(
+            journal < store * 13 / 10 + (2 << 20),
+            "{journal} bytes for {store}, with values of {value_len} and a load of {load}"
+        );
+    }
+}
+
+#[test]
 fn a_small_disk_filled_up_with_overwritten_values() {
     let disk = SimulatedDirectory::new();
     disk.set_capacity(Some(20 << 20));
