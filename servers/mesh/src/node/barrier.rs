@@ -5,12 +5,17 @@
 //! markers are here, so are those writes: a read sees them, and a write replaces them. All requests
 //! that have arrived share one such *barrier*.
 //!
-//! A peer that takes too long is *stalled*, and is not waited for again until it has answered. So
+//! What a peer has acknowledged before the connection began comes with its first repair, so a
+//! barrier also waits for the end of that. If that takes too long, no later barrier waits for it.
+//! Such a peer still answers in time, so requests can be forwarded to it.
+//!
+//! A peer that takes too long to answer is *stalled*, and is not waited for again until it has. So
 //! the timeout only decides whether two writes count as concurrent, never which of them survives.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use replication_core::{Duration, Instant};
+use tracing::{info, warn};
 
 use super::{Link, Protocol};
 use crate::frame::Message;
@@ -44,6 +49,8 @@ pub(super) struct Flush {
     /// The keys whose deltas did not fit, until their whole states are here.
     wanted: BTreeSet<Vec<u8>>,
     pub(super) is_stalled: bool,
+    /// Whether the peer's first repair has ended, or has outlasted a barrier.
+    is_past_repair: bool,
 }
 
 impl Default for Barrier {
@@ -91,8 +98,12 @@ impl Barrier {
         for (peer, link) in links.iter_mut() {
             if is_late && link.flush.is_awaited() {
                 let peer = peer.number();
-                tracing::warn!("node {peer} is slow, so requests no longer wait for its writes");
-                link.flush.is_stalled = true;
+                link.flush.is_past_repair = true;
+                link.flush.is_stalled = link.flush.complete < link.flush.asked;
+                match link.flush.is_stalled {
+                    true => warn!("node {peer} is slow, so requests no longer wait for its writes"),
+                    false => info!("requests no longer wait for the repair from node {peer}"),
+                }
             }
         }
         self.is_wanted |= self.timeout > Duration::ZERO && self.waited > IDLE_MAX;
@@ -118,6 +129,10 @@ impl Flush {
         self.update();
     }
 
+    pub(super) fn handle_caught_up(&mut self) {
+        self.is_past_repair = true;
+    }
+
     /// Says whether the key is not wanted yet.
     pub(super) fn want(&mut self, key: &[u8]) -> bool {
         self.wanted.insert(key.to_vec())
@@ -129,7 +144,8 @@ impl Flush {
     }
 
     fn is_awaited(&self) -> bool {
-        self.complete < self.asked && !self.is_stalled
+        let is_repairing = self.asked > 0 && !self.is_past_repair;
+        (self.complete < self.asked || is_repairing) && !self.is_stalled
     }
 
     fn update(&mut self) {

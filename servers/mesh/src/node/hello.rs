@@ -51,6 +51,26 @@ pub(super) fn expulsion(id: Id, entry: &Entry) -> Option<String> {
     ))
 }
 
+/// Refuses a node that `mesh` does not know, if it has missed an expulsion. It may have joined at
+/// the expelled node, and hold keys whose tombstones were collected without it.
+///
+/// Both ends check this, because the node would pass once it had learned of the expulsion. The
+/// refusal is not final: a node that has joined at a member becomes known through that member.
+fn check_expulsions(mesh: &Roster, (node, roster): (Id, &Roster)) -> Result<(), Refusal> {
+    let is_missed = |(id, entry): &(&Id, &Entry)| {
+        entry.is_expelled() && roster.0.get(id).is_some_and(|it| !it.is_expelled())
+    };
+    match mesh.0.iter().find(is_missed) {
+        Some((expelled, _)) if !mesh.0.contains_key(&node) => Err(Refusal::new(format!(
+            "node {} has joined without knowing that node {} is expelled, so it may hold deleted \
+             keys; if this lasts, start it with a new --id, an empty directory and --join",
+            node.number(),
+            expelled.number()
+        ))),
+        Some(_) | None => Ok(()),
+    }
+}
+
 /// Text from a peer, safe for a log.
 fn quote(text: &str) -> String {
     let text = text.chars().take(512);
@@ -94,6 +114,8 @@ impl<D: Directory> Node<D> {
         };
         self.check_addressee(from, to, &roster)?;
         self.check_sender(from, &roster)?;
+        check_expulsions(&self.meta.roster, (from, &roster))?;
+        check_expulsions(&roster, (self.id, &self.meta.roster))?;
         self.on_roster(&roster);
         self.failure()
             .map_or(Ok(from), |why| Err(Refusal::new(why)))

@@ -118,7 +118,11 @@ impl<D: Directory> Node<D> {
             Message::Answer(number, answer) => self.forwards.handle_answer(number, answer),
             Message::Status(status) => self.on_status(from, *status),
             Message::Position(position) => self.on_position(from, position),
-            Message::CaughtUp(view) => self.link(from).caught_up = Some(view),
+            Message::CaughtUp(view) => {
+                let link = self.link(from);
+                link.caught_up = Some(view);
+                link.flush.handle_caught_up();
+            }
             Message::Flush(barrier) => self
                 .link(from)
                 .send_after_acknowledged(&Message::Flushed(barrier)),

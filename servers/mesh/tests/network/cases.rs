@@ -28,10 +28,10 @@ fn first_owner(node: &Simulated, key: &str) -> Id {
         .unwrap()
 }
 
-fn without_collect(mut wire: &[u8]) -> Vec<u8> {
+pub(super) fn without(mut wire: &[u8], is_lost: impl Fn(&Message<'_>) -> bool) -> Vec<u8> {
     let mut kept = Vec::new();
     while let (before, Some(frame)) = (wire, frame::take(&mut wire).unwrap()) {
-        if !matches!(frame, Frame::Message(Message::Collect(_))) {
+        if !matches!(&frame, Frame::Message(message) if is_lost(message)) {
             kept.extend(&before[..before.len() - wire.len()]);
         }
     }
@@ -241,7 +241,7 @@ fn a_write_after_a_collection_survives_a_tombstone_that_another_node_still_has()
             for (from, to) in [(1, 2), (2, 1)] {
                 network.sync(from);
                 let wire = network.wires.get_mut(&(from, to)).unwrap();
-                *wire = without_collect(wire);
+                *wire = without(wire, |it| matches!(it, Message::Collect(_)));
                 network.deliver(from, to, usize::MAX);
             }
         }

@@ -1,0 +1,126 @@
+//! What a node waits for, and whom it refuses, when a connection returns.
+
+use mesh::frame::Message;
+use mesh::node::EXPULSION_DELAY;
+use mesh::store::Store;
+use mesh::value::Operation::{Delete, Exists, Get};
+use replication_core::Duration;
+
+use super::cases::{failure, keys, without};
+use super::{Network, set};
+use crate::node::id;
+
+/// Node 4 has joined at node 3 behind a cut, and has a key that the others have deleted. They have
+/// expelled node 3 and collected the tombstone.
+fn with_a_node_that_joined_behind_a_cut() -> Network {
+    let mut network = Network::of(3);
+    keys(20).for_each(|key| _ = network.ask(1, &key, set("old")));
+    network.calm();
+    network.cut(&[3, 4]);
+    network.join(4, 4, 3);
+    network.calm();
+    assert!(network.node(4).store.live() > 0);
+    network.node(1).remove(id(3)).unwrap();
+    network.calm();
+    keys(20).for_each(|key| assert_eq!(network.ask(1, &key, Delete), "1"));
+    network.sweep();
+    for _ in 0..EXPULSION_DELAY.as_micros() / 1_000_000 {
+        network.elapsed = network.elapsed.saturating_add(Duration::from_secs(1));
+        while network.exchange() {}
+    }
+    network.sweep();
+    assert_eq!(network.total(Store::tombstones), 0);
+    network.cut(&[]);
+    network
+}
+
+fn assert_nothing_is_revived(network: &mut Network) {
+    network.calm();
+    keys(20).for_each(|key| assert_eq!(network.ask(1, &key, Exists), "0"));
+    assert!(!network.node(1).view().known.contains(id(4).member()));
+}
+
+#[test]
+fn a_node_that_joined_at_an_expelled_node_revived_collected_keys() {
+    let mut network = with_a_node_that_joined_behind_a_cut();
+    assert_nothing_is_revived(&mut network);
+    assert!(failure(&mut network, 3).contains("was removed"));
+    let why = network.greet(4, 1).unwrap_err().why;
+    assert!(why.contains("node 4 has joined") && why.contains("new --id"));
+}
+
+#[test]
+fn a_node_that_joined_at_an_expelled_node_got_in_by_being_dialled() {
+    let mut network = with_a_node_that_joined_behind_a_cut();
+    // As when node 1 is started with the address of node 4 as its `--join`.
+    let greeted = network.greet(1, 4);
+    assert_nothing_is_revived(&mut network);
+    assert!(greeted.unwrap_err().why.contains("node 4 has joined"));
+}
+
+#[test]
+fn a_node_that_joins_at_a_member_that_has_not_heard_of_an_expulsion_is_admitted() {
+    let mut network = Network::of(3);
+    network.stop(3);
+    network.cut(&[1]);
+    let entry = network.node(1).meta.roster.0.get_mut(&id(3));
+    entry.unwrap().expel();
+    network.node(1).remove(id(3)).unwrap();
+    network.join(4, 4, 2);
+    assert!(!network.greet(4, 1).unwrap_err().is_final());
+    network.cut(&[]);
+    network.calm();
+    assert!(network.node(4).is_caught_up());
+    assert_eq!(network.node(1).links.len(), 2);
+}
+
+#[test]
+fn a_barrier_overtook_the_first_repair_of_a_link() {
+    for is_killed in [false, true] {
+        let mut network = Network::of(3);
+        if !is_killed {
+            network.sever(1, 2);
+        }
+        assert_eq!(network.ask(2, "key", set("value")), "OK");
+        if is_killed {
+            network.stop(2);
+            network.start(2);
+            network.dial(3, 2);
+        }
+        network.dial(1, 2);
+        let before = network.elapsed;
+        assert_eq!(network.ask(1, "key", Delete), "1");
+        assert_eq!(network.elapsed, before, "it waits for no timeout");
+        network.calm();
+        (1..=3).for_each(|name| assert_eq!(network.ask(name, "key", Exists), "0"));
+    }
+}
+
+#[test]
+fn a_long_first_repair_delays_requests_once_and_its_peer_still_takes_forwarded_ones() {
+    let mut network = Network::of(2);
+    network.sever(1, 2);
+    network.ask(2, "key", set("value"));
+    network.dial(1, 2);
+    let mut waits = Vec::new();
+    for _ in 0..2 {
+        let (before, barrier) = (network.elapsed, network.node(1).barrier.request());
+        while !network.node(1).barrier.has_passed(barrier) {
+            network.elapsed = network.elapsed.saturating_add(Duration::from_millis(10));
+            for (from, to) in [(1, 2), (2, 1)] {
+                network.sync(from);
+                // The repair of node 2 gets no answer.
+                let wire = network.wires.get_mut(&(from, to)).unwrap();
+                *wire = without(wire, |it| from == 1 && matches!(it, Message::Differing(_)));
+                network.deliver(from, to, usize::MAX);
+            }
+        }
+        waits.push((network.elapsed.as_micros() - before.as_micros()) / 1000);
+    }
+    assert!(
+        (1000..=1020).contains(&waits[0]) && waits[1] <= 20,
+        "{waits:?}"
+    );
+    assert!(!network.node(1).is_caught_up());
+    assert_eq!(network.ask(1, "key", Get), "value");
+}
