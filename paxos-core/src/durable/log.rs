@@ -372,6 +372,11 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         (is_behind && !self.is_writing).then_some(Write { log: self })
     }
 
+    /// A write of all that is known, unless a write is in flight.
+    pub(crate) fn persist_everything(&mut self) -> Option<Write<'_, V, W>> {
+        (!self.is_writing).then(|| Write { log: self }.everything())
+    }
+
     /// The write of this ticket is on the medium. Says whether there were votes in it.
     #[inline]
     pub(crate) fn persisted(&mut self, ticket: &Ticket) -> Result<bool, ForeignTicket> {

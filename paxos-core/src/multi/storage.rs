@@ -26,6 +26,13 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.log.poll_persist()
     }
 
+    /// A write of [everything](Write::everything), even if nothing has changed. It lets an idle
+    /// node replace its journal after [`compact`](Self::compact), which causes no write by itself.
+    /// Returns `None` while another write is in flight.
+    pub fn persist_everything(&mut self) -> Option<Write<'_, V, W>> {
+        self.log.persist_everything()
+    }
+
     /// The write of this ticket is on the medium.
     ///
     /// # Errors

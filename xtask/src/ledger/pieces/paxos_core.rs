@@ -197,6 +197,7 @@ pub(super) const PIECES: &[Piece] = &[
             "applied",
             "is_over",
             "stop",
+            "persist_everything",
             "poll_frame_to",
             "read",
             "read_state",
