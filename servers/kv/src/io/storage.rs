@@ -7,6 +7,8 @@
 #[cfg(test)]
 mod contract;
 mod data;
+#[cfg(test)]
+mod full_disk;
 pub mod history;
 mod journal;
 mod layout;
