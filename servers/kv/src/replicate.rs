@@ -7,6 +7,7 @@
 mod amnesia;
 pub(crate) mod blocking;
 pub mod engine;
+mod handover;
 pub mod info;
 pub mod metrics;
 pub mod paxos;

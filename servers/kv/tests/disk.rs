@@ -11,6 +11,8 @@ for_both! {
     #[cfg(target_os = "linux")] a_lone_set_writes_one_block_on_each_node;
     lone_writes_do_not_grow_the_journal_without_bound;
     the_reserve_of_a_full_disk_is_kept_for_deletions;
+    a_node_on_its_reserve_that_is_elected_again_hands_over_again;
+    deletions_on_a_full_disk_free_space_without_a_further_write;
     a_write_in_place_that_finds_the_disk_full_is_repeated;
     a_torn_last_batch_is_dropped_and_logged;
 }
@@ -78,6 +80,13 @@ fn lone_writes_do_not_grow_the_journal_without_bound(protocol: &str) {
     assert!(bytes - reserve < SETS * BLOCK_BYTES, "{bytes} bytes");
 }
 
+/// Restarts a node as one that has released its reserve, and finds no room for a new one.
+fn restart_on_reserve(node: &mut Node) {
+    node.end();
+    fs::remove_file(node.directory.join("reserve")).unwrap();
+    node.start_as(limited(), &[]);
+}
+
 fn the_reserve_of_a_full_disk_is_kept_for_deletions(protocol: &str) {
     if !has_prlimit() {
         return;
@@ -85,10 +94,7 @@ fn the_reserve_of_a_full_disk_is_kept_for_deletions(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut node = Node::alone(root.path(), protocol);
     assert_eq!(node.connect().call(&["MSET", "a", "1", "b", "2"]), "+OK");
-    node.end();
-    // The node has released its reserve, and finds no room for a new one.
-    fs::remove_file(node.directory.join("reserve")).unwrap();
-    node.start_as(limited(), &[]);
+    restart_on_reserve(&mut node);
     wait_for("a leader", || node.leads().then_some(()));
     let mut client = node.connect();
     let refused = client.call(&["SET", "c", "3"]);
@@ -100,6 +106,50 @@ fn the_reserve_of_a_full_disk_is_kept_for_deletions(protocol: &str) {
     assert_eq!(client.call(&["SET", "c", "3"]), "+OK");
     assert_eq!(client.call(&["DBSIZE"]), ":2");
     assert!(node.directory.join("reserve").exists());
+}
+
+fn a_node_on_its_reserve_that_is_elected_again_hands_over_again(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = trio(protocol, root.path());
+    restart_on_reserve(&mut nodes[2]);
+    let set = |node: &Node| node.connect().call(&["SET", "key", "value"]);
+    // It hands over at once when it is first elected, and stays for a while the second time.
+    wait_for("a leader that refuses writes", || {
+        let now = leader(&nodes)?;
+        if now != 2 {
+            nodes[now].connect().call(&["RAFT.TRANSFER_LEADER", "3"]);
+        }
+        set(&nodes[2]).starts_with("-MISCONF").then_some(())
+    });
+    wait_for("a leader that accepts writes", || {
+        (set(&nodes[leader(&nodes)?]) == "+OK").then_some(())
+    });
+}
+
+fn deletions_on_a_full_disk_free_space_without_a_further_write(protocol: &str) {
+    const VALUE_BYTES: usize = 10_000;
+    let root = tempfile::tempdir().unwrap();
+    let mut node = Node::alone(root.path(), protocol);
+    let value = "v".repeat(VALUE_BYTES);
+    let set = ["MSET", "a", &value, "b", &value, "c", &value];
+    assert_eq!(node.connect().call(&set), "+OK");
+    restart_on_reserve(&mut node);
+    wait_for("a leader", || node.leads().then_some(()));
+    let holds = |values: usize| {
+        let files = fs::read_dir(&node.directory).unwrap().flatten();
+        let snapshots = files.filter(|file| file.path().extension().is_some_and(|it| it == "map"));
+        let sizes = snapshots.filter_map(|file| Some(file.metadata().ok()?.len() as usize));
+        sizes.map(|size| size / VALUE_BYTES).eq([values])
+    };
+    for (key, left) in [("a", 2), ("b", 1)] {
+        assert_eq!(node.connect().call(&["DEL", key]), ":1");
+        wait_for("a single snapshot without the key", || {
+            holds(left).then_some(())
+        });
+    }
+    node.kill();
+    node.start();
+    assert_eq!(ask_leader(&[node], &["EXISTS", "a", "b", "c"]), ":1");
 }
 
 /// As on a file system that copies on write, where a zeroed segment promises no room.

@@ -48,6 +48,7 @@ use crate::base::watch::Watch;
 use crate::io::settings::Settings;
 use crate::io::storage::{Done, Job, Storage, Trouble};
 use crate::io::transport::{FRAME_BYTES_MAX, Links};
+use crate::replicate::handover::Handover;
 use crate::replicate::metrics::Metrics;
 use crate::replicate::replica::Replica as _;
 use crate::state::operation::{Change, Operation, version_of};
@@ -94,8 +95,7 @@ pub struct Engine {
     /// More is committed than one pump applies.
     is_behind: bool,
     have_members_changed: bool,
-    /// It cannot store, and has tried to let another one lead.
-    has_given_way: bool,
+    handover: Handover,
     /// The role that the log of this process has told last.
     role_said: Option<(Role, Term)>,
     /// The leader's log contradicts what is decided here.
@@ -149,7 +149,7 @@ impl Engine {
             ticket: None,
             is_behind: false,
             have_members_changed: true,
-            has_given_way: false,
+            handover: Handover::default(),
             role_said: None,
             is_diverged: false,
             complaints: Complaints::default(),
@@ -227,15 +227,8 @@ impl Engine {
                     (Some(ticket), true) => {
                         self.raft.handle_persisted(now, ticket)?;
                         self.checkpoint.persisted();
-                        match self.storage.is_on_reserve() {
-                            true => self.give_way(),
-                            false => self.has_given_way = false,
-                        }
                     }
-                    (Some(ticket), false) => {
-                        self.raft.handle_persist_failed(now, ticket)?;
-                        self.give_way();
-                    }
+                    (Some(ticket), false) => self.raft.handle_persist_failed(now, ticket)?,
                     (None, _) => {}
                 }
             }
@@ -277,6 +270,7 @@ impl Engine {
     pub fn pump(&mut self) -> anyhow::Result<bool> {
         let now = self.now();
         self.raft.handle_timeout(now)?;
+        self.give_way(now);
         // Before a snapshot of the next leader can replace what they were to see.
         self.dismiss_reads();
         self.members.tick(

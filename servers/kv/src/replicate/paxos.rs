@@ -50,6 +50,7 @@ use crate::replicate::engine::backups::Backups;
 use crate::replicate::engine::pending::Pending;
 use crate::replicate::engine::readiness::Readiness;
 use crate::replicate::engine::reads::Reads;
+use crate::replicate::handover::Handover;
 use crate::replicate::metrics::Metrics;
 use crate::state::store::Store;
 use amnesia::Suspects;
@@ -126,8 +127,7 @@ pub struct Engine {
     has_stalled: bool,
     is_behind: bool,
     have_members_changed: bool,
-    /// It cannot store, and has tried to let another one lead.
-    has_given_way: bool,
+    handover: Handover,
     /// The group goes on without this node.
     is_removed: bool,
     /// Who leads after this node, if it was removed and does not hear of that any more.
@@ -202,7 +202,7 @@ impl Engine {
             has_stalled: false,
             is_behind: false,
             have_members_changed: true,
-            has_given_way: false,
+            handover: Handover::default(),
             is_removed: false,
             heir: None,
             spare_record: Vec::new(),
@@ -289,18 +289,37 @@ impl Engine {
         seat.is_some_and(|seat| seat.incarnation == self.own.incarnation.value())
     }
 
-    /// Whom this node could hand over to: the connected voter that knows most.
-    fn successor(&self) -> Option<NodeId> {
+    /// The other voters that are connected.
+    fn candidates(&self) -> impl Iterator<Item = NodeId> {
         let seats = self.state.seats.iter();
         let others = seats.filter(|seat| seat.node != self.own.node);
         let able = others.filter(|seat| {
             let link = self.links.find(seat.node);
             seat.standing == state::Standing::Voter && link.is_some_and(|link| link.is_connected())
         });
-        able.map(|seat| seat.node).max_by_key(|node| {
+        able.map(|seat| seat.node)
+    }
+
+    /// The candidate that knows most.
+    fn successor(&self) -> Option<NodeId> {
+        self.candidates().max_by_key(|node| {
             let decided = self.heard.get(node).map(|there| there.decided);
             (decided, core::cmp::Reverse(*node))
         })
+    }
+
+    /// A leader that refuses writes lets another member lead.
+    fn give_way(&mut self) {
+        if self.trouble.refusal(&self.storage).is_none() {
+            return self.handover.reset();
+        }
+        if self.office.is_none() {
+            return;
+        }
+        let (best, all) = (self.successor(), Vec::from_iter(self.candidates()));
+        if let Some(to) = self.handover.poll(Clock::now(), best, all.into_iter()) {
+            self.hand_over_to(to);
+        }
     }
 
     /// Asks another member to lead.

@@ -4,7 +4,7 @@ use raft_core::{DropReason, Event, Role};
 use tracing::{debug, error, info, warn};
 
 use super::Engine;
-use super::office::successor;
+use super::office::{candidates, successor};
 
 impl Engine {
     /// Logs what has happened, and does what follows from it.
@@ -83,11 +83,20 @@ impl Engine {
         }
     }
 
-    /// A leader that cannot store lets another one lead. It tries that once: where all disks are full, clients are to
-    /// hear of it.
-    pub(super) fn give_way(&mut self) {
-        if self.raft.is_leader() && !core::mem::replace(&mut self.has_given_way, true) {
-            self.hand_over();
+    /// A leader that refuses writes lets another member lead.
+    pub(super) fn give_way(&mut self, now: clocks::Instant) {
+        if self.trouble.refusal(&self.storage).is_none() {
+            return self.handover.reset();
+        }
+        if !self.raft.is_leader() || self.raft.transferring_to().is_some() {
+            return;
+        }
+        let best = successor(&self.raft, &self.links);
+        let all = candidates(&self.raft, &self.links);
+        if let Some(to) = self.handover.poll(std::time::Instant::now(), best, all)
+            && let Err(refused) = self.raft.transfer(now, to)
+        {
+            warn!("cannot transfer leadership to node {to}: {refused}");
         }
     }
 

@@ -124,18 +124,22 @@ impl Office {
     }
 }
 
-/// The connected voter that can lead and whose log is closest to that of this leader, the lowest id of equals.
-pub(super) fn successor(raft: &Machine, links: &Links) -> Option<NodeId> {
+/// The other voters that are connected and can lead.
+pub(super) fn candidates(raft: &Machine, links: &Links) -> impl Iterator<Item = NodeId> {
     let own = raft.identity().node;
     raft.members()
         .filter(|seat| can_succeed(seat.standing))
         .map(|seat| seat.identity.node)
-        .filter(|node| *node != own)
+        .filter(move |node| *node != own)
         .filter(|node| links.find(*node).is_some_and(|link| link.is_connected()))
-        .min_by_key(|node| {
-            let matched = raft.matched(*node).unwrap_or(LogIndex::ZERO);
-            (core::cmp::Reverse(matched), *node)
-        })
+}
+
+/// The candidate whose log is closest to that of this leader, the lowest id of equals.
+pub(super) fn successor(raft: &Machine, links: &Links) -> Option<NodeId> {
+    candidates(raft, links).min_by_key(|node| {
+        let matched = raft.matched(*node).unwrap_or(LogIndex::ZERO);
+        (core::cmp::Reverse(matched), *node)
+    })
 }
 
 /// A witness votes and cannot lead.

@@ -1,8 +1,8 @@
 //! When the map is saved, and what the journal has to know of it.
 //!
 //! The window holds every slot since the last snapshot, and what the slots hold has to fit the memory. When half of
-//! either is used, the map is frozen and saved by another thread, while writes go on; then the window moves on, and the
-//! next record of the journal takes the place of all before it. Until that is durable a restart needs the snapshot
+//! either is used, the map is frozen and saved by another thread, while writes go on; then the window moves on, and a
+//! new record of the journal takes the place of all before it. Until that is durable a restart needs the snapshot
 //! before, so the next one waits.
 
 use std::io;
@@ -130,9 +130,14 @@ impl Checkpoint {
         (self.used, self.is_short, self.phase) = (0, false, Phase::Saved);
     }
 
+    /// Whether there is a snapshot that the journal does not know yet.
+    pub(super) fn is_saved(&self) -> bool {
+        self.phase == Phase::Saved
+    }
+
     /// A record is on its way. Says whether it has to begin the journal anew.
     pub(super) fn persisting(&mut self) -> bool {
-        let is_anew = self.phase == Phase::Saved;
+        let is_anew = self.is_saved();
         if is_anew {
             self.phase = Phase::Persisting;
         }

@@ -16,7 +16,6 @@ use super::state::State;
 use crate::io::storage::Done;
 use crate::replicate::amnesia;
 use crate::replicate::engine::readiness::Readiness;
-use crate::replicate::replica::Replica as _;
 use crate::state::store::Store;
 
 impl Engine {
@@ -128,12 +127,6 @@ impl Engine {
                         false => self.machine.handle_persist_failed(&ticket),
                     };
                     heard.map_err(|error| anyhow!(error))?;
-                }
-                let is_full = !is_stored || self.storage.is_on_reserve();
-                let has_given_way = core::mem::replace(&mut self.has_given_way, is_full);
-                if is_full && !has_given_way {
-                    // Where all disks are full, clients are to hear of it: so this is tried once.
-                    self.hand_over();
                 }
             }
             Done::Stored(_, stored) => {

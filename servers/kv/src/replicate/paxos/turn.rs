@@ -25,6 +25,7 @@ impl Engine {
         self.machine.handle_timeout(now);
         self.succeed();
         self.follow_office();
+        self.give_way();
         self.dismiss_reads();
         self.apply()?;
         self.answer_reads();
@@ -199,13 +200,15 @@ impl Engine {
             return Ok(());
         }
         self.versions_known_in = self.office;
-        let Some(mut write) = self.machine.poll_persist() else {
+        // A new snapshot does not wait for the next write: on a full disk none may come.
+        let write = match self.checkpoint.is_saved() {
+            true => self.machine.persist_everything(),
+            false => self.machine.poll_persist(),
+        };
+        let Some(write) = write else {
             return Ok(());
         };
         let is_anew = self.checkpoint.persisting();
-        if is_anew {
-            write = write.everything();
-        }
         // Whoever leads next sends this on, applied or not.
         let versions = write.slots().map(|(_, _, entry)| batch::version(entry));
         self.links.require(versions.max().unwrap_or_default());

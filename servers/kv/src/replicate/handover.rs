@@ -1,0 +1,61 @@
+//! When a leader that refuses writes transfers leadership, and to which member.
+//!
+//! A node whose disk is full can win an election at any time, and it does not know which other
+//! nodes have room. So it tries again for as long as it refuses writes, and takes the members in
+//! turn. It pauses between attempts: if all disks are full, clients need a leader that tells them
+//! so and accepts their deletions.
+
+use std::time::{Duration, Instant};
+
+use quorum::NodeId;
+
+/// The shortest time between two attempts of one node.
+const INTERVAL: Duration = Duration::from_secs(10);
+
+/// The time and the target of the last attempt.
+#[derive(Debug, Default)]
+pub(super) struct Handover(Option<(Instant, NodeId)>);
+
+impl Handover {
+    /// The member to which a leader that refuses writes should transfer leadership now, if any.
+    /// `best` is the one of the `candidates` that is most up to date.
+    pub(super) fn poll(
+        &mut self,
+        now: Instant,
+        best: Option<NodeId>,
+        candidates: impl Iterator<Item = NodeId>,
+    ) -> Option<NodeId> {
+        let to = match self.0 {
+            None => best,
+            Some((at, _)) if now < at + INTERVAL => None,
+            Some((_, last)) => candidates.min_by_key(|node| (*node <= last, *node)),
+        }?;
+        self.0 = Some((now, to));
+        Some(to)
+    }
+
+    /// The node accepts writes. If its disk fills up again, it begins with the best candidate.
+    pub(super) fn reset(&mut self) {
+        self.0.take_if(|(at, _)| at.elapsed() >= INTERVAL);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_with_a_full_disk_tries_each_member_in_turn_and_pauses_between_attempts() {
+        let (mut handover, start) = (Handover::default(), Instant::now());
+        let candidates = [5, 2, 4].map(NodeId::new);
+        let best = Some(NodeId::new(4));
+        // Without a connected member there is no attempt, and so no pause.
+        assert_eq!(handover.poll(start, None, core::iter::empty()), None);
+        for (round, expected) in (0..).zip([4, 5, 2, 4]) {
+            let mut poll = |now| handover.poll(now, best, candidates.into_iter());
+            let now = start + INTERVAL * round;
+            assert_eq!(poll(now), Some(NodeId::new(expected)));
+            assert_eq!(poll(now + INTERVAL / 2), None);
+        }
+    }
+}
