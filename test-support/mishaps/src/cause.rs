@@ -36,7 +36,7 @@ impl Cause {
     };
     pub(crate) const OTHER_NODE: Self = Self {
         name: "another node's directory",
-        cause: &["directory belongs to", "another node"],
+        cause: &["directory belongs to", "belongs to node", "another node"],
         cure: &["own directory", "right directory"],
     };
     pub(crate) const OTHER_CLUSTER: Self = Self {

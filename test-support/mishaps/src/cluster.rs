@@ -1,6 +1,6 @@
 //! A cluster of real processes, and the record of the writes that it has acknowledged.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitStatus;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -21,12 +21,36 @@ pub(crate) const STAGING: &str = "staging";
 /// The padding of an ordinary write, and of one that is to fill a log or a disk.
 const PADDING: usize = 300;
 const BALLAST_PADDING: usize = 60_000;
+/// Together 120 MB, several times what any program writes between two snapshots.
+const BALLAST_WRITES_PER_ROUND: usize = 20;
+const BALLAST_ROUNDS_MAX: usize = 100;
 
 #[derive(Clone, Default)]
 pub(crate) struct History {
     /// Writes are numbered from 1. One that was not acknowledged may or may not take effect.
     pub(crate) last: u32,
-    pub(crate) acknowledged: BTreeSet<u32>,
+    /// The padding of the last acknowledged value of each write.
+    pub(crate) acknowledged: BTreeMap<u32, usize>,
+    /// Writes and paddings that were sent without an acknowledgement, and so may still arrive.
+    uncertain: BTreeSet<(u32, usize)>,
+}
+
+impl History {
+    fn next(&mut self) -> u32 {
+        self.last += 1;
+        self.last
+    }
+
+    /// The acknowledged writes that are absent, or have an older value.
+    fn missing(&self, contents: &Contents) -> Vec<u32> {
+        let is_held = |number: u32, padding| match contents.writes.get(&number) {
+            Some(Some(held)) => *held == padding || self.uncertain.contains(&(number, *held)),
+            Some(None) => true,
+            None => false,
+        };
+        let missing = self.acknowledged.iter().filter(|it| !is_held(*it.0, *it.1));
+        missing.map(|it| *it.0).collect()
+    }
 }
 
 pub(crate) struct Cluster<'a> {
@@ -159,32 +183,48 @@ impl<'a> Cluster<'a> {
 
     /// Tries one new write through a node, and returns its number if it was acknowledged.
     pub(crate) fn try_write(&self, node: &Node) -> Result<u32> {
-        let number = {
-            let mut history = self.history();
-            history.last += 1;
-            history.last
-        };
-        self.send(node, number, PADDING)?;
-        self.history().acknowledged.insert(number);
-        Ok(number)
+        let number = self.history().next();
+        self.send(node, number, PADDING).map(|()| number)
     }
 
-    /// Overwrites the first key with a large value, so that the log grows and the state does not.
-    /// It does nothing to a program without large values.
-    pub(crate) fn try_ballast(&self, node: &Node) -> Result<()> {
-        self.send(node, 1, BALLAST_PADDING)
+    /// Writes rounds of large values through the first node until `is_enough`. Most of them replace
+    /// the one before by a longer one, and `growth` in each round have a new key. The limit is in
+    /// rounds and not in time.
+    pub(crate) fn write_ballast(
+        &self,
+        until: &str,
+        growth: usize,
+        mut is_enough: impl FnMut() -> Result<bool>,
+    ) -> Result<()> {
+        let (node, mut number) = (&self.nodes[0], self.history().next());
+        for round in 0..BALLAST_ROUNDS_MAX {
+            if is_enough()? {
+                return Ok(());
+            }
+            for index in 0..BALLAST_WRITES_PER_ROUND {
+                if index < growth {
+                    number = self.history().next();
+                }
+                let padding = BALLAST_PADDING + round * BALLAST_WRITES_PER_ROUND + index;
+                self.cell.until("a large write is acknowledged", || {
+                    ensure_running(node)?;
+                    Ok(self.send(node, number, padding).into())
+                })?;
+                // A program without large values needs ordinary writes.
+                self.write(node)?;
+            }
+        }
+        bail!("{BALLAST_ROUNDS_MAX} rounds of writes were not enough until {until}")
     }
 
     fn send(&self, node: &Node, number: u32, padding: usize) -> Result<()> {
         let cluster = self.name;
-        self.program.write(
-            node,
-            Write {
-                cluster,
-                number,
-                padding,
-            },
-        )
+        let result = self.program.write(node, Write { cluster, number, padding });
+        match result {
+            Ok(()) => drop(self.history().acknowledged.insert(number, padding)),
+            Err(_) => drop(self.history().uncertain.insert((number, padding))),
+        }
+        result
     }
 
     /// Writes through a node until a write is acknowledged, and returns its number.
@@ -200,9 +240,9 @@ impl<'a> Cluster<'a> {
         (0..count).try_for_each(|_| self.write(node).map(drop))
     }
 
-    pub(crate) fn read(&self, node: &Node) -> Result<Contents> {
-        let last = self.history().last;
-        self.program.read(node, self.name, last)
+    pub(crate) fn holds(&self, node: &Node, number: u32) -> Result<bool> {
+        let contents = self.program.read(node, self.name, number..=number)?;
+        Ok(contents.writes.contains_key(&number))
     }
 
     pub(crate) fn members(&self, node: &Node) -> Result<Vec<String>> {
@@ -241,20 +281,21 @@ impl<'a> Cluster<'a> {
 
     fn compare(&self, node: &Node, newest: u32) -> Result<Poll<()>> {
         ensure_running(node)?;
-        let Contents { numbers, foreign } = match self.read(node) {
+        let history = self.history().clone();
+        let contents = match self.program.read(node, self.name, 1..=history.last) {
             Ok(contents) => contents,
             Err(error) => return Ok(Poll::Pending(error)),
         };
-        let (name, acknowledged) = (node.name(), &self.history().acknowledged);
+        let (name, foreign) = (node.name(), contents.count.saturating_sub(contents.writes.len()));
         ensure!(foreign == 0, "{name} holds {foreign} foreign items");
-        let missing: Vec<_> = acknowledged.difference(&numbers).collect();
+        let missing = history.missing(&contents);
         let Some(first) = missing.first() else {
             return Ok(Poll::Ready(()));
         };
-        let (count, all) = (missing.len(), acknowledged.len());
+        let (count, all) = (missing.len(), history.acknowledged.len());
         let lack =
             anyhow!("{name} lacks {count} of {all} acknowledged writes, first number {first}");
-        match self.cell.column.is_ordered && numbers.contains(&newest) {
+        match self.cell.column.is_ordered && contents.writes.contains_key(&newest) {
             true => Err(lack),
             false => Ok(Poll::Pending(lack)),
         }
@@ -280,4 +321,19 @@ pub(crate) fn ensure_running(node: &Node) -> Result<()> {
         Some(status) => bail!("{} has ended ({status}):\n{}", node.name(), node.log_tail()),
         None => Ok(()),
     }
+}
+
+#[test]
+fn an_older_value_of_a_key_is_a_lost_write() {
+    let history = History {
+        last: 1,
+        acknowledged: [(1, 20)].into(),
+        uncertain: [(1, 30)].into(),
+    };
+    let missing = |padding| {
+        let writes = [(1, Some(padding))].into();
+        history.missing(&Contents { writes, count: 1 })
+    };
+    assert_eq!(missing(10), [1]);
+    assert!(missing(20).is_empty() && missing(30).is_empty());
 }

@@ -9,7 +9,8 @@ mod redis;
 mod service;
 mod treasury;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
@@ -66,10 +67,10 @@ pub(crate) struct Write {
 
 /// What a node holds.
 pub(crate) struct Contents {
-    /// The numbers of the cluster's own writes.
-    pub(crate) numbers: BTreeSet<u32>,
-    /// The number of items that no client of this cluster has written.
-    pub(crate) foreign: usize,
+    /// Those of the writes asked for that it has, with their padding if the program stores that.
+    pub(crate) writes: BTreeMap<u32, Option<usize>>,
+    /// The number of all its items, whichever client has written them.
+    pub(crate) count: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -105,8 +106,8 @@ pub(crate) trait Program: Sync {
     /// Tells a client with state that the whole cluster was put back to this write.
     fn rewind(&self, _last: u32) {}
 
-    /// What the node itself holds of the writes up to `last`.
-    fn read(&self, node: &Node, cluster: &str, last: u32) -> Result<Contents>;
+    /// What the node itself holds of the writes with these numbers.
+    fn read(&self, node: &Node, cluster: &str, numbers: RangeInclusive<u32>) -> Result<Contents>;
 
     /// The full members that the node knows, each with its incarnation if the program tells that.
     fn members(&self, node: &Node) -> Result<Vec<String>>;

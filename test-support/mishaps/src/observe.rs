@@ -56,6 +56,9 @@ impl Watch<'_> {
                 return Ok(Poll::Ready(Outcome::Stops));
             }
             let why = match self.carries_on(cluster, &mut exchange) {
+                Ok(_) if self.carry_on == CarryOn::Never => {
+                    bail!("{} works as a member", self.node.name())
+                }
                 Ok(outcome) => return Ok(Poll::Ready(outcome)),
                 Err(why) => why,
             };
@@ -109,7 +112,7 @@ impl Watch<'_> {
             Some(number) => number,
             None => *exchange.received.insert(cluster.try_write(self.healthy)?),
         };
-        let holds = |node, number| cluster.read(node).map(|it| it.numbers.contains(&number));
+        let holds = |node, number| cluster.holds(node, number);
         ensure!(
             holds(self.healthy, sent)?,
             "it acknowledges writes that the cluster does not get"
@@ -123,7 +126,6 @@ impl Watch<'_> {
             members.len() == cluster.nodes.len(),
             "its members are {members:?}"
         );
-        ensure!(self.carry_on != CarryOn::Never, "it works as a member");
         if members.iter().any(|it| !self.members.contains(it)) {
             return Ok(Outcome::Rejoins);
         }

@@ -1,5 +1,6 @@
 //! The columns of kv.
 
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -63,8 +64,8 @@ impl Program for Kv {
         redis::write(node.contact.client, write, &["EX", "43200"])
     }
 
-    fn read(&self, node: &Node, cluster: &str, last: u32) -> Result<Contents> {
-        redis::read(node.contact.client, &["READONLY"], cluster, last)
+    fn read(&self, node: &Node, cluster: &str, numbers: RangeInclusive<u32>) -> Result<Contents> {
+        redis::read(node.contact.client, &["READONLY"], cluster, numbers)
     }
 
     fn members(&self, node: &Node) -> Result<Vec<String>> {

@@ -1,5 +1,6 @@
 //! The column of mesh.
 
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -45,8 +46,8 @@ impl Program for Mesh {
     }
 
     /// Each of three nodes owns every key.
-    fn read(&self, node: &Node, cluster: &str, last: u32) -> Result<Contents> {
-        redis::read(node.contact.client, &[], cluster, last)
+    fn read(&self, node: &Node, cluster: &str, numbers: RangeInclusive<u32>) -> Result<Contents> {
+        redis::read(node.contact.client, &[], cluster, numbers)
     }
 
     fn members(&self, node: &Node) -> Result<Vec<String>> {

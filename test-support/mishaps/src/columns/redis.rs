@@ -1,6 +1,6 @@
 //! Writes and reads for the programs that speak RESP. Each write has a key of its own.
 
-use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::net::SocketAddr;
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -9,40 +9,40 @@ use server_kit::client::Connection;
 
 use super::{Contents, REQUEST_TIMEOUT, Write};
 
-const KEYS_PER_READ: usize = 500;
+const KEYS_PER_READ: usize = 50;
 
-/// Sends the requests on one connection, and returns the replies in words, with a line for each
-/// item. An error reply is an error.
-fn pipeline(address: SocketAddr, requests: &[Vec<&str>]) -> Result<Vec<String>> {
+/// Sends the requests in turn on one connection, and returns the replies in words, with a line for
+/// each item. An error reply is an error.
+fn call_all(address: SocketAddr, requests: &[Vec<&str>]) -> Result<Vec<String>> {
     let exchange = async {
         let mut connection = Connection::open(address).await?;
         let mut replies = Vec::new();
         for request in requests {
             let words: Vec<&[u8]> = request.iter().map(|word| word.as_bytes()).collect();
             let look = |reply: &Reply<'_>| (matches!(reply, Reply::Error(_)), reply.to_string());
-            let (is_error, reply) = connection.call(&words, look).await?;
+            let call = tokio::time::timeout(REQUEST_TIMEOUT, connection.call(&words, look)).await;
+            let (is_error, reply) =
+                call.with_context(|| format!("{address} does not answer"))??;
             ensure!(!is_error, "{reply}");
             replies.push(reply);
         }
         Ok(replies)
     };
     let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let timed = async { tokio::time::timeout(REQUEST_TIMEOUT, exchange).await };
-    let replies = runtime.enable_all().build()?.block_on(timed);
-    replies.with_context(|| format!("{address} does not answer"))?
+    runtime.enable_all().build()?.block_on(exchange)
 }
 
 /// Sends one request, and follows one `MOVED` to another node of the harness.
 pub(super) fn call(address: SocketAddr, request: &[&str]) -> Result<String> {
     let requests = [request.to_vec()];
-    let replies = pipeline(address, &requests).or_else(|error| {
+    let replies = call_all(address, &requests).or_else(|error| {
         let text = error.to_string();
         let ["-MOVED", _, leader] = text.split(' ').collect::<Vec<_>>()[..] else {
             return Err(error);
         };
         let leader: SocketAddr = leader.parse()?;
         ensure!(leader.ip() == address.ip(), "{text} leads elsewhere");
-        pipeline(leader, &requests)
+        call_all(leader, &requests)
     });
     Ok(replies?.concat())
 }
@@ -66,24 +66,24 @@ pub(super) fn read(
     address: SocketAddr,
     setup: &[&str],
     cluster: &str,
-    last: u32,
+    numbers: RangeInclusive<u32>,
 ) -> Result<Contents> {
     // Keys are only added. So a node that is catching up cannot seem to have foreign keys if they
     // are counted first, nor to have a gap if the newest are read first.
-    let keys: Vec<String> = (1..=last).rev().map(|it| key(cluster, it)).collect();
+    let keys: Vec<String> = numbers.clone().rev().map(|it| key(cluster, it)).collect();
     let mut requests: Vec<Vec<&str>> = setup.iter().map(|it| vec![*it]).collect();
     requests.push(vec!["DBSIZE"]);
     for chunk in keys.chunks(KEYS_PER_READ) {
         let keys = chunk.iter().map(String::as_str);
         requests.push(["MGET"].into_iter().chain(keys).collect());
     }
-    let replies = pipeline(address, &requests)?.split_off(setup.len());
+    let replies = call_all(address, &requests)?.split_off(setup.len());
     let count: usize = replies[0].trim_start_matches(':').parse()?;
     let values = replies[1..].iter().flat_map(|reply| reply.lines());
-    let numbers: BTreeSet<u32> = ((1..=last).rev().zip(&keys).zip(values))
-        .filter(|((_, key), value)| value.trim_end_matches('.') == *key)
-        .map(|((number, _), _)| number)
-        .collect();
-    let foreign = count.saturating_sub(numbers.len());
-    Ok(Contents { numbers, foreign })
+    let held = numbers.rev().zip(&keys).zip(values).filter_map(|((number, key), value)| {
+        let padding = value.strip_prefix(key.as_str())?;
+        (padding == ".".repeat(padding.len())).then_some((number, Some(padding.len())))
+    });
+    let writes = held.collect();
+    Ok(Contents { writes, count })
 }

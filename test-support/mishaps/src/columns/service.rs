@@ -1,5 +1,6 @@
 //! The column of `raft-driver`, through the service in `bin/service.rs`.
 
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -44,8 +45,8 @@ impl Program for Service {
         redis::write(node.contact.client, write, &[])
     }
 
-    fn read(&self, node: &Node, cluster: &str, last: u32) -> Result<Contents> {
-        redis::read(node.contact.client, &[], cluster, last)
+    fn read(&self, node: &Node, cluster: &str, numbers: RangeInclusive<u32>) -> Result<Contents> {
+        redis::read(node.contact.client, &[], cluster, numbers)
     }
 
     fn members(&self, node: &Node) -> Result<Vec<String>> {

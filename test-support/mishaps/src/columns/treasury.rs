@@ -3,6 +3,7 @@
 //! A ledger has only sums. So write number N is the clerk's Nth payment of 1, and the clerk finishes
 //! each payment before the next. Then a ledger with N orders holds exactly the writes 1 to N.
 
+use std::ops::RangeInclusive;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write as _;
@@ -235,14 +236,14 @@ impl Program for Treasury {
         lock(&self.clerk).paid = last;
     }
 
-    fn read(&self, node: &Node, cluster: &str, last: u32) -> Result<Contents> {
+    fn read(&self, node: &Node, cluster: &str, numbers: RangeInclusive<u32>) -> Result<Contents> {
         let ledger = report(node)?.ledger;
         // Once the vault is empty, orders are still counted.
         let own = ledger.paid[usize::from(payee(cluster))];
-        let held = if own == FORTUNE { ledger.orders } else { own }.min(last);
+        let held = if own == FORTUNE { ledger.orders } else { own };
         Ok(Contents {
-            numbers: (1..=held).collect(),
-            foreign: ledger.orders.abs_diff(held).try_into()?,
+            writes: numbers.filter(|it| *it <= held).map(|it| (it, None)).collect(),
+            count: ledger.orders.try_into()?,
         })
     }
 

@@ -15,8 +15,6 @@ use crate::observe::{CarryOn, Watch};
 /// How the first line of a file of `node-io` begins. It ends with the version of the format.
 const HEADER: &str = "node-io ";
 const SNAPSHOT_HEADER: &str = "node-io snapshot";
-/// More than enough large writes for every program to take a snapshot.
-const BALLAST_WRITES_MAX: usize = 400;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Harm {
@@ -150,11 +148,7 @@ fn await_snapshot(cluster: &Cluster<'_>) -> Result<()> {
     if !image(cell, node)?.has(HEADER) {
         return Ok(());
     }
-    let mut writes = 0;
-    cell.until_true("the node has a snapshot file", || {
-        for _ in 0..BALLAST_WRITES_MAX.saturating_sub(writes).min(20) {
-            writes += usize::from(cluster.try_ballast(node).is_ok());
-        }
+    cluster.write_ballast("the node has a snapshot file", 0, || {
         Ok(image(cell, node)?.has(SNAPSHOT_HEADER))
     })
 }

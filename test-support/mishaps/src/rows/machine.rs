@@ -6,6 +6,7 @@ use super::directories::image;
 use crate::cause::Cause;
 use crate::cell::{Cell, Outcome, Poll};
 use crate::cluster::{Cluster, PRODUCTION};
+use crate::files::Files;
 use crate::observe::{CarryOn, Watch};
 use crate::shim::Field;
 
@@ -24,9 +25,8 @@ pub(super) fn disk_full(cell: &Cell) -> Result<Outcome> {
     let watch = watch(&cluster, &members);
     let mut outcome = watch.outcome(&cluster)?;
     node.shim()?.set(Field::CapacityBlocks, 1)?;
-    cell.until_true("the node has used up its files", || {
+    cluster.write_ballast("the node has used up its files", 10, || {
         if outcome < Outcome::Waits {
-            (0..20).for_each(|_| drop(cluster.try_ballast(&cluster.nodes[0])));
             outcome = watch.outcome(&cluster)?;
         }
         Ok(outcome >= Outcome::Waits)
@@ -38,7 +38,12 @@ pub(super) fn disk_full_restart(cell: &Cell) -> Result<Outcome> {
     let cluster = start(cell)?;
     let members = cluster.members(cluster.last_node())?;
     fill(&cluster)?;
-    cluster.program.start(cluster.last_node())?;
+    // Something else takes what the node has freed so far.
+    let node = cluster.last_node();
+    node.kill();
+    let used = Files::read(&node.directory)?.blocks();
+    node.shim()?.set(Field::CapacityBlocks, used.try_into()?)?;
+    cluster.program.start(node)?;
     let watch = watch(&cluster, &members);
     make_room(&cluster, &watch, watch.outcome(&cluster)?)
 }
@@ -56,18 +61,14 @@ fn watch<'a>(cluster: &'a Cluster<'_>, members: &'a [String]) -> Watch<'a> {
 /// Leaves the last node no free block, and writes until it needs one.
 fn fill(cluster: &Cluster<'_>) -> Result<()> {
     let (node, shim) = (cluster.last_node(), cluster.last_node().shim()?);
-    let used = image(cluster.cell, node)?.blocks();
-    shim.set(Field::CapacityBlocks, used.try_into()?)?;
-    cluster.cell.until_true("the disk refuses a write", || {
-        for _ in 0..20 {
-            if shim.value(Field::RefusedWrites)? > 0 {
-                return Ok(true);
-            }
-            // Either may fail now. The history has the second if it is acknowledged.
-            let _ = cluster.try_ballast(&cluster.nodes[0]);
-            let _ = cluster.try_write(node);
-        }
-        Ok(false)
+    let mut capacity = i64::try_from(image(cluster.cell, node)?.blocks())?;
+    cluster.write_ballast("the disk refuses a write", 0, || {
+        shim.set(Field::CapacityBlocks, capacity)?;
+        // A directory that does not grow may have been measured at its largest.
+        capacity = (capacity - 4).max(1);
+        // This may fail now. The history has it if it is acknowledged.
+        let _ = cluster.try_write(node);
+        Ok(shim.value(Field::RefusedWrites)? > 0)
     })
 }
 
