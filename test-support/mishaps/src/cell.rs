@@ -19,7 +19,7 @@ pub(crate) enum Outcome {
     Works,
     /// It comes back by itself as a new incarnation.
     Rejoins,
-    /// It keeps running without taking part, and logs the cause and the cure.
+    /// It keeps running without storing new writes, and logs the cause and the cure.
     Waits,
     /// It exits with the cause and the cure.
     Stops,

@@ -219,7 +219,14 @@ impl<'a> Cluster<'a> {
 
     fn send(&self, node: &Node, number: u32, padding: usize) -> Result<()> {
         let cluster = self.name;
-        let result = self.program.write(node, Write { cluster, number, padding });
+        let result = self.program.write(
+            node,
+            Write {
+                cluster,
+                number,
+                padding,
+            },
+        );
         match result {
             Ok(()) => drop(self.history().acknowledged.insert(number, padding)),
             Err(_) => drop(self.history().uncertain.insert((number, padding))),
@@ -240,9 +247,12 @@ impl<'a> Cluster<'a> {
         (0..count).try_for_each(|_| self.write(node).map(drop))
     }
 
+    /// Whether the node has this write. It may have asked a peer for it, so it also has to store as
+    /// many items as were acknowledged up to that write.
     pub(crate) fn holds(&self, node: &Node, number: u32) -> Result<bool> {
         let contents = self.program.read(node, self.name, number..=number)?;
-        Ok(contents.writes.contains_key(&number))
+        let count = self.history().acknowledged.range(..=number).count();
+        Ok(contents.writes.contains_key(&number) && contents.count >= count)
     }
 
     pub(crate) fn members(&self, node: &Node) -> Result<Vec<String>> {
@@ -286,11 +296,17 @@ impl<'a> Cluster<'a> {
             Ok(contents) => contents,
             Err(error) => return Ok(Poll::Pending(error)),
         };
-        let (name, foreign) = (node.name(), contents.count.saturating_sub(contents.writes.len()));
+        let (name, foreign) = (
+            node.name(),
+            contents.count.saturating_sub(contents.writes.len()),
+        );
         ensure!(foreign == 0, "{name} holds {foreign} foreign items");
         let missing = history.missing(&contents);
         let Some(first) = missing.first() else {
-            return Ok(Poll::Ready(()));
+            let is_stored = (contents.count == contents.writes.len()).then_some(());
+            return Ok(is_stored
+                .context("it answers for writes that it does not store")
+                .into());
         };
         let (count, all) = (missing.len(), history.acknowledged.len());
         let lack =

@@ -10,8 +10,8 @@ mod service;
 mod treasury;
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;

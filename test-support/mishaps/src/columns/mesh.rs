@@ -45,7 +45,7 @@ impl Program for Mesh {
         redis::write(node.contact.client, write, &[])
     }
 
-    /// Each of three nodes owns every key.
+    /// Each of three nodes owns every key. A node may forward reads, but counts only its own keys.
     fn read(&self, node: &Node, cluster: &str, numbers: RangeInclusive<u32>) -> Result<Contents> {
         redis::read(node.contact.client, &[], cluster, numbers)
     }

@@ -1,7 +1,7 @@
 //! Writes and reads for the programs that speak RESP. Each write has a key of its own.
 
-use std::ops::RangeInclusive;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use resp::reply::Reply;
@@ -80,10 +80,14 @@ pub(super) fn read(
     let replies = call_all(address, &requests)?.split_off(setup.len());
     let count: usize = replies[0].trim_start_matches(':').parse()?;
     let values = replies[1..].iter().flat_map(|reply| reply.lines());
-    let held = numbers.rev().zip(&keys).zip(values).filter_map(|((number, key), value)| {
-        let padding = value.strip_prefix(key.as_str())?;
-        (padding == ".".repeat(padding.len())).then_some((number, Some(padding.len())))
-    });
+    let held = numbers
+        .rev()
+        .zip(&keys)
+        .zip(values)
+        .filter_map(|((number, key), value)| {
+            let padding = value.strip_prefix(key.as_str())?;
+            (padding == ".".repeat(padding.len())).then_some((number, Some(padding.len())))
+        });
     let writes = held.collect();
     Ok(Contents { writes, count })
 }

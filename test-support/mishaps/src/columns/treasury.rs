@@ -3,11 +3,11 @@
 //! A ledger has only sums. So write number N is the clerk's Nth payment of 1, and the clerk finishes
 //! each payment before the next. Then a ledger with N orders holds exactly the writes 1 to N.
 
-use std::ops::RangeInclusive;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write as _;
 use std::net::UdpSocket;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::{ChildStdin, Command};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -242,7 +242,10 @@ impl Program for Treasury {
         let own = ledger.paid[usize::from(payee(cluster))];
         let held = if own == FORTUNE { ledger.orders } else { own };
         Ok(Contents {
-            writes: numbers.filter(|it| *it <= held).map(|it| (it, None)).collect(),
+            writes: numbers
+                .filter(|it| *it <= held)
+                .map(|it| (it, None))
+                .collect(),
             count: ledger.orders.try_into()?,
         })
     }
