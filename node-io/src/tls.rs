@@ -17,7 +17,7 @@ use std::sync::Arc;
 use quorum::NodeId;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor};
-use rustls::crypto::ring;
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
@@ -63,7 +63,7 @@ impl Tls {
     ///
     /// One line that says which file is wrong, and how.
     pub fn load(files: Files<'_>, program: &str, node: NodeId) -> Result<Self> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(provider());
         let roots = Arc::new(authority(files.authority)?);
         let (chain, key) = (certificates(files.certificate)?, private_key(files.key)?);
         let as_client =
@@ -80,7 +80,14 @@ impl Tls {
         );
         (as_server.verify_server_cert(&chain[0], &chain[1..], &name, &[], now))
             .and_then(|_| as_client.verify_client_cert(&chain[0], &chain[1..], now))
-            .map_err(|error| invalid(format!("node {node} cannot use {shown}: {error}")))?;
+            .map_err(|error| {
+                invalid(format!(
+                    "node {node} cannot use {shown}: {error}; it needs an X.509 v3 certificate that \
+                     is no authority itself, is signed by {}, is valid for clients and servers, and \
+                     has subjectAltName=DNS:node-{node}.{program}",
+                    files.authority.display()
+                ))
+            })?;
 
         let mismatch = |error| {
             let key = files.key.display();
@@ -144,6 +151,14 @@ pub fn authority(path: &Path) -> Result<RootCertStore> {
     Ok(roots)
 }
 
+#[allow(
+    deprecated,
+    reason = "rustls 0.23.48 deprecates it for its lack of post-quantum algorithms"
+)]
+fn provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 /// The name that a node's certificate has to carry.
 fn name(program: &str, node: NodeId) -> Result<ServerName<'static>> {
     ServerName::try_from(format!("node-{}.{program}", node.value())).map_err(Error::other)
@@ -205,9 +220,7 @@ impl ServerCertVerifier for AnyNode {
         now: UnixTime,
     ) -> Verified<ServerCertVerified> {
         let own = ParsedCertificate::try_from(own)?;
-        let algorithms = ring::default_provider()
-            .signature_verification_algorithms
-            .all;
+        let algorithms = provider().signature_verification_algorithms.all;
         verify_server_cert_signed_by_trust_anchor(&own, &self.0, between, now, algorithms)?;
         Ok(ServerCertVerified::assertion())
     }

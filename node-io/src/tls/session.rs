@@ -7,7 +7,9 @@ use quorum::NodeId;
 use rustls::client::verify_server_name;
 use rustls::pki_types::ServerName;
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConnection, Connection, Error, ServerConnection};
+use rustls::{
+    AlertDescription, CertificateError, ClientConnection, Connection, Error, ServerConnection,
+};
 
 use super::{Tls, name};
 
@@ -104,6 +106,14 @@ impl Session {
 pub fn explain(error: &Error) -> String {
     use CertificateError::{Expired, ExpiredContext, NotValidYet, NotValidYetContext};
     let meaning = match error {
+        Error::AlertReceived(AlertDescription::UnknownCA) => {
+            "it does not accept this node's certificate, and may belong to another cluster; check \
+             the addresses and the authority: "
+        }
+        Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
+            "its certificate is not accepted, and it may belong to another cluster; check the \
+             addresses and the authority: "
+        }
         Error::AlertReceived(_) => "it does not accept this node's certificate: ",
         Error::InvalidCertificate(Expired | ExpiredContext { .. }) => {
             return "its certificate has expired".into();
