@@ -93,7 +93,7 @@ impl fmt::Display for Error {
             } => write!(
                 f,
                 "{file} is damaged at byte {offset}: {cause}; remove this node from its cluster \
-                 and let it join again with an empty directory, or restore the cluster from a backup"
+                 and let it join again with an empty directory, never with an older copy"
             ),
             Self::NewerFormat { file, version } => write!(
                 f,

@@ -59,14 +59,21 @@ impl Identity {
     }
 
     /// Returns the stored identity after [checking](Self::check) it against this one. Stores this
-    /// one if the directory has none.
+    /// one if the directory has none, and this one's cluster if the stored one has none.
     ///
     /// # Errors
     ///
     /// The directory belongs to another program, cluster or node, or the file cannot be used.
     pub fn open(self, directory: &mut dyn Directory) -> Result<Self, Error> {
         match Self::load(directory)? {
-            Some(stored) => stored.check(&self).map(|()| stored),
+            Some(mut stored) => {
+                stored.check(&self)?;
+                if stored.cluster.is_none() && self.cluster.is_some() {
+                    stored.cluster = self.cluster;
+                    stored.store(directory)?;
+                }
+                Ok(stored)
+            }
             None => self.store(directory).map(|()| self),
         }
     }

@@ -93,6 +93,7 @@ const START: Position = Position {
 
 impl<D: Directory> Journal<D> {
     /// Opens the journal in a directory, or creates an empty one, and gives each record to `each`.
+    /// In a directory that had a journal, [`Recovery::Created`] means that all its files were lost.
     ///
     /// # Errors
     ///
@@ -103,7 +104,7 @@ impl<D: Directory> Journal<D> {
         each: impl FnMut(Position, Record<'_>),
     ) -> Result<(Self, Recovery), Error> {
         let mut journal = Self::new(directory, options);
-        if journal.exists()? || journal.has(FILE)? {
+        if journal.exists()? || journal.has(FILE)? || journal.has(segments::RESERVE)? {
             return journal.recover(each).map(|found| (journal, found));
         }
         journal.create(|_| Ok::<(), Error>(()))?;

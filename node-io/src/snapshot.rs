@@ -41,7 +41,9 @@ fn checksum(salt: Salt, number: u64, block: &[u8]) -> [u8; CHECKSUM_BYTES] {
     hasher.finalize().to_le_bytes()
 }
 
-/// Whether a file exists and begins as a snapshot file does, in any version.
+/// Whether a file exists and begins as a snapshot file does, in any version. It tells this format from
+/// another in a migration. A missing or damaged snapshot also gives `false`, so do not use it to
+/// decide whether to load one.
 ///
 /// # Errors
 ///

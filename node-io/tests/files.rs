@@ -132,3 +132,13 @@ fn a_program_name_that_could_not_be_read_back_is_not_stored() {
         assert!(directory.files().is_empty());
     }
 }
+
+#[test]
+fn the_cluster_of_a_later_start_was_ignored() {
+    let mut directory = SimulatedDirectory::new();
+    let mut identity = Identity::new("test", NodeId::new(1)).unwrap();
+    identity.clone().open(&mut directory).unwrap();
+    identity.cluster = Some(ClusterId::new(7));
+    assert_eq!(identity.clone().open(&mut directory).unwrap(), identity);
+    assert_eq!(Identity::load(&mut directory).unwrap(), Some(identity));
+}

@@ -290,3 +290,11 @@ fn a_replacement_that_failed_at_the_manifest_emptied_the_batch_for_the_next_atte
     });
     assert_eq!(failures.count(), 6);
 }
+
+#[test]
+fn a_journal_of_which_only_the_reserve_was_left_was_created_anew() {
+    let directory = SimulatedDirectory::new();
+    directory.put("reserve", &[0; 4096]);
+    let opened = Journal::open(directory, small_options(), |_, _| {});
+    assert!(opened.unwrap_err().to_string().contains("it is missing"));
+}

@@ -105,7 +105,10 @@ impl Data {
     /// Says why a peer has stopped the node and what to do, and prepares the next start for it.
     pub(crate) fn note_stop(&mut self, stop: Stop) -> Error {
         let (marker, cure) = match stop {
-            Stop::RolledBack { .. } => (Some(LOST), " (the leader removes it by itself)"),
+            Stop::RolledBack { .. } => (
+                Some(LOST),
+                " (emptying the directory is enough: the leader removes it by itself)",
+            ),
             Stop::Displaced { .. } => (Some(DISPLACED), " (start it with `join`)"),
             _ => (None, ""),
         };

@@ -10,7 +10,7 @@ use crate::{Directory, Error, file};
 
 const PREFIX: &str = "segment-";
 const NEW_SEGMENT: &str = "segment.tmp";
-const RESERVE: &str = "reserve";
+pub(super) const RESERVE: &str = "reserve";
 
 pub(super) fn name(generation: u64) -> String {
     format!("{PREFIX}{generation:010}")

@@ -37,7 +37,7 @@ impl fmt::Display for Stop {
             Self::RolledBack { peer } => write!(
                 f,
                 "the data directory is an older copy: node {peer} has met this node at a later \
-                 time, so it has forgotten what it acknowledged; remove this node from the \
+                 time, so it has forgotten what it acknowledged, or has lost its file `peers`; remove this node from the \
                  cluster, {REJOIN}"
             ),
             Self::Duplicate { peer } => write!(
@@ -141,7 +141,7 @@ impl fmt::Display for Refusal {
             Self::UnexpectedTls => {
                 f.write_str("only one of the two speaks TLS; give every node a certificate")
             }
-            Self::Frame => f.write_str("it sent a frame that is too long or makes no sense"),
+            Self::Frame => f.write_str("it sent a frame that makes no sense, or is longer than this node's limit for frames"),
             Self::Tls(why) | Self::Application(why) => f.write_str(why),
         }
     }

@@ -155,7 +155,7 @@ impl Connection {
     pub fn handle_lost(&mut self, now: Instant, kind: io::ErrorKind) {
         let closed = match (&self.role, self.phase) {
             (Role::Dialer { .. }, Phase::Handshake) if self.channel.is_securing() => {
-                let why = "it ended the TLS handshake; does it speak TLS?";
+                let why = "it ended the TLS handshake; unless it is stopping, does it speak TLS?";
                 Refusal::Tls(why.to_owned()).into()
             }
             (Role::Dialer { .. }, Phase::Handshake) => Closed::Unanswered,
@@ -400,7 +400,7 @@ impl Connection {
                 complaints.report(now, &format!("{name} at {remote}: {closed}"));
             }
             (Closed::Unanswered, _) if self.peers.legacy().is_none() => {
-                let cure = "check the address, and upgrade a node of an earlier release";
+                let cure = "unless it is stopping, check its address and its release";
                 return complaints.report(now, &format!("{remote}: {closed}; {cure}"));
             }
             _ => return tracing::debug!("the connection with {remote} has ended: {closed}"),

@@ -1,8 +1,9 @@
 //! The file `peers`: what a node remembers of its own starts and of its peers.
 //!
 //! It has a line `own START` for each start of this node, a line `node ID INCARNATION START ADDRESS`
-//! for each peer, `told ID START` for the own start that a member has met last, `settled ADDRESS`, and
-//! `upgraded`. Start numbers are hexadecimal.
+//! for each peer, `told ID START` for the own start that a member has met last, `settled ADDRESS`,
+//! `upgraded`, and `rolled-back ID CLUSTER` once that peer has shown the directory to be an older copy.
+//! Start numbers are hexadecimal.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -31,6 +32,9 @@ pub struct History {
     pub(super) settled: Option<String>,
     /// Every member has spoken today's protocol.
     pub(super) is_upgraded: bool,
+    /// The peer that has shown this directory to be an older copy, and the node's cluster then, or
+    /// zero. A new cluster that is recovered from the directory is not affected.
+    pub(super) rolled_back: Option<(NodeId, u64)>,
 }
 
 impl History {
@@ -72,6 +76,9 @@ impl History {
         if let Some(address) = &self.settled {
             let _ = writeln!(text, "settled {address}");
         }
+        if let Some((peer, cluster)) = self.rolled_back {
+            let _ = writeln!(text, "rolled-back {} {cluster:x}", peer.value());
+        }
         if self.is_upgraded {
             text.push_str("upgraded\n");
         }
@@ -96,6 +103,10 @@ impl History {
                     history.told.insert(node, hexadecimal(start)?);
                 }
                 ["settled", address] => history.settled = Some(address.to_owned()),
+                ["rolled-back", peer, cluster] => {
+                    let peer = NodeId::new(peer.parse().ok()?);
+                    history.rolled_back = Some((peer, hexadecimal(cluster)?));
+                }
                 ["upgraded"] => history.is_upgraded = true,
                 _ => return None,
             }

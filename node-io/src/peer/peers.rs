@@ -126,7 +126,7 @@ impl Peers {
 
     /// The node has created or joined a cluster. Call it before the first frame of that cluster is
     /// sent. Until then the node talks to nodes of any cluster; from now on no frame of another
-    /// cluster is delivered.
+    /// cluster is delivered. This stores nothing; see [`Identity::store`].
     pub fn set_cluster(&self, cluster: ClusterId) {
         self.state().identity.cluster = Some(cluster);
     }
@@ -156,6 +156,8 @@ impl Peers {
     }
 
     /// Why this node has to stop, if it has to. From then on no connection carries a frame.
+    /// [`Stop::RolledBack`] is stored, at the latest when the last clone is dropped, and then holds
+    /// for every later start in this cluster.
     pub fn stop(&self) -> Option<Stop> {
         self.state().stop
     }
@@ -241,18 +243,20 @@ impl Drop for Shared {
 
 impl State {
     fn new(identity: Identity, announce: &str, history: History, process: u64) -> Self {
+        let cluster = identity.cluster.map_or(0, ClusterId::value);
+        let rolled_back = history.rolled_back.filter(|(_, of)| *of == cluster);
         Self {
             identity,
             announce: announce.to_owned(),
             process,
             start: history.starts.last().copied(),
+            stop: rolled_back.map(|(peer, _)| Stop::RolledBack { peer }),
             history,
             changed: None,
             members: BTreeSet::new(),
             upgraded: BTreeSet::new(),
             speakers: Speakers::default(),
             refusals: 0,
-            stop: None,
         }
     }
 
@@ -294,6 +298,10 @@ impl State {
             && seen.incarnation == own.incarnation
             && !self.history.starts.contains(&seen.start)
         {
+            // The next start may reach only peers that do not know.
+            let cluster = own.cluster.map_or(0, ClusterId::value);
+            self.history.rolled_back = Some((peer.node(), cluster));
+            self.note_change();
             return Err(self.halt(Stop::RolledBack { peer: peer.node() }));
         }
         Ok(())

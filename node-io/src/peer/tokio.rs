@@ -1,7 +1,47 @@
 //! Peer connections over TCP, as futures for tokio.
 //!
 //! A [`Link`] is kept alive by the future that waits on it, so always wait on one of its methods. They
-//! are all safe to cancel.
+//! are all safe to cancel. A link that was dialled only sends, and one that was accepted only receives.
+//!
+//! ```
+//! use node_io::peer::tokio::{Listener, dial};
+//! use node_io::peer::{Dialer, Peers, Stop, frames, push_frame};
+//! use tokio::sync::mpsc::Receiver;
+//!
+//! async fn send(peers: Peers, address: &str, mut queue: Receiver<Vec<u8>>) -> Stop {
+//!     let (mut dialer, mut batch) = (Dialer::new(&peers, None), Vec::new());
+//!     loop {
+//!         let closed = match dial(&mut dialer, address, &[]).await {
+//!             Err(closed) => closed,
+//!             Ok(mut link) => loop {
+//!                 tokio::select! {
+//!                     Some(frame) = queue.recv() => push_frame(&mut batch, &[&frame]),
+//!                     closed = link.idle() => break closed,
+//!                 }
+//!                 if let Err(closed) = link.send(&mut batch).await {
+//!                     break closed;
+//!                 }
+//!             },
+//!         };
+//!         if let Some(stop) = peers.stop() {
+//!             return stop;
+//!         }
+//!         tokio::time::sleep(dialer.handle_closed(&closed)).await;
+//!     }
+//! }
+//!
+//! async fn receive(mut listener: Listener) -> Result<(), Stop> {
+//!     loop {
+//!         let mut link = listener.next().await?;
+//!         link.accept(&[]);
+//!         tokio::spawn(async move {
+//!             while let Ok(arrived) = link.receive().await {
+//!                 frames(arrived).for_each(|frame| println!("{frame:?}"));
+//!             }
+//!         });
+//!     }
+//! }
+//! ```
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -31,6 +71,9 @@ const READ_BYTES: usize = 256 << 10;
 /// time to wait.
 pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Result<Link, Closed> {
     let peers = dialer.peers().clone();
+    if let Some(stop) = peers.stop() {
+        return Err(Closed::Stop(stop));
+    }
     let found = lookup_host(address).await;
     let mut failure = Closed::Lost(io::ErrorKind::NotFound);
     for remote in found.map_err(|error| Closed::Lost(error.kind()))? {
@@ -106,6 +149,9 @@ impl Listener {
     }
 
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Link, Stop>> {
+        if let Some(stop) = self.peers.stop() {
+            return Poll::Ready(Err(stop));
+        }
         while let Poll::Ready(Some(ended)) = self.handshakes.poll_join_next(context) {
             match ended {
                 Ok(Ok(link)) => return Poll::Ready(Ok(link)),

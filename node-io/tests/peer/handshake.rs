@@ -128,7 +128,7 @@ fn an_older_copy_stops_whichever_end_dials_and_however_often_it_starts() {
     assert!(Pair::connect(&first, &peer).carries(b"a"));
     let second = start(identity(1, 1), settings(1), first.history());
     assert!(Pair::connect(&second, &peer).carries(b"b"));
-    let mut old = start(identity(1, 1), settings(1), copy);
+    let mut old = start(identity(1, 1), settings(1), copy.clone());
     for round in 0..4 {
         let (from, to) = if round % 2 == 0 {
             (&old, &peer)
@@ -141,7 +141,7 @@ fn an_older_copy_stops_whichever_end_dials_and_however_often_it_starts() {
             !Pair::connect(&old, &node(1, 3)).carries(b"vote"),
             "it has stopped for all"
         );
-        old = start(identity(1, 1), settings(1), old.history());
+        old = start(identity(1, 1), settings(1), copy.clone());
     }
     // A wiped node is another incarnation, and does not make the peer forget the first.
     let mut wiped = identity(1, 1);
@@ -380,4 +380,16 @@ fn a_restart_loop_pushed_out_the_start_that_a_member_remembered() {
     drop(pair);
     let history = History::load(&mut directory).unwrap().unwrap();
     assert!(Pair::connect(&with_legacy(1, 1, history), &peer).carries(b"a"));
+}
+
+#[test]
+fn an_older_copy_forgot_its_stop_and_talked_to_a_peer_that_did_not_know() {
+    let (directory, peer) = (SimulatedDirectory::new(), node(1, 2));
+    assert!(Pair::connect(&node(1, 1), &peer).carries(b"a"));
+    let open = || Peers::open(directory.clone(), identity(1, 1), settings(1)).unwrap();
+    assert!(!Pair::connect(&open(), &peer).carries(b"b"));
+    assert_eq!(open().stop(), Some(Stop::RolledBack { peer: id(2) }));
+    assert!(!Pair::connect(&open(), &node(1, 3)).carries(b"c"));
+    let recovered = Peers::open(directory.clone(), identity(2, 1), settings(1));
+    assert_eq!(recovered.unwrap().stop(), None);
 }
