@@ -113,17 +113,24 @@ fn a_node_on_its_reserve_that_is_elected_again_hands_over_again(protocol: &str) 
     let mut nodes = trio(protocol, root.path());
     restart_on_reserve(&mut nodes[2]);
     let set = |node: &Node| node.connect().call(&["SET", "key", "value"]);
-    // It hands over at once when it is first elected, and stays for a while the second time.
-    wait_for("a leader that refuses writes", || {
-        let now = leader(&nodes)?;
-        if now != 2 {
-            nodes[now].connect().call(&["RAFT.TRANSFER_LEADER", "3"]);
-        }
-        set(&nodes[2]).starts_with("-MISCONF").then_some(())
+    let elect = |has_led: &dyn Fn() -> bool| {
+        wait_for("its election", || {
+            let now = leader(&nodes)?;
+            if now != 2 {
+                nodes[now].connect().call(&["RAFT.TRANSFER_LEADER", "3"]);
+            }
+            has_led().then_some(())
+        });
+        wait_for("a leader that accepts writes", || {
+            (set(&nodes[leader(&nodes)?]) == "+OK").then_some(())
+        });
+    };
+    // The first time it hands over at once, so only its log shows that it has led.
+    elect(&|| {
+        let log = nodes[2].log();
+        log.contains("now Leader") || log.contains("now the leader")
     });
-    wait_for("a leader that accepts writes", || {
-        (set(&nodes[leader(&nodes)?]) == "+OK").then_some(())
-    });
+    elect(&|| set(&nodes[2]).starts_with("-MISCONF"));
 }
 
 fn deletions_on_a_full_disk_free_space_without_a_further_write(protocol: &str) {
