@@ -13,6 +13,9 @@ use crate::columns::Port;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
+/// Forwards one connection or datagram, and fails if none is waiting.
+type Step = Box<dyn Fn(&Arc<Flags>) -> io::Result<()> + Send>;
+
 /// It takes no new connections once it is dropped. The others end with their nodes.
 pub(super) struct Relay {
     flags: Arc<Flags>,
@@ -29,7 +32,7 @@ impl Relay {
     pub(super) fn start(from: Port, to: Port) -> Result<Self> {
         let flags = Arc::new(Flags::default());
         let (shared, to) = (Arc::clone(&flags), to.address());
-        let step: Box<dyn Fn(&Arc<Flags>) -> io::Result<()> + Send> = match from {
+        let step: Step = match from {
             Port::Clients(from) | Port::Tcp(from) => {
                 let listener = TcpListener::bind(from)?;
                 listener.set_nonblocking(true)?;
