@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use anyhow::{Context, bail, ensure};
-use resp::reply::Reply;
+use anyhow::{Context, anyhow, bail, ensure};
 use server_kit::client::{CONNECT_TIME_MAX, Connection};
 use server_kit::password::Password;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -61,18 +60,43 @@ impl Member {
                 "others on the way to {address} could read the password: give --tls-ca, or \
                  --insecure if the network can be trusted"
             );
-            let is_ok = |reply: &Reply<'_>| matches!(reply, Reply::Simple(_));
             for spelling in password.spellings() {
-                if connection
-                    .call(&[b"AUTH", spelling.as_ref()], is_ok)
-                    .await?
-                {
+                let answer = self
+                    .ask(&mut connection, &[b"AUTH", spelling.as_ref()])
+                    .await?;
+                if answer.starts_with('+') {
                     return Ok(connection);
                 }
             }
             bail!("{address} does not accept the password");
         }
+        let answer = self.ask(&mut connection, &[b"MESH.NODES"]).await?;
+        ensure!(
+            !answer.starts_with("-NOAUTH"),
+            "{address} needs a password (NOAUTH); give --password-file"
+        );
         Ok(connection)
+    }
+
+    /// Sends one of the first requests, which show whether this is the right port and protocol.
+    async fn ask(
+        &self,
+        connection: &mut Connection<Box<dyn Stream>>,
+        words: &[&[u8]],
+    ) -> anyhow::Result<String> {
+        let address = &self.member;
+        let answer = connection.call(words, |it| it.to_string()).await;
+        let answer = answer.map_err(|lost| {
+            anyhow!(
+                "{address}: {lost}; check that this is the node's --listen port, and give --tls-ca \
+                 if it uses TLS"
+            )
+        })?;
+        ensure!(
+            !answer.starts_with("-ERR this port needs TLS"),
+            "{address} needs TLS; give --tls-ca"
+        );
+        Ok(answer)
     }
 
     async fn secure(&self, stream: TcpStream) -> anyhow::Result<Box<dyn Stream>> {

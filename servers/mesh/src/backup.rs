@@ -42,7 +42,8 @@ pub struct Backup {
 /// What to restore, and where to.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Restore {
-    /// The data directory of the first node of the new mesh, which is empty or not there yet.
+    /// The data directory of the first node of the new mesh. It must not hold a node's data, and is
+    /// made if it is not there.
     #[arg(long, value_name = "DIRECTORY")]
     dir: PathBuf,
     /// The id of that node, from 1 to 16.
@@ -73,7 +74,13 @@ pub async fn save(options: Backup) -> anyhow::Result<String> {
         !options.to.exists(),
         "{shown} is there already; name a new file"
     );
-    let (mut folder, name) = locate(&options.to)?;
+    let (folder, name) = locate(&options.to)?;
+    ensure!(
+        folder.path().is_dir(),
+        "there is no directory {}; create it, or give another --to",
+        folder.path().display()
+    );
+    let mut folder = folder.private();
     let mut node = options.member.connect().await?;
     let temporary = format!("{name}.{}.part", std::process::id());
     let mut writer = Writer::new(&temporary);
@@ -154,7 +161,7 @@ fn join_copies(reply: &Reply<'_>) -> anyhow::Result<(Vec<u8>, Vec<Vec<u8>>)> {
 /// Makes the directory of the first node of a new mesh from a backup. Returns a line for people.
 ///
 /// # Errors
-/// The backup cannot be read, or the directory is not empty. It holds no node then.
+/// The backup cannot be read, or the directory holds a node already. No node is made then.
 pub fn restore(options: &Restore) -> anyhow::Result<String> {
     let (id, shown) = (options.id, options.dir.display());
     let read = read(&options.from, id);
@@ -190,9 +197,12 @@ pub fn restore(options: &Restore) -> anyhow::Result<String> {
         .0
         .close()?;
     let id = id.number();
-    let notes = reserved
-        .iter()
-        .map(|it| format!("\nthe id {} is taken by the data", it.number()));
+    let notes = reserved.iter().map(|it| it.number()).map(|id| {
+        format!(
+            "\nthe id {id} is taken: siblings or large sets are stored under it, so no node can \
+             use it"
+        )
+    });
     Ok(format!(
         "node {id} begins a new mesh with {count} keys: run `mesh serve --dir {shown} --id {id}`, and \
          let the others join it{}",

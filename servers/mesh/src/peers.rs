@@ -209,7 +209,10 @@ async fn greet_contact(server: &Server, contact: &str) -> anyhow::Result<()> {
             Err(Closed::Stop(why)) => bail!("cannot join {contact}: {why}"),
             Err(closed) => {
                 if !core::mem::replace(&mut has_complained, true) {
-                    info!("waiting for a node with --peer-listen {contact}: {closed}");
+                    warn!(
+                        "waiting for an answer at --join {contact}, which must be the --peer-listen \
+                         of another node: {closed}"
+                    );
                 }
                 sleep(dialer.handle_closed(&closed)).await;
             }
@@ -310,6 +313,9 @@ async fn keep(server: Rc<Server>, peer: Id, task: Rc<Task>, mut accepted: mpsc::
     let (mut incoming, mut pause) = (None, Duration::ZERO);
     loop {
         let hurry = Notify::new();
+        if incoming.is_some() {
+            hurry.notify_one();
+        }
         let dialing = async {
             sleep(pause).await;
             reach(&server, &mut dialer, peer, (&task, &hurry)).await
@@ -333,28 +339,38 @@ async fn keep(server: Rc<Server>, peer: Id, task: Rc<Task>, mut accepted: mpsc::
     }
 }
 
-/// Dials until that succeeds. `hurry` cuts a pause short.
+/// Dials until that succeeds. `hurry` says that the peer has dialled, and cuts a pause short.
 async fn reach(
     server: &Server,
     dialer: &mut Dialer,
     peer: Id,
     (task, hurry): (&Task, &Notify),
 ) -> Link {
+    let mut has_dialled = false;
     loop {
         let entry = server.node.borrow().meta.roster.0[&peer].clone();
         if entry.is_expelled() {
             task.is_unreachable.set(true);
             return pending().await;
         }
+        let me = server.node.borrow().id;
+        // A removed node that dials still runs, and may have writes to hand over.
+        if !has_dialled && server.node.borrow().meta.roster.is_replaced(peer, me) {
+            task.is_unreachable.set(true);
+            let pause = server.peers.shared.settings().redial_time_max();
+            has_dialled = timeout(pause, hurry.notified()).await.is_ok();
+            continue;
+        }
         let greeted = greet(server, dialer, &entry.address.1, Some(entry.incarnation)).await;
         server.peers.check(&mut server.node.borrow_mut());
         // A deferred node may be about to learn that its id is in use.
         task.is_unreachable
             .set(greeted.as_ref().is_err_and(|it| *it != Closed::Deferred));
-        match greeted {
+        let pause = match greeted {
             Ok(link) => return link,
-            Err(closed) => _ = timeout(dialer.handle_closed(&closed), hurry.notified()).await,
-        }
+            Err(closed) => dialer.handle_closed(&closed),
+        };
+        has_dialled |= timeout(pause, hurry.notified()).await.is_ok();
     }
 }
 

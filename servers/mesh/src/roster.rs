@@ -145,6 +145,15 @@ impl Roster {
         self.0.values().filter(|it| **it != Entry::RESERVED).count() == 1
     }
 
+    /// Whether a node is removed, and a member or the node `me` has its address now.
+    pub fn is_replaced(&self, id: Id, me: Id) -> bool {
+        let old = &self.0[&id];
+        let is_successor = |(other, entry): (&Id, &Entry)| {
+            (!entry.is_removed || *other == me) && entry.address.1 == old.address.1
+        };
+        old.is_removed && self.0.iter().any(is_successor)
+    }
+
     /// Whether both know one node, which makes them rosters of the same mesh.
     pub fn overlaps(&self, other: &Self) -> bool {
         self.0.iter().any(|(id, own)| {

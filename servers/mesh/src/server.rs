@@ -211,7 +211,11 @@ pub async fn serve(options: Options) -> anyhow::Result<()> {
     let opened = open(&options, &announced, start, security);
     let (node, peers) = opened.with_context(|| format!("cannot use {}", options.dir.display()))?;
     if contact.is_none() && node.is_blank() && !options.bootstrap {
-        tracing::warn!("this node begins a new mesh; say so with --bootstrap, or give --join");
+        let cure = match options.join {
+            Some(_) => "--join is its own address, so to join a mesh give that of another node",
+            None => "say so with --bootstrap, or give --join",
+        };
+        tracing::warn!("this node begins a new mesh; {cure}");
     }
     let server = Rc::new(Server {
         node: RefCell::new(node),

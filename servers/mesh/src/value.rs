@@ -198,8 +198,14 @@ impl<'a> Slot<'a> {
         let mut tally = Tally::of(&self.held);
         tally.raise(self.me, self.floor)?;
         tally.all.add(self.me, amount)?;
+        // A counter exists while it has changes that no deletion has seen, so 0 takes two of them.
+        let creates_zero = amount == 0 && !self.has(Kind::Counter);
+        if creates_zero {
+            tally.all.add(self.me, 1)?;
+            tally.all.add(self.me, -1)?;
+        }
         let value = i64::try_from(tally.value()).map_err(|_| ChangeError::Overflow)?;
-        if amount != 0 {
+        if amount != 0 || creates_zero {
             tally.put(self.key, &mut self.out.records);
         }
         Ok(Answer::Integer(value))

@@ -153,7 +153,7 @@ fn the_journal_shrinks_and_keeps_every_record() {
     let mut node = open(directory.path(), 1);
     assert_eq!(
         (node.hello(None, Protocol::Current), node.store.live()),
-        (hello, 200)
+        (hello, 201)
     );
     assert_eq!(
         perform(&mut node, "large", Operation::Get),

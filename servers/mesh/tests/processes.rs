@@ -47,9 +47,13 @@ struct Process {
 impl Process {
     /// Returns when it serves clients, or its log if it ends instead.
     async fn serve(root: &Path, options: &str) -> Result<Self, String> {
-        let words = format!(
-            "serve --exit-with-stdin --listen 127.0.0.1:0 --peer-listen 127.0.0.1:0 {options}"
-        );
+        Self::serve_at(root, "127.0.0.1:0", options).await
+    }
+
+    /// The same with a given `--peer-listen`.
+    async fn serve_at(root: &Path, peers: &str, options: &str) -> Result<Self, String> {
+        let words =
+            format!("serve --exit-with-stdin --listen 127.0.0.1:0 --peer-listen {peers} {options}");
         let (mut command, log) = (
             tokio::process::Command::new(PROGRAM),
             tempfile::NamedTempFile::new().unwrap(),
@@ -158,6 +162,17 @@ async fn commands_answer_as_in_redis() {
         EXISTS new full -> :0"
     );
     talk(&cluster, 0, &refusals).await;
+}
+
+#[tokio::test]
+async fn an_increment_of_zero_did_not_create_the_counter() {
+    let cluster = start(2).await;
+    for (here, there) in [(0, 1), (1, 0), (0, 1)] {
+        talk(&cluster, here, "INCRBY z 0 -> :0\nEXISTS z -> :1").await;
+        comes_true(&cluster, there, "GET z -> 0\nTYPE z -> +string").await;
+        talk(&cluster, there, "INCRBY z 0 -> :0\nDEL z -> :1").await;
+        comes_true(&cluster, here, "EXISTS z -> :0").await;
+    }
 }
 
 #[tokio::test]

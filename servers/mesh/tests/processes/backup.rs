@@ -1,9 +1,10 @@
 //! `mesh backup` and `mesh restore`.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use super::{Cluster, PROGRAM, comes_true, run, start, talk};
+use super::{Cluster, PROGRAM, Process, comes_true, run, start, talk};
 
 /// Reads all that [`fill`] has written.
 const READS: &str = "
@@ -45,7 +46,7 @@ async fn fill() -> Cluster {
 async fn restore_and_check(root: &Path) {
     let said = run(root, "restore --dir new --id 1 --from backup").unwrap();
     assert!(
-        said.contains("with 6 keys") && said.contains("the id 16 is taken"),
+        said.contains("with 6 keys") && said.contains("the id 16 is taken: siblings or large"),
         "{said}"
     );
     let mut cluster = Cluster::start(Path::new(PROGRAM), 0).await.unwrap();
@@ -128,4 +129,48 @@ fn a_damaged_backup_and_a_used_directory_are_refused() {
             .unwrap_err()
             .contains("holds a node already")
     );
+}
+
+#[tokio::test]
+async fn other_users_could_read_a_backup() {
+    let root = tempfile::tempdir().unwrap();
+    let node = Process::serve(root.path(), "--dir 1 --id 1 --bootstrap")
+        .await
+        .unwrap();
+    run(
+        root.path(),
+        &format!("backup --member {} --to file", node.clients),
+    )
+    .unwrap();
+    let metadata = fs::metadata(root.path().join("file")).unwrap();
+    assert_eq!(metadata.permissions().mode() & 0o777, 0o600);
+}
+
+#[tokio::test]
+async fn a_failed_backup_named_no_cure() {
+    let root = tempfile::tempdir().unwrap();
+    fs::write(root.path().join("password"), "secret").unwrap();
+    let options = "--dir 1 --id 1 --bootstrap --password-file password";
+    let node = Process::serve(root.path(), options).await.unwrap();
+    let wrong_port = "--listen port, and give --tls-ca";
+    for (member, options, cure) in [
+        (node.peers, "--to file", wrong_port),
+        (node.peers, "--to file --password-file password", wrong_port),
+        (node.clients, "--to file", "give --password-file"),
+        (node.clients, "--to absent/file", "no directory absent;"),
+    ] {
+        let said = run(root.path(), &format!("backup --member {member} {options}")).unwrap_err();
+        assert!(said.contains(cure), "{options}: {said}");
+    }
+    assert_eq!(fs::read_dir(root.path()).unwrap().count(), 2);
+}
+
+#[test]
+fn the_help_of_restore_asked_for_an_empty_directory() {
+    let root = tempfile::tempdir().unwrap();
+    let help = run(root.path(), "restore --help").unwrap();
+    assert!(help.contains("must not hold a node's data"), "{help}");
+    fs::write(root.path().join("backup"), fixture()).unwrap();
+    run(root.path(), "restore --dir . --id 1 --from backup").unwrap();
+    assert_eq!(fs::read(root.path().join("backup")).unwrap(), fixture());
 }

@@ -1,16 +1,24 @@
 //! Nodes that are started with the wrong directory, and nodes that are stopped.
 
 use std::fs;
+use std::process::Stdio;
+use std::time::Duration;
 
-use super::{Connection, Process};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::net::TcpSocket;
+use tokio::process::Command;
+use tokio::time::{sleep, timeout};
+
+use super::{Connection, PROGRAM, Process};
+
+async fn ask(node: &Process, request: &str) -> String {
+    let mut connection = Connection::open(node.clients).await.unwrap();
+    let words = Vec::from_iter(request.split(' ').map(str::as_bytes));
+    connection.call(&words, |it| it.to_string()).await.unwrap()
+}
 
 async fn set(node: &Process, value: &str) {
-    let mut connection = Connection::open(node.clients).await.unwrap();
-    let words = [b"SET", &b"key"[..], value.as_bytes()];
-    assert_eq!(
-        connection.call(&words, |it| it.to_string()).await.unwrap(),
-        "+OK"
-    );
+    assert_eq!(ask(node, &format!("SET key {value}")).await, "+OK");
 }
 
 #[tokio::test]
@@ -61,4 +69,86 @@ async fn after_sigterm_the_journal_is_closed() {
     let folder = node_io::Folder::open(root.path().join("1")).unwrap();
     let (_, found) = node_io::Journal::open(folder, Default::default(), |_, _| {}).unwrap();
     assert_eq!(found, node_io::journal::Recovery::Closed);
+}
+
+/// Starts a new node, and returns its first warning that mentions `--join`.
+async fn warning_about_join(options: &str) -> String {
+    let root = tempfile::tempdir().unwrap();
+    let words =
+        format!("serve --dir 1 --id 1 --listen 127.0.0.1:0 --peer-listen 127.0.0.1:0 {options}");
+    let mut child = Command::new(PROGRAM)
+        .args(words.split(' '))
+        .current_dir(root.path())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
+    loop {
+        let line = timeout(Duration::from_secs(120), lines.next_line()).await;
+        let line = line.unwrap().unwrap().unwrap();
+        if line.contains("WARN") && line.contains("--join") {
+            child.kill().await.unwrap();
+            return line;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_join_at_a_wrong_address_named_no_cure() {
+    // The port is reserved, and nothing listens there.
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = socket.local_addr().unwrap();
+    let said = warning_about_join(&format!("--join {address}")).await;
+    assert!(
+        said.contains("must be the --peer-listen of another node"),
+        "{said}"
+    );
+    let said = warning_about_join(&format!("--join {address} --peer-announce {address}")).await;
+    assert!(said.contains("--join is its own address"), "{said}");
+}
+
+#[tokio::test]
+async fn a_removed_id_was_dialled_at_the_address_of_its_successor() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    let first = Process::serve(root, "--dir 1 --id 1 --bootstrap")
+        .await
+        .unwrap();
+    let join = |id: u8| format!("--dir {id} --id {id} --join {}", first.peers);
+    let old = Process::serve(root, &join(2)).await.unwrap();
+    let address = old.peers.to_string();
+    old.terminate().await;
+    assert_eq!(ask(&first, "MESH.REMOVE 2").await, "+OK");
+    let new = Process::serve_at(root, &address, &join(3)).await.unwrap();
+    let refusals = async || {
+        let info = ask(&new, "INFO").await;
+        info.lines()
+            .find(|it| it.contains("peer_refusals"))
+            .unwrap()
+            .to_owned()
+    };
+    // An attempt from before the join may still be under way.
+    let pause = node_io::peer::Settings::new(&address).redial_time_max() * 2;
+    for attempt in 1.. {
+        let before = refusals().await;
+        sleep(pause).await;
+        if refusals().await == before {
+            break;
+        }
+        assert!(attempt < 5, "{before}");
+    }
+
+    // The removed node is reached again when it returns at another address.
+    let _returned = Process::serve(root, &join(2)).await.unwrap();
+    for attempt in 1.. {
+        let nodes = ask(&first, "MESH.NODES").await;
+        if nodes.matches("level").count() == 2 {
+            break;
+        }
+        assert!(attempt < 1200, "{nodes}");
+        sleep(Duration::from_millis(100)).await;
+    }
 }
