@@ -104,7 +104,7 @@ impl<D: Directory> Journal<D> {
         each: impl FnMut(Position, Record<'_>),
     ) -> Result<(Self, Recovery), Error> {
         let mut journal = Self::new(directory, options);
-        if journal.exists()? || journal.has(FILE)? || journal.has(segments::RESERVE)? {
+        if journal.exists()? || journal.has(FILE)? {
             return journal.recover(each).map(|found| (journal, found));
         }
         journal.create(|_| Ok::<(), Error>(()))?;
@@ -146,7 +146,8 @@ impl<D: Directory> Journal<D> {
     /// The directory cannot be read.
     pub fn exists(&mut self) -> Result<bool, Error> {
         let has_segments = !segments::generations(&mut self.directory)?.is_empty();
-        Ok((has_segments && !self.has(DRAFT)?) || file::is_kind(&mut self.directory, FILE, FILE)?)
+        let has_files = has_segments || self.has(segments::RESERVE)?;
+        Ok((has_files && !self.has(DRAFT)?) || file::is_kind(&mut self.directory, FILE, FILE)?)
     }
 
     /// Creates the journal with the batches that `fill` appends, and leaves it open.

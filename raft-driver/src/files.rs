@@ -176,6 +176,7 @@ impl<D: Directory> Files<D> {
         let bytes = self.journal.bytes();
         bytes / 2 > self.journal_bytes_max()
             && bytes / 4 > self.record_bytes
+            && !self.link.shared().is_short_of_space.load(Ordering::SeqCst)
             && self.record_bytes < BATCH_BYTES_MAX as u64 / 4
     }
 
@@ -278,7 +279,13 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
         }
         batch.push(STREAM, record);
         let (replaces, len) = (repacks || anew.is_some(), batch.len() as u64);
-        self.write(&mut batch, replaces).map_err(told)?;
+        match self.write(&mut batch, replaces) {
+            // The disk counts as short of space now, so this appends the record alone.
+            Err(error) if repacks && error.is_full() => {
+                return Disk::<S>::append(self, record, None);
+            }
+            written => written.map_err(told)?,
+        }
         self.record_bytes = len + if replaces { 0 } else { self.record_bytes };
         if let Some(name) = anew {
             snapshots::prune(self.directory(), name);

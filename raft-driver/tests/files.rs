@@ -346,3 +346,23 @@ fn the_journal_of_a_caller_that_never_asks_for_snapshots_grew_by_a_block_per_rec
     directory.power_cycle(1);
     assert_eq!(records(&mut small(directory)).unwrap(), written);
 }
+
+#[test]
+fn a_rewrite_of_the_journal_that_found_no_room_failed_an_append_that_fitted() {
+    let directory = SimulatedDirectory::new();
+    let mut disk = small(directory.clone());
+    records(&mut disk).unwrap();
+    // The next record is the first for which the journal is rewritten, and its segment has room.
+    let written = vec![vec![7; 900]; 26];
+    for (at, record) in written.iter().enumerate() {
+        if at == 25 {
+            directory.set_capacity(Some(0));
+        }
+        let _ = Disk::<List>::append(&mut disk, &[record], None).unwrap();
+    }
+    assert!(
+        !directory.files().contains_key("reserve"),
+        "it met the full disk"
+    );
+    assert_eq!(records(&mut small(directory)).unwrap(), written);
+}
