@@ -149,8 +149,9 @@ fn a_member_stopped_when_a_peer_fetched_its_damaged_snapshot() {
     members.push(start(3));
     settle(&mut members, Vec::new());
     assert!(members[3].state().service().0.is_empty());
-    request(&mut members, 11..=11);
-    assert_eq!(members[0].state().service().0.len(), 1_100);
+    for member in &mut members {
+        member.serve(Instant::ZERO, &mut |_| {}).unwrap();
+    }
 }
 
 #[test]

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read as _};
-use std::net::TcpListener;
+use std::net::{TcpListener, UdpSocket};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use raft_core::Change;
 use raft_driver::{Entry, Member, NodeId, Outcome, Sink, Source, State, Why, tcp, udp};
@@ -29,15 +30,16 @@ impl State for Map {
     }
 }
 
-/// So many places where nobody listens.
+/// Free addresses that no other test gets. They are below the range that port 0 draws from, where
+/// another socket could take one while its node is down.
 pub(crate) fn addresses(count: u64) -> Vec<(u64, String)> {
-    let free = || TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let listeners: Vec<_> = (1..=count).map(|id| (id, free())).collect();
-    let address = |listener: TcpListener| listener.local_addr().expect("it listens").to_string();
-    let places = listeners.into_iter();
-    places
-        .map(|(id, listener)| (id, address(listener)))
-        .collect()
+    static GIVEN: AtomicU32 = AtomicU32::new(0);
+    // Test programs that run at the same time begin far apart.
+    let begin = std::process::id().wrapping_mul(7919);
+    let next = || 10_000 + begin.wrapping_add(GIVEN.fetch_add(1, Ordering::Relaxed)) % 22_000;
+    let all = std::iter::repeat_with(next).map(|port| format!("127.0.0.1:{port}"));
+    let free = all.filter(|it| TcpListener::bind(it).is_ok() && UdpSocket::bind(it).is_ok());
+    (1..=count).zip(free).collect()
 }
 
 /// The group goes on without one member, which comes back with what it has stored, and with a member that it did not know.

@@ -229,7 +229,8 @@ fn strangers_on_either_port_are_sent_away_and_the_node_goes_on() {
 
     let log = wait_for("the log", || {
         let log = node.log();
-        log.contains("too long").then_some(log)
+        log.contains("longer than this node's limit for frames")
+            .then_some(log)
     });
     for expected in ["it is not a peer", "another cluster", "is damaged"] {
         check(&log, expected);

@@ -354,7 +354,7 @@ fn a_peer_has_to_prove_by_certificate_which_node_it_is() {
     assert!(told.contains("alert"), "{told}");
     wait_for_line(
         &first,
-        "its certificate is not accepted: invalid peer certificate: UnknownIssuer",
+        "check the addresses and the authority: invalid peer certificate: UnknownIssuer",
     );
     let anonymous = client(&ours.certificate()).unwrap();
     let told = failure(&first, &anonymous);
