@@ -18,11 +18,12 @@ use crate::tools::{Context, Scratch};
 /// What counted programs of the firmware's workspace are made of.
 const FIRMWARE_CRATES: [&str; 2] = ["board", "instructions"];
 
-/// The drivers, a journal, and what their tests need: cargo looks for that too.
-const DRIVER: [&str; 6] = [
+/// The drivers, the journals, and what their tests need: cargo looks for that too.
+const DRIVER: [&str; 7] = [
     "raft-driver",
     "pbft-driver",
     "flashlog",
+    "node-io",
     "simulator",
     "proof-kit",
     "test-support",
