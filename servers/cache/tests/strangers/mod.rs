@@ -1,0 +1,217 @@
+//! HTTP requests, other clusters, and connections that say nothing or too much.
+
+use super::*;
+
+#[test]
+fn the_body_of_an_http_request_is_not_executed() {
+    run(async |mut cluster| {
+        start(&mut cluster, &[1]).await;
+        for method in ["POST", "PUT"] {
+            let mut stream = TcpStream::connect(cluster.addresses(None)[0]).unwrap();
+            let request = format!("{method} / HTTP/1.1\r\nHost: a\r\n\r\nSET a 1\r\nQUIT\r\n");
+            stream.write_all(request.as_bytes()).unwrap();
+            let mut answer = String::new();
+            // A reset closes the connection too.
+            let _ = stream.read_to_string(&mut answer);
+            assert!(!answer.contains("+OK"), "{answer}");
+        }
+        assert_eq!(cluster.ask(1, &["GET", "a"]).await.unwrap(), "Null");
+    });
+}
+
+/// The first line of the reply to an inline command; empty if the connection is closed instead.
+fn call(stream: &TcpStream, command: &str) -> String {
+    write!(&*stream, "{command}\r\n").unwrap();
+    let mut line = String::new();
+    let _ = BufReader::new(stream).read_line(&mut line);
+    line.trim_end().to_owned()
+}
+
+fn ask(address: SocketAddr, command: &str) -> String {
+    call(&TcpStream::connect(address).unwrap(), command)
+}
+
+/// Waits until a node logs a line with this text.
+fn await_log(node: &mut Child, text: &str) {
+    let mut lines = BufReader::new(node.stderr.as_mut().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().contains(text)), "{text}");
+}
+
+#[test]
+fn a_cluster_that_had_a_member_at_our_address_is_refused_and_reported() {
+    let mut first = serve("1", "127.0.0.1:0", &[]);
+    let ours = address_of(&mut first);
+    let mut second = serve("2", "127.0.0.1:0", &["--join", &ours.to_string()]);
+    address_of(&mut second);
+    assert_eq!(ask(ours, "SET key ours"), "+OK");
+    // Node 1 of the other cluster was where ours is now.
+    let theirs = format!("\"0 0\\n1 1 in {ours} 4\\n2 9 in 127.0.0.1:1 4\\n\"");
+    let refusal = ask(ours, &format!("CACHE.MEET \"\" {theirs}"));
+    assert!(refusal.starts_with("-WRONGCLUSTER"), "{refusal}");
+    assert_eq!(ask(ours, &format!("CACHE.BEAT 2 1 {theirs}")), "");
+    await_log(&mut first, "another cluster");
+    assert_eq!(ask(ours, "EXISTS key"), ":1");
+    for mut node in [first, second] {
+        assert!(node.wait().unwrap().success());
+    }
+}
+
+#[test]
+fn a_member_with_the_same_cluster_name_was_refused_after_its_absence() {
+    let mut first = serve("1", "127.0.0.1:0", &["--cluster", "a"]);
+    let ours = address_of(&mut first);
+    let mut second = serve(
+        "3",
+        "127.0.0.1:0",
+        &["--cluster", "a", "--join", &ours.to_string()],
+    );
+    address_of(&mut second);
+    // Node 2 was away while node 1 restarted and met node 3.
+    let absent = format!("\"0 0\\n1 1 in {ours} 4\\n2 9 in 127.0.0.1:1 4\\n\"");
+    let reply = ask(ours, &format!("CACHE.MEET a {absent}"));
+    assert!(reply.starts_with('+'), "{reply}");
+    for mut node in [first, second] {
+        assert!(node.wait().unwrap().success());
+    }
+}
+
+#[test]
+fn the_second_of_two_nodes_is_no_other_cluster_when_it_comes_back_at_another_address() {
+    let mut first = serve("1", "127.0.0.1:0", &[]);
+    let seed = address_of(&mut first).to_string();
+    for _ in 0..3 {
+        let mut second = serve("2", "127.0.0.1:0", &["--join", &seed]);
+        let address = address_of(&mut second).to_string();
+        let knows = || {
+            let mut stream = TcpStream::connect(&seed).unwrap();
+            stream.write_all(b"CACHE.NODES\r\nQUIT\r\n").unwrap();
+            std::io::read_to_string(stream).unwrap().contains(&address)
+        };
+        while !knows() {
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        assert!(second.wait().unwrap().success());
+    }
+    let log = first.wait_with_output().unwrap().stderr;
+    assert_eq!(String::from_utf8_lossy(&log), "");
+}
+
+#[test]
+fn nodes_with_different_cluster_names_refuse_each_other() {
+    let mut production = serve("1", "127.0.0.1:0", &["--cluster", "production"]);
+    let address = address_of(&mut production);
+    let (seed, known) = (address.to_string(), format!("1={address}"));
+    for name in ["staging", ""] {
+        let said = failure(serve(
+            "2",
+            "127.0.0.1:0",
+            &["--cluster", name, "--join", &seed],
+        ));
+        assert!(
+            said.contains("another cluster: its --cluster differs"),
+            "{said}"
+        );
+    }
+    let mut staging = serve("2", "127.0.0.1:0", &["--node", &known]);
+    assert_eq!(ask(address_of(&mut staging), "SET key staging"), "+OK");
+    await_log(&mut staging, "another cluster");
+    assert_eq!(ask(address, "CACHE.DO SET key staging"), "");
+    assert_eq!(ask(address, "EXISTS key"), ":0");
+    let mut joined = serve(
+        "2",
+        "127.0.0.1:0",
+        &["--cluster", "production", "--join", &seed],
+    );
+    assert_eq!(ask(address_of(&mut joined), "SET key production"), "+OK");
+    assert_eq!(ask(address, "EXISTS key"), ":1");
+    for mut node in [production, staging, joined] {
+        assert!(node.wait().unwrap().success());
+    }
+}
+
+#[test]
+fn a_node_of_an_earlier_release_gets_heartbeats_after_it_has_not_understood_the_handshake() {
+    let released = TcpListener::bind("127.0.0.1:0").unwrap();
+    let seed = released.local_addr().unwrap().to_string();
+    let mut node = serve("2", "127.0.0.1:0", &["--node", &format!("1={seed}")]);
+    let own = address_of(&mut node);
+    let streams = [(); 2].map(|()| released.accept().unwrap().0);
+    let handshake = format!("0 0\n1 0 in {seed} 4\n2 1 in {own} 4\n");
+    let handshake = format!(
+        "*3\r\n$10\r\nCACHE.MEET\r\n$0\r\n\r\n${}\r\n{handshake}\r\n",
+        handshake.len()
+    );
+    let mut pending = Vec::from(streams);
+    // The node dials again whenever this test is too slow for its timeouts.
+    let has_beat = std::iter::repeat_with(|| {
+        let mut stream = pending
+            .pop()
+            .unwrap_or_else(|| released.accept().unwrap().0);
+        let mut bytes = vec![0; handshake.len()];
+        stream.read_exact(&mut bytes).ok()?;
+        assert_eq!(String::from_utf8_lossy(&bytes), handshake);
+        stream
+            .write_all(b"-ERR unknown command 'CACHE.MEET'\r\n")
+            .ok()?;
+        // One of the two connections carries no heartbeats.
+        stream
+            .set_read_timeout(Some(Duration::from_millis(400)))
+            .ok()?;
+        let mut bytes = [0; 19];
+        stream.read_exact(&mut bytes).ok().map(|()| bytes)
+    });
+    assert_eq!(
+        has_beat.flatten().next().unwrap(),
+        *b"*4\r\n$10\r\nCACHE.BEAT"
+    );
+    assert!(node.wait().unwrap().success());
+}
+
+#[test]
+fn idle_connections_leave_descriptors_for_clients() {
+    let mut command = Command::new("sh");
+    command.args([
+        "-c",
+        "ulimit -n 64 && exec \"$0\" \"$@\"",
+        env!("CARGO_BIN_EXE_cache"),
+    ]);
+    command.args(["serve", "--exit-with-stdin", "--memory", "4MiB"]);
+    command.args(["--id", "1", "--listen", "127.0.0.1:0"]);
+    let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut node = command.spawn().unwrap();
+    let address = address_of(&mut node);
+    let client = TcpStream::connect(address).unwrap();
+    assert_eq!(call(&client, "PING"), "+PONG");
+    let idle = Vec::from_iter((0..120).map(|_| TcpStream::connect(address).unwrap()));
+    assert_eq!(ask(address, "PING"), "+PONG");
+    assert_eq!(call(&client, "PING"), "+PONG");
+    assert_eq!((&idle[0]).read(&mut [0]).unwrap(), 0);
+    assert!(node.wait().unwrap().success());
+}
+
+#[test]
+fn requests_that_never_end_share_a_budget_of_memory() {
+    let mut node = serve("1", "127.0.0.1:0", &[]);
+    let address = address_of(&mut node);
+    let client = TcpStream::connect(address).unwrap();
+    assert_eq!(call(&client, "PING"), "+PONG");
+    let value = "x".repeat(1_000_000);
+    let request = format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000000\r\n{value}");
+    let strangers = (0..100).map(|_| {
+        let mut stream = TcpStream::connect(address).unwrap();
+        // It fails if the node has closed the connection already.
+        let _ = stream.write_all(request.as_bytes());
+        stream.set_nonblocking(true).unwrap();
+        stream
+    });
+    let strangers = Vec::from_iter(strangers);
+    let is_open = |stream: &&TcpStream| {
+        let peeked = stream.peek(&mut [0]);
+        peeked.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
+    };
+    while strangers.iter().filter(is_open).count() > 70 {
+        assert_eq!(call(&client, "PING"), "+PONG");
+    }
+    assert_eq!(call(&client, &request), "+OK");
+    assert!(node.wait().unwrap().success());
+}
