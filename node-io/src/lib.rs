@@ -41,13 +41,22 @@ pub use journal::Journal;
 pub use quorum::{self, NodeId};
 #[cfg(feature = "tls")]
 pub use rustls;
+#[cfg(feature = "tokio")]
+pub use tokio;
 
 /// A number from the operating system's generator that is not zero, for incarnations and ids.
+/// On WebAssembly it comes from the keys of `std`'s hasher, which are fixed in a browser.
 ///
 /// # Errors
 ///
 /// The operating system has no generator.
 pub fn random() -> Result<u64, Error> {
+    #[cfg(target_family = "wasm")]
+    let drawn = Ok(std::hash::BuildHasher::hash_one(
+        &std::hash::RandomState::new(),
+        0,
+    ));
+    #[cfg(not(target_family = "wasm"))]
     let drawn = getrandom::u64().map_err(|error| std::io::Error::other(error.to_string()));
     Ok(drawn
         .map_err(Error::io("the random number generator"))?

@@ -41,10 +41,11 @@ mod history;
 mod legacy;
 mod peers;
 mod settings;
-#[cfg(any(feature = "tcp", feature = "tokio"))]
+#[cfg(all(any(feature = "tcp", feature = "tokio"), not(target_family = "wasm")))]
 mod socket;
 mod speakers;
 #[cfg(feature = "tcp")]
+#[cfg_attr(target_family = "wasm", path = "peer/tcp/wasm.rs")]
 pub mod tcp;
 #[cfg(feature = "tokio")]
 pub mod tokio;

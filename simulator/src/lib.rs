@@ -70,7 +70,7 @@ pub use run::{History, report, run, run_in};
 pub use world::sabotage::Sabotage;
 pub use world::{Options, World};
 
-pub use {clocks, embedded_storage, proof_kit, quorum, raft_core, raft_driver};
+pub use {clocks, embedded_storage, node_io, proof_kit, quorum, raft_core, raft_driver};
 
 /// The README's examples are tests.
 #[cfg(doctest)]

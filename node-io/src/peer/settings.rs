@@ -89,7 +89,7 @@ impl Settings {
         tick.clamp(Duration::from_millis(1), Duration::from_secs(3600))
     }
 
-    #[cfg(any(feature = "tcp", feature = "tokio"))]
+    #[cfg(all(any(feature = "tcp", feature = "tokio"), not(target_family = "wasm")))]
     pub(super) fn dial_time_max(&self) -> Duration {
         self.tick() * (TICKS_PER_TIMEOUT / 2)
     }
