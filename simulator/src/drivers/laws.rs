@@ -144,6 +144,12 @@ impl<S: Asked> Judge<Driven<S>> for Laws {
                 "members that applied the same commands gave the same answers and have the same state",
                 scribbles,
             ),
+            // A forged notice or acknowledgement can break it, so it is not a member's own.
+            law(
+                "true-amnesia",
+                "a member is stopped for lost entries only if it has lost some",
+                Fault::LosesWrites,
+            ),
             own_law(
                 "comes-back",
                 "a member stops only if its disk fails, and starts again with what it has stored",
@@ -202,7 +208,13 @@ impl<S: Asked> Judge<Driven<S>> for Laws {
                 self.compare(*id, court);
             }
             Event::Told(me, Fact::Stopped(why)) => {
-                court.must("comes-back", false, || format!("member {me}: {why}"));
+                let is_amnesia = *why == raft_driver::Failure::<()>::Amnesia.to_string();
+                let law = if is_amnesia {
+                    "true-amnesia"
+                } else {
+                    "comes-back"
+                };
+                court.must(law, false, || format!("member {me}: {why}"));
             }
             Event::Crashed(me) => self.owed.retain(|_, member| member != me),
             Event::Served(me) => {

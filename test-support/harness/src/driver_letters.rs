@@ -229,7 +229,7 @@ fn start(place: usize, disk: Memory, now: Instant) -> Machine {
 ///
 /// # Panics
 ///
-/// When a node panics or stops, when a client gets no outcome or two, or when members that nobody deceived differ.
+/// When a node panics, or stops for another reason than a forged notice of lost entries, when a client gets no outcome or two, or when members that nobody deceived differ.
 pub fn driver_letters(data: &[u8]) {
     let (mut bytes, now) = (Bytes::new(data), Instant::from_micros(1_000_000));
     let mut world = World {
@@ -426,6 +426,14 @@ impl World {
         let mut out = |output: Output<'_, _, _>| self.given.take(place, output);
         let node = &mut self.nodes[place];
         let served = node.serve_ready(self.now, Ready::All, &mut out);
+        // A member takes its leader's word that it has lost entries, also if that is forged.
+        if self.given.is_deceived && matches!(served, Err(raft_driver::Failure::Amnesia)) {
+            let mut disk = mem::take(node.disk());
+            disk.writing = None;
+            self.given.waiting.retain(|_, asked| *asked != place);
+            self.nodes[place] = start(place, disk, self.now);
+            return;
+        }
         served.expect("no letter stops it");
         let next = node.poll_timeout();
         assert!(
