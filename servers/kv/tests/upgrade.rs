@@ -428,7 +428,7 @@ fn nothing_is_written_that_a_member_cannot_read(protocol: &str) {
     newcomer.join(&nodes[wait_for("a leader", || leader(&nodes))]);
     newcomer.start();
     let text = format!(
-        "{}: the other end does not answer the handshake; check the address, and upgrade",
+        "{}: the other end does not answer the handshake; unless it is stopping, check",
         newcomer.peer
     );
     wait_for("the reason", || {

@@ -289,6 +289,14 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
+    /// Waits until every node holds all acknowledged writes, and writes nothing.
+    pub(crate) fn await_copies(&self) -> Result<()> {
+        self.nodes.iter().try_for_each(|node| {
+            let what = format!("{} has a copy of every write", node.name());
+            self.cell.until(&what, || self.compare(node, u32::MAX))
+        })
+    }
+
     fn compare(&self, node: &Node, newest: u32) -> Result<Poll<()>> {
         ensure_running(node)?;
         let history = self.history().clone();

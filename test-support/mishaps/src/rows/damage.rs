@@ -185,6 +185,8 @@ pub(super) fn last_write(cell: &Cell) -> Result<Outcome> {
     let members = cluster.members(node)?;
     let before = image(cell, node)?;
     cluster.verify([node])?;
+    // mesh acknowledges a write that one disk has, and nothing can repair the only copy.
+    cluster.await_copies()?;
     node.kill();
     let mut files = Files::read(&node.directory)?;
     // The end of the journal is in the largest file that has new contents.
