@@ -233,7 +233,9 @@ fn bare_metal(context: &Context) -> Result<()> {
     let mut libraries = workspace::libraries(context)?;
     libraries.retain(|library| library.is_no_std);
     let features = libraries.iter().flat_map(|library| {
-        let features = library.features.keys().filter(|name| *name != "std");
+        let turns_on_std = |name: &str| library.features[name].iter().any(|it| it == "std");
+        let is_bare = move |name: &&String| *name != "std" && !turns_on_std(name);
+        let features = library.features.keys().filter(is_bare);
         features.map(|feature| format!("{}/{feature}", library.name))
     });
     let features = features.collect::<Vec<_>>().join(",");
