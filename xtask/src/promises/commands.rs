@@ -12,13 +12,23 @@ use crate::workspace;
 const TEST: &str = "command_line_is_as_promised";
 
 /// Programs that read their few arguments by hand, so there is no parser to list. The tests of
-/// `minimal` and `xtask` pass the released arguments; `hostile_control` takes one optional number.
-const WITHOUT_PARSER: [&str; 4] = ["udp", "tokio-udp", "xtask", "hostile_control"];
+/// `minimal` and `xtask` pass the released arguments; `hostile_control` takes one optional number,
+/// and `journal-bench` a directory.
+const WITHOUT_PARSER: [&str; 5] = [
+    "udp",
+    "tokio-udp",
+    "xtask",
+    "hostile_control",
+    "journal-bench",
+];
 
 /// Every program has a list, and every list is compared by a test that passes.
 pub(super) fn check(context: &Context) -> Result<()> {
     let lists = listed(&context.root.join(LISTS).join("commands"))?;
-    for package in workspace::packages(context)? {
+    let mut packages = workspace::packages(context)?;
+    // The programs there are internal, and promise nothing.
+    packages.retain(|package| !package.folder.starts_with("test-support/"));
+    for package in packages {
         for program in &package.programs {
             ensure!(
                 lists.contains(program) || WITHOUT_PARSER.contains(&program.as_str()),
