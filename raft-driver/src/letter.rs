@@ -15,7 +15,7 @@
 //! ```
 //!
 //! A *stamp* is good for two seconds, and for the life that made it, see `node/admission.rs`. *Start* and *count* number the commands of a
-//! sender, see `node/forward.rs`. Unknown letters are dropped, so new kinds may come: commit a278bbd8 drops 6 and 7.
+//! sender, see `node/forward.rs`. Unknown messages are dropped, so new kinds may come: commit a278bbd8 drops 6 and 7.
 
 use heapless::VecView;
 use quorum::NodeId;
@@ -199,7 +199,7 @@ impl<'a> Letter<'a> {
     }
 }
 
-/// All of a letter but a command are numbers of four bytes, so one loop writes them.
+/// Every field of a message but a command is a number of four bytes, so one loop writes them.
 #[inline(never)]
 fn put(out: &mut VecView<u8>, kind: u8, numbers: &[u32]) -> Option<()> {
     out.push(kind).ok()?;

@@ -240,7 +240,7 @@ impl Checkpoint {
         self.storing = Some(piece.into_receipt());
     }
 
-    /// A piece was stored, or could not be: then the snapshot has to begin anew, and what to report
+    /// A chunk was stored, or could not be: then the transfer has to restart, and what to report
     /// is an error.
     pub(super) fn piece_stored(
         &mut self,
