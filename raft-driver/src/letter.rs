@@ -12,10 +12,11 @@
 //! 5  stamp 4                                     Me too. This was your stamp.
 //! 6  group 8  incarnation 4  term 4  index 8  term 4   In this term you have acknowledged the log up to this entry.
 //! 7  group 8  term 4  start 4  count 4  command  The same as 3, for the leader of this group only.
+//! 8  group 8  reason 1                           I lead this group, and cannot let you in for this reason.
 //! ```
 //!
-//! A *stamp* is good for two seconds, and for the life that made it, see `node/admission.rs`. *Start* and *count* number the commands of a
-//! sender, see `node/forward.rs`. Unknown messages are dropped, so new kinds may come: commit a278bbd8 drops 6 and 7.
+//! A *stamp* is good for two seconds, and for the life that made it, see `admission.rs`. *Start* and *count* number the commands of a
+//! sender, see `node/forward.rs`. Unknown messages are dropped, so new kinds may come: commit a278bbd8 drops 6, 7 and 8.
 
 use heapless::VecView;
 use quorum::NodeId;
@@ -71,6 +72,12 @@ pub(crate) enum Letter<'a> {
         incarnation: Incarnation,
         term: Term,
         entry: EntryId,
+    },
+    /// Only servers send and read it.
+    #[cfg(feature = "std")]
+    Refused {
+        group: GroupId,
+        reason: u8,
     },
 }
 
@@ -139,8 +146,13 @@ impl<'a> Letter<'a> {
                 term: Term::new(from.word()?),
                 entry: from.entry()?,
             },
-            8..16 => return None,
+            #[cfg(feature = "std")]
+            8 => Letter::Refused {
+                group: GroupId::new(from.long()?),
+                reason: *from.0.first()?,
+            },
             16.. => Letter::Frame(bytes),
+            _ => return None,
         })
     }
 
@@ -195,6 +207,26 @@ impl<'a> Letter<'a> {
                 let (incarnation, term) = (incarnation.value(), term.value());
                 put(out, 6, &[a, b, incarnation, term, c, d, entry.term.value()])
             }
+            #[cfg(feature = "std")]
+            Letter::Refused { group, reason } => {
+                put(out, 8, &halves(group.value()))?;
+                out.push(reason).ok()
+            }
+        }
+    }
+
+    /// Appends the bytes to `out`, a command of any length included.
+    #[cfg(feature = "std")]
+    pub(crate) fn write_to(&self, out: &mut std::vec::Vec<u8>) {
+        let mut header = *self;
+        let rest = match &mut header {
+            Letter::Frame(bytes) | Letter::Command { command: bytes, .. } => core::mem::take(bytes),
+            _ => &[],
+        };
+        let mut bytes = heapless::Vec::<u8, BYTES_MAX>::new();
+        if header.write(&mut bytes).is_some() {
+            out.extend_from_slice(&bytes);
+            out.extend_from_slice(rest);
         }
     }
 }
@@ -222,7 +254,7 @@ mod tests {
         let (group, life) = (GroupId::new(1), Incarnation::new(2));
         let (term, command) = (Term::new(4), b"go".as_slice());
         let frame = [16, 1, 2];
-        let letters: [(Letter<'_>, &[u8]); 9] = [
+        let letters: [(Letter<'_>, &[u8]); 10] = [
             (Letter::Blank { stamp: 6 }, &[0, 6, 0, 0, 0]),
             (Letter::BlankToo { stamp: 6 }, &[5, 6, 0, 0, 0]),
             (
@@ -281,12 +313,19 @@ mod tests {
                     4, 7, 0, 0, 0, 8, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 10, 0, 0, 0,
                 ],
             ),
+            (
+                Letter::Refused { group, reason: 3 },
+                &[8, 1, 0, 0, 0, 0, 0, 0, 0, 3],
+            ),
             (Letter::Frame(&frame), &frame),
         ];
         for (letter, bytes) in letters {
             let mut written = heapless::Vec::<_, BYTES_MAX>::new();
             assert_eq!(letter.write(&mut written), Some(()));
             assert_eq!(written, bytes);
+            let mut appended = std::vec![99];
+            letter.write_to(&mut appended);
+            assert_eq!(appended.split_first(), Some((&99, bytes)));
             assert_eq!(Letter::read(bytes), Some(letter));
         }
         assert_eq!(Letter::read(&[5, 1]), None);

@@ -101,6 +101,11 @@
 #[cfg(feature = "std")]
 extern crate std;
 
+#[cfg(feature = "admission")]
+mod admission;
+#[cfg(not(feature = "admission"))]
+#[path = "admission/no_admission.rs"]
+mod admission;
 #[cfg(feature = "std")]
 mod book;
 mod clients;

@@ -44,7 +44,13 @@ const SUBJECTS: [Subject; 8] = [
     whole("membership-core"),
     whole("resilience-core"),
     Subject {
-        files: &["book.rs", "clients.rs", "node.rs", "node/*.rs"],
+        files: &[
+            "admission.rs",
+            "book.rs",
+            "clients.rs",
+            "node.rs",
+            "node/*.rs",
+        ],
         ..whole("raft-driver")
     },
     Subject {

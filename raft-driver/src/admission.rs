@@ -13,27 +13,27 @@
 //! - *Old letters* found no group and remove nobody: an answer has to name the stamp of this second or the one before, which only this
 //!   life of who asked knows.
 
+mod machine;
+
 use clocks::{Duration, Instant};
 use heapless::Vec;
 use quorum::NodeId;
+use raft_core::error::{ChangeError, RestoreError};
 use raft_core::{Change, EntryKind, GroupId, Identity, LogIndex, Raft, Standing};
 
-use super::forward::send;
-use super::{Machine, Node, Origin, Out};
+use crate::Origin;
 use crate::disk::low_half;
 use crate::letter::Letter;
 use crate::state::fnv1a;
-use crate::{Disk, Failure, Place, State};
+pub(crate) use machine::Machine;
 
 /// How often a newcomer asks.
 const INTERVAL: Duration = Duration::from_millis(300);
 /// For so long a seed counts as blank after it said so.
 const LATELY: Duration = Duration::from_millis(1200);
-/// A newcomer gets its vote when it lacks at most so many entries.
-const LAG_MAX: u64 = 64;
 
 #[derive(Clone, Debug)]
-pub(super) struct Admission<const N: usize> {
+pub(crate) struct Admission<const N: usize> {
     id: NodeId,
     seed: u64,
     seeds: Vec<NodeId, N>,
@@ -52,10 +52,10 @@ pub(super) struct Admission<const N: usize> {
 
 /// Until when each seed counts as blank, in their order. Only a blank node wants to know.
 #[derive(Clone, Debug)]
-pub(super) struct Blanks<const N: usize>([Instant; N]);
+pub(crate) struct Blanks<const N: usize>([Instant; N]);
 
 impl<const N: usize> Blanks<N> {
-    pub(super) const fn new() -> Self {
+    pub(crate) const fn new() -> Self {
         Blanks([Instant::ZERO; N])
     }
 }
@@ -77,7 +77,7 @@ fn voters<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize>(raft: &Raft<B, N>) -> us
 }
 
 impl<const N: usize> Admission<N> {
-    pub(super) fn new<B: AsRef<[u8]> + AsMut<[u8]>>(
+    pub(crate) fn new<B: AsRef<[u8]> + AsMut<[u8]>>(
         id: NodeId,
         seed: u64,
         origin: Origin<'_>,
@@ -117,7 +117,7 @@ impl<const N: usize> Admission<N> {
     }
 
     /// The first members, if this node is one of them. To others seeds are only those whom they ask.
-    fn founders(&self) -> &[NodeId] {
+    pub(crate) fn founders(&self) -> &[NodeId] {
         let is_one = self.seeds.contains(&self.id);
         if is_one { &self.seeds } else { &[] }
     }
@@ -140,28 +140,34 @@ impl<const N: usize> Admission<N> {
         }
     }
 
-    pub(super) const fn is_alone(&self) -> bool {
+    pub(crate) const fn is_alone(&self) -> bool {
         self.is_alone
     }
 
     #[cfg(feature = "std")]
-    pub(super) const fn is_stored(&self) -> bool {
+    pub(crate) const fn is_stored(&self) -> bool {
         self.is_stored
     }
 
-    pub(super) const fn note_stored(&mut self) {
+    /// Whether a committed configuration has had this incarnation.
+    #[cfg(feature = "std")]
+    pub(crate) const fn was_let_in(&self) -> bool {
+        self.was_let_in
+    }
+
+    pub(crate) const fn note_stored(&mut self) {
         self.is_stored = true;
     }
 
     /// The clock was corrected: it asks again at once, and earlier answers no longer count.
-    pub(super) const fn restart_waits<B>(&mut self, machine: &mut Machine<B, N>, now: Instant) {
+    pub(crate) const fn restart_waits<B>(&mut self, machine: &mut Machine<B, N>, now: Instant) {
         self.next = now;
         if let Machine::Blank(_, blanks) = machine {
             *blanks = Blanks::new();
         }
     }
 
-    pub(super) fn deadline<B: AsRef<[u8]> + AsMut<[u8]>>(
+    pub(crate) fn deadline<B: AsRef<[u8]> + AsMut<[u8]>>(
         &self,
         raft: Option<&Raft<B, N>>,
     ) -> Option<Instant> {
@@ -184,73 +190,70 @@ impl<const N: usize> Admission<N> {
             *until = now.saturating_add(LATELY);
         }
     }
-}
 
-impl<S, D, C, B, W, const N: usize, const F: usize> Node<S, D, C, B, W, N, F>
-where
-    S: State,
-    D: Disk<S>,
-    C: AsRef<[u8]>,
-    B: AsRef<[u8]> + AsMut<[u8]>,
-    W: AsMut<[Place<C>]>,
-{
     /// Founds a group, or waits for this one.
-    fn begin(&mut self, group: Option<GroupId>, now: Instant) -> Result<(), Failure<D::Error>> {
-        let Machine::Blank(parts, _) = &mut self.machine else {
+    fn begin<B: AsRef<[u8]> + AsMut<[u8]>>(
+        &mut self,
+        machine: &mut Machine<B, N>,
+        group: Option<GroupId>,
+        now: Instant,
+    ) -> Result<(), RestoreError> {
+        let Machine::Blank(parts, _) = machine else {
             return Ok(());
         };
         let Some((config, memory)) = parts.take() else {
             return Ok(());
         };
-        self.admission.is_alone = self.admission.founders().len() > 1;
-        let seed = self.admission.seed;
+        self.is_alone = self.founders().len() > 1;
+        let seed = self.seed;
         let raft = match group {
             None => Raft::found(config, memory, seed, now),
             Some(group) => Raft::join(config, group, memory, seed, now),
         };
-        self.machine = Machine::Member(raft.map_err(Failure::Restore)?);
+        *machine = Machine::Member(raft?);
         Ok(())
     }
 
-    /// A letter that is about who belongs to the group.
-    pub(super) fn meet(
+    /// Handles a message about who belongs to the group. Returns the newcomer that this node, as
+    /// the leader, is to [`admit`].
+    pub(crate) fn meet<B: AsRef<[u8]> + AsMut<[u8]>>(
         &mut self,
+        machine: &mut Machine<B, N>,
         now: Instant,
         from: NodeId,
         letter: Letter<'_>,
-        out: &mut Out<'_, S, C>,
-    ) -> Result<(), Failure<D::Error>> {
-        let admission = &mut self.admission;
-        let seed = admission.seed;
+        send: &mut dyn FnMut(NodeId, Letter<'_>),
+    ) -> Result<Option<Identity>, RestoreError> {
+        let seed = self.seed;
         let is_fresh = |given| {
             let now = second(now);
             [now, now.wrapping_sub(1)]
                 .map(|at| stamp(seed, at))
                 .contains(&given)
         };
-        let raft = match &mut self.machine {
+        let raft = match machine {
             Machine::Member(raft) => raft,
             Machine::Blank(_, blanks) => {
                 match letter {
                     Letter::Blank { stamp } => {
-                        send::<S, C>(from, Letter::BlankToo { stamp }, out);
+                        send(from, Letter::BlankToo { stamp });
                     }
                     Letter::BlankToo { stamp } if is_fresh(stamp) => {
-                        admission.note_blank(blanks, from, now);
+                        self.note_blank(blanks, from, now);
                     }
                     Letter::Member { group, stamp, .. } => {
                         // A board without a source of noise gets a new name all the same: another's life and clock are in the stamp.
-                        admission.seed = fnv1a(Some(admission.seed), &stamp.to_le_bytes());
-                        admission.next = now;
-                        self.begin(Some(group), now)?;
+                        self.seed = fnv1a(Some(self.seed), &stamp.to_le_bytes());
+                        self.next = now;
+                        self.begin(machine, Some(group), now)?;
                     }
                     _ => {}
                 }
-                return Ok(());
+                return Ok(None);
             }
         };
         let group = raft.group();
-        let leader = raft.leader().unwrap_or(admission.id);
+        let leader = raft.leader().unwrap_or(self.id);
         let who_i_am = Letter::Member {
             group,
             stamp: stamp(seed, second(now)),
@@ -258,7 +261,7 @@ where
         };
         let answer = match letter {
             // What it draws its name from differs each time. A founder that could still forget its group names it to nobody.
-            Letter::Blank { .. } if admission.is_stored && raft.members().next().is_some() => {
+            Letter::Blank { .. } if self.is_stored && raft.members().next().is_some() => {
                 Letter::Member {
                     group,
                     stamp: stamp(seed, now.as_micros()),
@@ -270,11 +273,11 @@ where
                 group: other,
                 stamp,
                 leader,
-            } if other == group && admission.is_stored && admission.wants_in(raft) => {
-                admission.leader = leader;
+            } if other == group && self.is_stored && self.wants_in(raft) => {
+                self.leader = leader;
                 if leader != from {
                     // It is asked at the next time, so that two that name each other do not keep this node busy.
-                    return Ok(());
+                    return Ok(None);
                 }
                 newcomer(raft, stamp)
             }
@@ -284,62 +287,57 @@ where
                 stamp,
             } if other == group => {
                 if raft.is_leader() && is_fresh(stamp) {
-                    admit(raft, now, Identity::new(from, life), admission.founders());
-                    return Ok(());
+                    return Ok(Some(Identity::new(from, life)));
                 }
                 if raft.leader().is_none() {
                     // It would name itself, and be asked again at once.
-                    return Ok(());
+                    return Ok(None);
                 }
                 who_i_am
             }
-            _ => return Ok(()),
+            _ => return Ok(None),
         };
-        send::<S, C>(from, answer, out);
-        Ok(())
+        send(from, answer);
+        Ok(None)
     }
 
     /// Founds the group if it is time, or says who this is if nobody knows yet.
-    pub(super) fn introduce(
+    pub(crate) fn introduce<B: AsRef<[u8]> + AsMut<[u8]>>(
         &mut self,
+        machine: &mut Machine<B, N>,
         now: Instant,
-        out: &mut Out<'_, S, C>,
-    ) -> Result<(), Failure<D::Error>> {
-        let (admission, latest) = (&mut self.admission, self.latest.now());
-        if let Machine::Blank(_, blanks) = &mut self.machine
-            && admission.may_found(blanks, latest)
+        latest: Instant,
+        send: &mut dyn FnMut(NodeId, Letter<'_>),
+    ) -> Result<(), RestoreError> {
+        if let Machine::Blank(_, blanks) = machine
+            && self.may_found(blanks, latest)
         {
-            self.begin(None, now)?;
+            self.begin(machine, None, now)?;
         }
-        let admission = &mut self.admission;
-        let raft = match &self.machine {
-            Machine::Member(raft) => Some(raft),
-            Machine::Blank(..) => None,
-        };
-        if admission.is_alone {
-            admission.is_alone = raft.is_some_and(|raft| raft.is_joint() || voters(raft) < 2);
+        let raft = machine.raft();
+        if self.is_alone {
+            self.is_alone = raft.is_some_and(|raft| raft.is_joint() || voters(raft) < 2);
         }
-        raft.into_iter()
-            .for_each(|raft| admission.note_membership(raft));
-        if latest < admission.next {
+        raft.into_iter().for_each(|raft| self.note_membership(raft));
+        if latest < self.next {
             return Ok(());
         }
-        admission.next = latest.saturating_add(INTERVAL);
-        if admission.deadline(raft).is_none() {
+        self.next = latest.saturating_add(INTERVAL);
+        if self.deadline(raft).is_none() {
             return Ok(());
         }
         let letter = match raft {
             None => Letter::Blank {
-                stamp: stamp(admission.seed, second(now)),
+                stamp: stamp(self.seed, second(now)),
             },
-            Some(_) if !admission.is_stored => return Ok(()),
+            Some(_) if !self.is_stored => return Ok(()),
             Some(raft) => newcomer(raft, 0),
         };
-        let id = admission.id;
-        let seeds = admission.seeds.iter().copied();
-        let leader = Some(admission.leader).filter(|it| !admission.seeds.contains(it));
+        let id = self.id;
+        let seeds = self.seeds.iter().copied();
+        let leader = Some(self.leader).filter(|it| !self.seeds.contains(it));
         for to in seeds.chain(leader).filter(|other| *other != id) {
-            send::<S, C>(to, letter, out);
+            send(to, letter);
         }
         Ok(())
     }
@@ -356,28 +354,30 @@ fn newcomer<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize>(
     }
 }
 
-/// Does the next step for a newcomer. What is refused now is tried again, because the newcomer asks again.
-fn admit<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize>(
+/// Does the next step for a newcomer, if there is one yet. A learner is promoted once its log
+/// matches up to `level`.
+pub(crate) fn admit<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize>(
     raft: &mut Raft<B, N>,
     now: Instant,
     newcomer: Identity,
     founders: &[NodeId],
-) {
+    level: LogIndex,
+) -> Result<(), ChangeError> {
     let node = newcomer.node;
     let is_first = founders.len() > 1 && voters(raft) == 1;
     if is_first && !founders.contains(&node) {
         // Those who come later look for the group at the seeds.
-        return;
+        return Ok(());
     }
     let known = raft.members().find(|seat| seat.identity.node == node);
-    let _ = match known {
+    let changed = match known {
         None => raft.change(now, &[Change::AddLearner(newcomer)]),
         Some(seat) if seat.identity != newcomer => raft.change(now, &[Change::Remove(node)]),
         Some(_) => {
-            let (base, last) = (raft.base().index, raft.last().index);
+            let level = level.max(raft.base().index);
             let is_level = |node| {
                 let matched = raft.matched(node).unwrap_or_default();
-                matched > LogIndex::ZERO && matched >= base && last.since(matched) <= LAG_MAX
+                matched > LogIndex::ZERO && matched >= level
             };
             let learners = raft
                 .members()
@@ -389,9 +389,10 @@ fn admit<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize>(
                 .take(N)
                 .collect();
             if changes.is_empty() || is_first && changes.len() + 1 < founders.len() {
-                return;
+                return Ok(());
             }
             raft.change(now, &changes)
         }
     };
+    changed.map(drop)
 }

@@ -1,0 +1,77 @@
+//! Without the feature `admission` an operator founds the group, and lets members in.
+
+mod machine;
+
+use clocks::Instant;
+use quorum::NodeId;
+use raft_core::error::{ChangeError, RestoreError};
+use raft_core::{Identity, LogIndex, Raft};
+
+use crate::Origin;
+use crate::letter::Letter;
+pub(crate) use machine::Machine;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Admission<const N: usize>;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Blanks<const N: usize>;
+
+impl<const N: usize> Blanks<N> {
+    pub(crate) const fn new() -> Self {
+        Blanks
+    }
+}
+
+impl<const N: usize> Admission<N> {
+    pub(crate) const fn new<B>(_: NodeId, _: u64, _: Origin<'_>, _: &Machine<B, N>) -> Self {
+        Admission
+    }
+
+    pub(crate) const fn is_alone(&self) -> bool {
+        false
+    }
+
+    pub(crate) const fn note_stored(&self) {}
+
+    pub(crate) const fn restart_waits<B>(&self, _: &mut Machine<B, N>, _: Instant) {}
+
+    pub(crate) const fn deadline<B>(&self, _: Option<&Raft<B, N>>) -> Option<Instant> {
+        None
+    }
+
+    pub(crate) const fn founders(&self) -> &[NodeId] {
+        &[]
+    }
+
+    pub(crate) const fn meet<B>(
+        &self,
+        _: &mut Machine<B, N>,
+        _: Instant,
+        _: NodeId,
+        _: Letter<'_>,
+        _: &mut dyn FnMut(NodeId, Letter<'_>),
+    ) -> Result<Option<Identity>, RestoreError> {
+        Ok(None)
+    }
+
+    pub(crate) const fn introduce<B>(
+        &self,
+        _: &mut Machine<B, N>,
+        _: Instant,
+        _: Instant,
+        _: &mut dyn FnMut(NodeId, Letter<'_>),
+    ) -> Result<(), RestoreError> {
+        Ok(())
+    }
+}
+
+pub(crate) const fn admit<B, const N: usize>(
+    _: &mut Raft<B, N>,
+    _: Instant,
+    _: Identity,
+    _: &[NodeId],
+    _: LogIndex,
+) -> Result<(), ChangeError> {
+    Ok(())
+}

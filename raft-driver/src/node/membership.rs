@@ -1,0 +1,59 @@
+//! Connects admission to the node: its messages leave as outputs, and the leader admits newcomers.
+
+use clocks::Instant;
+use quorum::NodeId;
+use raft_core::LogIndex;
+
+use super::forward::send;
+use super::{Node, Out};
+use crate::admission::admit;
+use crate::letter::Letter;
+use crate::{Disk, Failure, Place, State};
+
+/// A newcomer gets its vote when it lacks at most so many entries.
+const LAG_MAX: u64 = 64;
+
+impl<S, D, C, B, W, const N: usize, const F: usize> Node<S, D, C, B, W, N, F>
+where
+    S: State,
+    D: Disk<S>,
+    C: AsRef<[u8]>,
+    B: AsRef<[u8]> + AsMut<[u8]>,
+    W: AsMut<[Place<C>]>,
+{
+    /// Handles a message about who belongs to the group.
+    pub(super) fn meet(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        letter: Letter<'_>,
+        out: &mut Out<'_, S, C>,
+    ) -> Result<(), Failure<D::Error>> {
+        let send = &mut |to, letter: Letter<'_>| send::<S, C>(to, letter, out);
+        let met = self
+            .admission
+            .meet(&mut self.machine, now, from, letter, send);
+        if let Some(newcomer) = met.map_err(Failure::Restore)?
+            && let Some(raft) = self.machine.raft_mut()
+        {
+            let level = LogIndex::new(raft.last().index.value().saturating_sub(LAG_MAX));
+            // What is refused now is tried again, because the newcomer asks again.
+            let _ = admit(raft, now, newcomer, self.admission.founders(), level);
+        }
+        Ok(())
+    }
+
+    /// Bootstraps the group if it is time, or asks to be let in.
+    pub(super) fn introduce(
+        &mut self,
+        now: Instant,
+        out: &mut Out<'_, S, C>,
+    ) -> Result<(), Failure<D::Error>> {
+        let send = &mut |to, letter: Letter<'_>| send::<S, C>(to, letter, out);
+        let latest = self.latest.now();
+        let introduced = self
+            .admission
+            .introduce(&mut self.machine, now, latest, send);
+        introduced.map_err(Failure::Restore)
+    }
+}
