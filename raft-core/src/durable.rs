@@ -17,12 +17,14 @@
 
 mod canonical;
 mod head;
+mod record;
 
 use core::fmt;
 
 use quorum::NodeId;
 
 pub(crate) use head::{Beginning, RecordHeader};
+pub use record::Record;
 
 use crate::entry::{Entries, EntryIter};
 use crate::parts;

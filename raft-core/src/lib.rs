@@ -138,7 +138,7 @@ pub mod wire;
 pub use capacity::Capacity;
 pub use config::{Config, ConfigBuilder, PRIORITY_MAX};
 pub use configuration::{Change, Seat, Standing};
-pub use durable::{RECORD_HEADER_BYTES_MAX, Ticket, Write};
+pub use durable::{RECORD_HEADER_BYTES_MAX, Record, Ticket, Write};
 pub use entry::{ENTRY_HEADER_BYTES, Entries, Entry, EntryIter, EntryKind, PAYLOAD_BYTES_MAX};
 pub use error::Fault;
 pub use event::{DropReason, Event};

@@ -2,7 +2,7 @@
 
 use defmt::{Format, Formatter, write};
 
-use crate::{Raft, Recovered, Write};
+use crate::{Raft, Record, Recovered, Write};
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Format for Raft<B, N> {
     fn format(&self, f: Formatter<'_>) {
@@ -19,6 +19,12 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Format for Raft<B, N> {
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Format for Recovered<B, N> {
     fn format(&self, f: Formatter<'_>) {
         write!(f, "recovered after {}", self.snapshot());
+    }
+}
+
+impl Format for Record<'_> {
+    fn format(&self, f: Formatter<'_>) {
+        write!(f, "{}, entries after {}", self.snapshot(), self.after());
     }
 }
 

@@ -26,18 +26,18 @@
 //! looking for a need O(members). Nothing is copied.
 
 use clocks::Instant;
-use quorum::Member;
+use quorum::{Member, NodeId};
 
 use super::{Node, Role};
 use crate::configuration::Encoded;
 use crate::entry::{ENTRY_HEADER_BYTES, Entries, EntryKind, split_entry};
 use crate::error::LendError;
 use crate::lend::Fetch;
-use crate::message::{Append, Body, Transmit};
+use crate::message::{Append, Body, Chunk, ChunkData, Transmit};
 use crate::parts;
-use crate::slot::{Flow, find_identity};
-use crate::types::{EntryId, LogIndex};
-use crate::wire::APPEND_HEADER_BYTES;
+use crate::slot::{Flow, find, find_identity};
+use crate::types::{EntryId, LogIndex, Snapshot};
+use crate::wire::{APPEND_HEADER_BYTES, encode};
 
 impl Node {
     /// The next member that needs what is not in the window any more.
@@ -129,6 +129,53 @@ impl Node {
             to: fetch.to.node,
             message,
         })
+    }
+
+    /// The frame that carries this chunk of a snapshot that the driver keeps.
+    pub(crate) fn lend_chunk<'f>(
+        &mut self,
+        to: NodeId,
+        snapshot: Snapshot,
+        configuration: &[u8],
+        offset: u64,
+        data: &[u8],
+        buffer: &'f mut [u8],
+    ) -> Option<&'f [u8]> {
+        let lends = parts::LENDING && self.config.lends;
+        if !lends || self.fault.is_some() || !self.vault.is_term_durable() {
+            return None;
+        }
+        self.check_members(configuration).ok()?;
+        let Role::Leader(office) = &mut self.role else {
+            return None;
+        };
+        let member = find(&self.slots, to)?;
+        let slot = self.slots.get_mut(member.index())?;
+        let is_behind = matches!(
+            slot.progress.flow,
+            Flow::Lend { .. } | Flow::Snapshot { .. }
+        );
+        // An older snapshot could replace entries that the member has acknowledged.
+        let oldest = slot.progress.matched.max(LogIndex::ZERO.next());
+        let is_sound = (oldest..=self.commit).contains(&snapshot.last.index)
+            && offset.checked_add(data.len() as u64)? <= snapshot.size;
+        if slot.is_witness() || !is_behind || !is_sound {
+            return None;
+        }
+        let body = Body::Chunk(Chunk {
+            snapshot,
+            configuration,
+            round: office.round,
+            offset,
+            data: ChunkData::Received(data),
+        });
+        let frame = encode(&self.vault.sender().says(body), buffer).ok()?;
+        // `round_sent` stays, so that the heartbeat does not depend on the chunks before it.
+        office.handed = office.round;
+        if let Flow::Snapshot { .. } = slot.progress.flow {
+            slot.progress.flow = Flow::LEND;
+        }
+        Some(frame)
     }
 
     /// The driver does not have what was asked for: the member gets the snapshot.

@@ -23,13 +23,14 @@
 //! without its safety.
 
 use super::restore::{Recovered, Scratch, alone};
+use super::snapshot::SNAPSHOT_INDEX_MAX;
 use super::{Node, Timer};
 use crate::configuration::{Encoded, Standing};
 use crate::durable::Vault;
 use crate::entry::EntryKind;
 use crate::error::{RecoverError, RestoreError};
 use crate::event::Events;
-use crate::types::{EntryId, GroupId, Identity, LogIndex, Term};
+use crate::types::{EntryId, GroupId, Identity, LogIndex, Snapshot, Term};
 
 /// What one survivor of a lost majority holds, so that an operator can compare and choose.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -107,6 +108,32 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Recovered<B, N> {
 }
 
 impl Node {
+    /// Moves the empty log of a group that was just bootstrapped behind a snapshot.
+    pub(crate) fn continue_after(
+        &mut self,
+        memory: &mut [u8],
+        snapshot: Snapshot,
+    ) -> Result<(), RestoreError> {
+        let (last, damaged) = (snapshot.last, RestoreError::DamagedRecord);
+        // No member accepts a snapshot at index zero, so its data would stay on this node alone.
+        let has_place = last.index > LogIndex::ZERO || snapshot == Snapshot::default();
+        let has_term = last.term.next().is_some_and(|next| next < Term::MAX);
+        if !has_place || !has_term || last.index > SNAPSHOT_INDEX_MAX {
+            return Err(damaged);
+        }
+        let mut scratch = Scratch::default();
+        let bytes = alone(&mut scratch, self.vault.identity, self.current.stickiness);
+        self.window.reset(last);
+        self.window
+            .set_base_configuration(memory, bytes.ok_or(damaged)?)
+            .map_err(|_| damaged)?;
+        self.vault.enter_term(last.term);
+        self.snapshot = snapshot;
+        (self.commit, self.delivered) = (last.index, last.index);
+        self.current.index = last.index;
+        Ok(())
+    }
+
     /// The only member of a new group, with the log that it has: this survivor has just come back.
     pub(crate) fn go_on_alone(
         &mut self,

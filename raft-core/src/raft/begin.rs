@@ -7,7 +7,7 @@ use crate::config::Config;
 use crate::error::RestoreError;
 use crate::node::restore::Recovered;
 use crate::node::vacant::vacant;
-use crate::types::{GroupId, LogIndex};
+use crate::types::{GroupId, LogIndex, Snapshot};
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// Bootstraps a new group with this node as its only member. Call it once in the lifetime of
@@ -23,6 +23,31 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     pub fn found(config: Config, memory: B, seed: u64, now: Instant) -> Result<Self, RestoreError> {
         let mut raft = Raft::vacant(memory);
         raft.found_in(config, seed, now)?;
+        Ok(raft)
+    }
+
+    /// Bootstraps a new group whose log begins after an existing snapshot, such as a backup.
+    /// Otherwise it is like [`found`](Raft::found).
+    ///
+    /// Indexes and terms continue from `snapshot.last`, which counts as committed and delivered: the
+    /// driver loads the snapshot itself, and stores its data before the first write. Members that
+    /// join receive it.
+    ///
+    /// # Errors
+    ///
+    /// As [`found`](Raft::found). [`RestoreError::DamagedRecord`] if the snapshot has data but ends
+    /// at index zero, or if its index or term leaves no room to continue.
+    #[doc(alias = "restore_backup")]
+    pub fn found_after(
+        config: Config,
+        memory: B,
+        snapshot: Snapshot,
+        seed: u64,
+        now: Instant,
+    ) -> Result<Self, RestoreError> {
+        let mut raft = Raft::found(config, memory, seed, now)?;
+        let (node, memory) = raft.parts();
+        node.continue_after(memory, snapshot)?;
         Ok(raft)
     }
 

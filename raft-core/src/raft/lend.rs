@@ -1,12 +1,13 @@
 //! The public calls for a driver that keeps older entries than the log window.
 
 use clocks::Instant;
+use quorum::NodeId;
 
 use super::Raft;
 use crate::error::LendError;
 use crate::lend::Fetch;
 use crate::message::Transmit;
-use crate::types::EntryId;
+use crate::types::{EntryId, Snapshot};
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// Serves old entries from storage to a member that lags. `entries` are encoded one after the
@@ -34,6 +35,40 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     ) -> Result<Transmit<'m>, LendError> {
         let (node, memory) = self.parts();
         node.lend(memory, now, fetch, prev, entries)
+    }
+
+    /// Encodes one chunk of a snapshot that the driver keeps, for a member that needs entries from
+    /// before the window. The snapshot may be older than the window's [`base`](Raft::base):
+    /// once the member has installed it, [`poll_fetch`](Raft::poll_fetch) asks for the entries after
+    /// it. `configuration` is that of the [full record](crate::Record::configuration) at the
+    /// snapshot, and `data` are the snapshot's bytes from `offset` on.
+    ///
+    /// The driver runs the transfer, and leaves the member's fetches unanswered meanwhile. It may
+    /// send many chunks ahead, in frames that the member [can receive](Raft::capacity). The member
+    /// takes them in order only, and says in [`Ack::chunk`](crate::Ack::chunk) how much it has
+    /// stored; after a loss the driver continues from there.
+    ///
+    /// After [`decline`](Raft::decline), or when a member has refused a loan as contradicting its
+    /// log, the leader sends the window's own snapshot. This call ends that, and the member is lent
+    /// to again.
+    ///
+    /// Returns `None`, and changes nothing, if:
+    /// - this node is not a [lending](crate::ConfigBuilder::lending) leader with a durable term;
+    /// - the member needs nothing from before the window, or is a witness;
+    /// - the snapshot ends at zero, before what the member has [`matched`](Raft::matched), or beyond
+    ///   the commit index;
+    /// - `configuration` is malformed, `data` ends beyond the snapshot, or `buffer` is too short.
+    pub fn lend_chunk<'f>(
+        &mut self,
+        to: NodeId,
+        snapshot: Snapshot,
+        configuration: &[u8],
+        offset: u64,
+        data: &[u8],
+        buffer: &'f mut [u8],
+    ) -> Option<&'f [u8]> {
+        let node = self.parts().0;
+        node.lend_chunk(to, snapshot, configuration, offset, data, buffer)
     }
 
     /// The driver does not have what was asked for, or thinks that the snapshot is shorter: the

@@ -117,7 +117,25 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
             Role::PreCandidate(ballots) | Role::Candidate(ballots) => ballots.granted,
             Role::Follower(_) | Role::Leader(_) => MemberSet::EMPTY,
         };
-        granted
+        self.identities(granted)
+    }
+
+    /// On a candidate or pre-candidate: the voters that have refused it, ascending by node. A voter
+    /// refuses if its log is newer, if it has voted for another node, or if it still hears a
+    /// leader. Voters that are neither here nor in [`grants`](Raft::grants) have not answered.
+    ///
+    /// Each attempt asks all voters again, so the set is empty for one round trip per election
+    /// timeout.
+    pub fn refusals(&self) -> impl Iterator<Item = Identity> + '_ {
+        let refused = match &self.node.role {
+            Role::PreCandidate(ballots) | Role::Candidate(ballots) => ballots.refused,
+            Role::Follower(_) | Role::Leader(_) => MemberSet::EMPTY,
+        };
+        self.identities(refused)
+    }
+
+    fn identities(&self, members: MemberSet) -> impl Iterator<Item = Identity> + '_ {
+        members
             .iter()
             .filter_map(|member| Some(self.node.slots.get(member.index())?.identity))
     }
