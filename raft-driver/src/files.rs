@@ -8,8 +8,9 @@
 //! The first start migrates a directory in the format of commit a278bbd8. That release refuses the
 //! directory from then on.
 
+mod cuts;
 mod released;
-mod snapshots;
+pub(crate) mod snapshots;
 
 use std::io::{self, Result};
 use std::path::PathBuf;
@@ -89,6 +90,32 @@ fn told(error: Error) -> Arc<io::Error> {
     Arc::new(io::Error::new(error.kind(), error.to_string()))
 }
 
+/// Creates or migrates the journal unless it exists, so that [`Journal::recover`] can open it.
+pub(crate) fn prepare_journal<D: Directory>(
+    journal: &mut Journal<D>,
+) -> std::result::Result<(), Error> {
+    if journal.exists()? {
+        return Ok(());
+    }
+    create_journal(journal, &mut |_| {})?;
+    journal.close()
+}
+
+/// Creates the journal, leaves it open, and gives the records that it has migrated to `each`.
+fn create_journal<D: Directory>(
+    journal: &mut Journal<D>,
+    each: &mut dyn FnMut(&[u8]),
+) -> std::result::Result<Recovery, Error> {
+    if let Some(bytes) = node_io::file::read(journal.directory(), JOURNAL)? {
+        return released::migrate(journal, &bytes, each);
+    }
+    if snapshots::exist(journal.directory())? {
+        return Err(Error::damaged(JOURNAL, 0, "it is missing"));
+    }
+    journal.create(|_| Ok::<(), Error>(()))?;
+    Ok(Recovery::Created)
+}
+
 impl Files {
     /// A disk in this directory, which is made if there is none.
     ///
@@ -130,21 +157,20 @@ impl<D: Directory> Files<D> {
         self.recovery
     }
 
+    /// Also returns the size of the records.
     fn open_journal(
         &mut self,
         each: &mut dyn FnMut(&[u8]),
-    ) -> std::result::Result<Recovery, Error> {
+    ) -> std::result::Result<(Recovery, u64), Error> {
         if self.journal.exists()? {
-            return self.journal.recover(|_, record| each(record.bytes));
+            return cuts::recover(&mut self.journal, each);
         }
-        if let Some(bytes) = node_io::file::read(self.directory(), JOURNAL)? {
-            return released::migrate(&mut self.journal, &bytes, each);
-        }
-        if snapshots::exist(self.directory())? {
-            return Err(Error::damaged(JOURNAL, 0, "it is missing"));
-        }
-        self.journal.create(|_| Ok::<(), Error>(()))?;
-        Ok(Recovery::Created)
+        let mut record_bytes = 0;
+        let recovery = create_journal(&mut self.journal, &mut |record| {
+            record_bytes += record.len() as u64;
+            each(record);
+        })?;
+        Ok((recovery, record_bytes))
     }
 
     fn write(&mut self, batch: &mut Batch, replaces: bool) -> std::result::Result<(), Error> {
@@ -251,12 +277,8 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
         (self.received, self.reader) = (None, None);
         let first = &self.link.shared().segments;
         *first.lock().unwrap_or_else(PoisonError::into_inner) = None;
-        let mut record_bytes = 0;
-        let opened = self.open_journal(&mut |record| {
-            record_bytes += record.len() as u64;
-            each(record);
-        });
-        (self.recovery, self.record_bytes) = (Some(opened.map_err(told)?), record_bytes);
+        let (recovery, record_bytes) = self.open_journal(each).map_err(told)?;
+        (self.recovery, self.record_bytes) = (Some(recovery), record_bytes);
         snapshots::remove_leftovers(self.directory());
         let bytes = &self.link.shared().journal_bytes;
         bytes.store(self.journal.bytes(), Ordering::SeqCst);

@@ -9,36 +9,38 @@ use std::vec::Vec;
 
 use node_io::snapshot::Writer;
 use node_io::{Directory, Error};
-use raft_core::{EntryId, Snapshot};
+use raft_core::{EntryId, LogIndex, Snapshot, Term};
 
 use crate::State;
 
 pub(super) const ENDING: &str = ".blocks";
 /// The names of files that are not complete.
-pub(super) const SAVED: &str = "saved.new";
-pub(super) const RECEIVED: &str = "received.new";
+pub(crate) const SAVED: &str = "saved.new";
+pub(crate) const RECEIVED: &str = "received.new";
 const RELEASED_JOURNAL: &str = "journal.new";
+/// The size that a full record gives its snapshot if the window was compacted without making one.
+pub(crate) const CUT_SIZE: u64 = u64::MAX;
 
-pub(super) fn file_of(name: &Snapshot) -> String {
+pub(crate) fn file_of(name: &Snapshot) -> String {
     let EntryId { index, term } = name.last;
     format!("snapshot-{index}-{term}-{:08x}{ENDING}", name.checksum)
 }
 
-/// The last index in the snapshot that a file without its ending is named after.
-fn index_of(stem: &str) -> Option<u64> {
-    let (index, rest) = stem.strip_prefix("snapshot-")?.split_once('-')?;
-    let (term, checksum) = rest.split_once('-')?;
-    term.parse::<u64>().ok()?;
-    u32::from_str_radix(checksum, 16).ok()?;
-    index.parse().ok()
+/// The last entry and the checksum of the snapshot in this file, if it is one in the current format.
+pub(crate) fn name_of(file: &str) -> Option<(EntryId, u32)> {
+    parse(file.strip_suffix(ENDING)?)
 }
 
-fn index_of_current(file: &str) -> Option<u64> {
-    index_of(file.strip_suffix(ENDING)?)
+fn parse(stem: &str) -> Option<(EntryId, u32)> {
+    let (index, rest) = stem.strip_prefix("snapshot-")?.split_once('-')?;
+    let (term, checksum) = rest.split_once('-')?;
+    let index = LogIndex::new(index.parse().ok()?);
+    let last = EntryId::new(index, Term::new(term.parse().ok()?));
+    Some((last, u32::from_str_radix(checksum, 16).ok()?))
 }
 
 pub(super) fn is_released(file: &str) -> bool {
-    index_of(file).is_some()
+    parse(file).is_some()
 }
 
 pub(super) fn names(directory: &mut dyn Directory) -> Result<Vec<String>, Error> {
@@ -46,9 +48,9 @@ pub(super) fn names(directory: &mut dyn Directory) -> Result<Vec<String>, Error>
 }
 
 /// Whether there is a snapshot in the current format. None is written before the journal exists.
-pub(super) fn exist(directory: &mut dyn Directory) -> Result<bool, Error> {
+pub(crate) fn exist(directory: &mut dyn Directory) -> Result<bool, Error> {
     let names = names(directory)?;
-    Ok(names.iter().any(|file| index_of_current(file).is_some()))
+    Ok(names.iter().any(|file| name_of(file).is_some()))
 }
 
 pub(super) fn save<S: State>(
@@ -69,14 +71,14 @@ pub(super) fn save<S: State>(
 
 /// Removes all snapshots that are older than this one.
 pub(super) fn prune(directory: &mut dyn Directory, name: &Snapshot) {
-    let (kept, last) = (file_of(name), name.last.index.value());
+    let (kept, last) = (file_of(name), name.last.index);
     remove(directory, |file| {
-        index_of_current(file).is_some_and(|index| index <= last) && file != kept
+        name_of(file).is_some_and(|(id, _)| id.index <= last) && file != kept
     });
 }
 
 /// Removes what a crash left incomplete, and what a migration has copied.
-pub(super) fn remove_leftovers(directory: &mut dyn Directory) {
+pub(crate) fn remove_leftovers(directory: &mut dyn Directory) {
     let files = directory.names().unwrap_or_default();
     remove(directory, |file| {
         let is_copied = is_released(file) && files.contains(&format!("{file}{ENDING}"));
