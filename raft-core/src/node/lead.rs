@@ -315,9 +315,10 @@ impl Node {
         // refusal, without end.
         let can_go_back = reject.prev > progress.matched && reject.hint.index < reject.prev;
         let base = self.window.base();
+        // Before a loan from here was asked for, the refusal is that of an earlier heartbeat.
         if is_current
             && reject.prev <= progress.matched
-            && matches!(progress.flow, Flow::Lend { .. })
+            && matches!(progress.flow, Flow::Lend { asked: true, .. })
         {
             // What it was lent there is not of this log.
             progress.flow = Flow::Probe { sent: false };
