@@ -3,6 +3,7 @@
 #![allow(deprecated)]
 
 mod abandoned_writes;
+mod backups;
 mod basics;
 mod borders;
 mod broadcast;
@@ -33,6 +34,7 @@ mod leases;
 mod left_out;
 mod lending;
 mod lending_overwritten;
+mod lending_snapshots;
 mod memory;
 mod model_membership;
 mod model_quorum;
@@ -55,7 +57,9 @@ mod reads_relayed;
 mod reads_resolve;
 #[cfg(feature = "reads")]
 mod reads_rounds;
+mod records;
 mod recovery;
+mod refusals;
 mod regressions;
 mod removed;
 mod rules_group;

@@ -7,6 +7,9 @@
 //!
 //! The first start migrates a directory in the format of commit a278bbd8. That release refuses the
 //! directory from then on.
+//!
+//! A server's journal can hold more entries after its last snapshot than its log window does.
+//! [`Disk::open`] gives all of them, so a node that opens its directory may need a larger window.
 
 mod cuts;
 mod released;
@@ -373,5 +376,38 @@ impl<D: defmt::Format> defmt::Format for Files<D> {
     fn format(&self, f: defmt::Formatter<'_>) {
         let bytes = self.link.shared().journal_bytes.load(Ordering::SeqCst);
         defmt::write!(f, "Files {{ journal_bytes: {=u64}, .. }}", bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::vec::Vec;
+
+    use node_io::testing::SimulatedDirectory;
+
+    use super::*;
+
+    #[test]
+    fn prepared_journal_can_be_recovered_and_is_then_left_alone() {
+        let released = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/specimens/files/1/journal"
+        );
+        let released = std::fs::read(released).unwrap();
+        for old in [None, Some(&released)] {
+            let directory = SimulatedDirectory::new();
+            old.iter().for_each(|bytes| directory.put(JOURNAL, bytes));
+            let mut journal = Journal::new(directory.clone(), Options::new());
+            prepare_journal(&mut journal).unwrap();
+            let mut records = Vec::new();
+            let each = |_, record: Record<'_>| records.push(record.bytes.to_vec());
+            journal.recover(each).unwrap();
+            assert_eq!(records.is_empty(), old.is_none());
+            journal.append(&mut Batch::new()).unwrap();
+
+            let before = directory.files();
+            prepare_journal(&mut Journal::new(directory.clone(), Options::new())).unwrap();
+            assert!(directory.files() == before);
+        }
     }
 }

@@ -4,6 +4,7 @@ mod admission;
 mod amnesia;
 mod bounds;
 mod contract;
+mod cuts;
 mod directories;
 mod files;
 mod forwarding;

@@ -24,7 +24,7 @@ pub(crate) fn small<D: Directory>(directory: D) -> Files<D> {
     Files::with_options(directory, options)
 }
 
-fn records(disk: &mut impl Disk<List>) -> Result<Vec<Vec<u8>>, String> {
+pub(crate) fn records(disk: &mut impl Disk<List>) -> Result<Vec<Vec<u8>>, String> {
     let mut records = Vec::new();
     let opened = disk.open(&mut |record| records.push(record.to_vec()));
     opened.map_err(|error| Failure::Disk(error).to_string())?;

@@ -26,7 +26,7 @@ pub(crate) fn file_of(name: &Snapshot) -> String {
     format!("snapshot-{index}-{term}-{:08x}{ENDING}", name.checksum)
 }
 
-/// The last entry and the checksum of the snapshot in this file, if it is one in the current format.
+/// The last entry and the checksum of the snapshot in this file, if it has the current format.
 pub(crate) fn name_of(file: &str) -> Option<(EntryId, u32)> {
     parse(file.strip_suffix(ENDING)?)
 }
