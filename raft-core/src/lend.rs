@@ -6,7 +6,8 @@ use crate::types::{Identity, LogIndex, Term};
 
 /// A member needs entries that are no longer in the window, see
 /// [`Raft::poll_fetch`](crate::Raft::poll_fetch). Answer with [`lend`](crate::Raft::lend) or
-/// [`decline`](crate::Raft::decline), at any later time.
+/// [`decline`](crate::Raft::decline) at any later time, or send a snapshot with
+/// [`lend_chunk`](crate::Raft::lend_chunk).
 ///
 /// Two that are equal ask for the same.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]

@@ -69,9 +69,10 @@
 //! | To | Use |
 //! |---|---|
 //! | configure and run a node | [`Config`], [`Raft`] (`RawNode` in etcd and raft-rs) |
-//! | bootstrap, join or restart | [`Raft::found`], [`Raft::join`], [`Recovered`], [`Raft::restore`] |
+//! | bootstrap, join or restart | [`Raft::found`], [`Raft::found_after`], [`Raft::join`], [`Recovered`], [`Raft::restore`] |
 //! | replicate a command | [`Raft::propose`], [`Raft::poll_committed`], [`Committed`] |
 //! | write the log | [`Raft::poll_persist`], [`Write`], [`Raft::handle_persisted`] |
+//! | serve a lagging member from storage | [`Raft::poll_fetch`], [`Record`], [`Raft::lend`], [`Raft::lend_chunk`] |
 //! | exchange bytes | [`Raft::handle_frame`], [`Raft::poll_draft`], [`Draft`] |
 //! | exchange typed messages | [`Raft::handle_message`], [`Raft::poll_transmit`], [`wire`] |
 //! | read by ReadIndex or lease | [`Raft::read`], [`ReadOutcome`], [`ConfigBuilder::lease`] |

@@ -29,9 +29,9 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// Bootstraps a new group whose log begins after an existing snapshot, such as a backup.
     /// Otherwise it is like [`found`](Raft::found).
     ///
-    /// Indexes and terms continue from `snapshot.last`, which counts as committed and delivered: the
-    /// driver loads the snapshot itself, and stores its data before the first write. Members that
-    /// join receive it.
+    /// Indexes and terms continue from `snapshot.last`, which counts as committed and delivered:
+    /// the driver loads the snapshot itself, and stores its data before the first write. Members
+    /// that join receive it.
     ///
     /// # Errors
     ///

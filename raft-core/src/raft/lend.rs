@@ -39,8 +39,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
 
     /// Encodes one chunk of a snapshot that the driver keeps, for a member that needs entries from
     /// before the window. The snapshot may be older than the window's [`base`](Raft::base):
-    /// once the member has installed it, [`poll_fetch`](Raft::poll_fetch) asks for the entries after
-    /// it. `configuration` is that of the [full record](crate::Record::configuration) at the
+    /// once the member has installed it, [`poll_fetch`](Raft::poll_fetch) asks for the entries
+    /// after it. `configuration` is that of the [full record](crate::Record::configuration) at the
     /// snapshot, and `data` are the snapshot's bytes from `offset` on.
     ///
     /// The driver runs the transfer, and leaves the member's fetches unanswered meanwhile. It may
@@ -55,8 +55,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// Returns `None`, and changes nothing, if:
     /// - this node is not a [lending](crate::ConfigBuilder::lending) leader with a durable term;
     /// - the member needs nothing from before the window, or is a witness;
-    /// - the snapshot ends at zero, before what the member has [`matched`](Raft::matched), or beyond
-    ///   the commit index;
+    /// - the snapshot ends at zero, before what the member has [`matched`](Raft::matched), or
+    ///   beyond the commit index;
     /// - `configuration` is malformed, `data` ends beyond the snapshot, or `buffer` is too short.
     pub fn lend_chunk<'f>(
         &mut self,

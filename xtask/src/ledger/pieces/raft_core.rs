@@ -105,6 +105,8 @@ pub(super) const PIECES: &[Piece] = &[
         "Raft<[u8; 1024], 5>",
         &[
             "recover",
+            "found_after",
+            "lend_chunk",
             "rewrite",
             "handle_persist_abandoned",
             "handle_store_failed",
@@ -158,6 +160,7 @@ pub(super) const PIECES: &[Piece] = &[
             "check_invariants",
             "check_numbers",
             "(|raft| raft.grants().count()) as fn(&State) -> usize",
+            "(|raft| raft.refusals().count()) as fn(&State) -> usize",
             "(|raft| raft.members().count()) as fn(&State) -> usize",
         ],
     )
@@ -189,6 +192,19 @@ pub(super) const PIECES: &[Piece] = &[
             "snapshot",
             "record",
             "into_ticket",
+        ],
+    ),
+    piece(
+        "raft-core",
+        "Record<'static>",
+        &[
+            "decode",
+            "after",
+            "snapshot",
+            "configuration",
+            "entries",
+            "encoded_entries",
+            "with_snapshot",
         ],
     ),
     piece(
