@@ -69,7 +69,7 @@ pub enum Refusal {
     Slow,
     /// It speaks this newer version of the protocol.
     Version(u8),
-    /// It is a node of this other program.
+    /// It is a node of this other program. A program `cluster-NAME` stands for a cluster's name.
     Program(String),
     /// It belongs to another cluster.
     Cluster {
@@ -116,10 +116,17 @@ impl fmt::Display for Refusal {
                 f,
                 "it speaks version {version} of the protocol; upgrade the older node"
             ),
-            Self::Program(name) => write!(
-                f,
-                "it is a node of another program, {name}; correct the list of addresses"
-            ),
+            Self::Program(name) => match name.strip_prefix("cluster-") {
+                Some(name) => write!(
+                    f,
+                    "it is a node of another cluster, named {name}; correct the cluster name or \
+                     the list of addresses"
+                ),
+                None => write!(
+                    f,
+                    "it is a node of another program, {name}; correct the list of addresses"
+                ),
+            },
             Self::Cluster { theirs, ours } => write!(
                 f,
                 "it belongs to another cluster, {theirs}, and not to {ours}; correct the list of \

@@ -61,8 +61,11 @@ pub struct Connection {
     channel: Channel,
     legacy: Option<Arc<dyn Legacy>>,
     peer: Option<Greeting>,
-    /// Whether a frame or a ping has arrived since the handshake.
-    is_confirmed: bool,
+    /// Whether a frame or a ping has arrived since the handshake and the last tick. The first frame
+    /// after a tick counts as a ping, since a dialer that sends frames leaves its pings out.
+    is_heard: bool,
+    /// Whether frames were sent since the last tick.
+    has_sent: bool,
     /// The latest ping that was sent, and the latest challenge that arrived.
     pinged: Option<Ping>,
     challenge: u64,
@@ -109,7 +112,8 @@ impl Connection {
             channel: Channel::default(),
             legacy: None,
             peer: None,
-            is_confirmed: false,
+            is_heard: false,
+            has_sent: false,
             pinged: None,
             challenge: 0,
             next_tick: now + peers.settings().tick(),
@@ -196,11 +200,9 @@ impl Connection {
     pub fn send(&mut self, now: Instant, frames: &mut Vec<u8>) {
         if self.phase == Phase::Open && matches!(self.role, Role::Dialer { .. }) {
             // A change of cluster precedes the first frame of that cluster.
-            let checked = self.check().map(|ping| match self.pinged == Some(ping) {
-                true => {}
-                false => self.send_ping(ping),
-            });
+            let checked = self.ping_if_changed();
             if checked.is_ok() {
+                self.has_sent |= !frames.is_empty();
                 self.channel.send_all(frames);
             }
             self.conclude(now, checked);
@@ -271,7 +273,7 @@ impl Connection {
                 Some(_) => len += LENGTH_BYTES + size,
             }
         }
-        match (len, self.is_confirmed) {
+        match (len, self.is_heard) {
             (0, _) => {}
             (_, true) => drop(self.check()?),
             (_, false) => self.hear(None)?,
@@ -281,7 +283,7 @@ impl Connection {
 
     /// The peer has sent a ping or its first frame, so it has accepted this node.
     fn hear(&mut self, ping: Option<Ping>) -> Result<(), Closed> {
-        self.is_confirmed = true;
+        self.is_heard = true;
         if let (Some(peer), Some(ping)) = (&mut self.peer, ping) {
             peer.identity.cluster = ping.cluster.or(peer.identity.cluster);
             peer.start = ping.start;
@@ -338,6 +340,13 @@ impl Connection {
         self.check().map(|ping| self.send_ping(ping))
     }
 
+    fn ping_if_changed(&mut self) -> Result<(), Closed> {
+        self.check().map(|ping| match self.pinged == Some(ping) {
+            true => {}
+            false => self.send_ping(ping),
+        })
+    }
+
     fn send_ping(&mut self, ping: Ping) {
         self.pinged = Some(ping);
         if self.legacy.is_none() {
@@ -364,7 +373,11 @@ impl Connection {
         if is_silent || self.stalled_ticks > STALL_TICKS {
             return Err(Closed::Silent);
         }
+        self.is_heard = false;
+        // Frames show the acceptor that the dialer runs. The dialer has only the acceptor's pings.
+        let is_sending = std::mem::take(&mut self.has_sent) || !self.poll_output().is_empty();
         match self.phase {
+            Phase::Open if is_sending => self.ping_if_changed(),
             Phase::Open => self.ping(),
             Phase::Handshake | Phase::Asked | Phase::Closed => Ok(()),
         }

@@ -1,4 +1,4 @@
-//! What a transport with a thread of its own asks of the program.
+//! What a transport asks of the program.
 
 use std::net::SocketAddr;
 
@@ -11,8 +11,8 @@ pub(super) const UNUSED_TIMEOUTS: u32 = 30;
 /// Connections that have not finished the handshake. One more closes the oldest.
 pub(super) const HANDSHAKES_MAX: usize = 64;
 
-/// The program's side of a transport. Its methods run on the transport's thread, and must be quick.
-/// They may call the transport's `Sender`.
+/// The program's side of a transport. Its methods run on the transport's thread, or within a
+/// reactor's `poll`, and must be quick. They may call the transport's `Sender`.
 pub trait Handler: Send + 'static {
     /// Where a node listens, as `host:port`. It is asked before each dial.
     fn address(&mut self, node: NodeId) -> Option<String>;

@@ -125,6 +125,14 @@ impl History {
         }
     }
 
+    /// Does to a stored history what [`Peers::settle`](super::Peers::settle) does to a running node
+    /// that announces this address. An address that no node can announce is ignored.
+    pub fn settle(&mut self, announce: &str) {
+        if is_plain(announce) {
+            self.settled = Some(announce.to_owned());
+        }
+    }
+
     /// The latest sighting of a node, in this incarnation or in any.
     pub(super) fn sighting(&self, node: NodeId, incarnation: Option<u64>) -> Option<&Sighting> {
         let of_node = self.sightings.iter().filter(|(other, _)| *other == node);

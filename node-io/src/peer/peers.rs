@@ -43,6 +43,8 @@ pub(super) struct State {
     /// Tells the thread that stores the history of a change.
     changed: Option<SyncSender<()>>,
     pub(super) members: BTreeSet<NodeId>,
+    /// Counts the changes of `members`.
+    pub(super) members_version: u64,
     /// The nodes whose latest handshake was today's.
     pub(super) upgraded: BTreeSet<NodeId>,
     pub(super) speakers: Speakers,
@@ -136,6 +138,7 @@ impl Peers {
     pub fn set_members(&self, members: impl IntoIterator<Item = NodeId>) {
         let mut state = self.state();
         state.members = members.into_iter().collect();
+        state.members_version += 1;
         state.check_upgraded();
     }
 
@@ -254,6 +257,7 @@ impl State {
             history,
             changed: None,
             members: BTreeSet::new(),
+            members_version: 0,
             upgraded: BTreeSet::new(),
             speakers: Speakers::default(),
             refusals: 0,

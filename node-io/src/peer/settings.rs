@@ -32,9 +32,10 @@ pub struct Settings {
     pub announce: String,
     /// How peers prove who they are.
     pub security: Security,
-    /// A connection that is silent for this long is closed. All other timers derive from it: pings
-    /// leave every eighth of it, a failed dial is repeated within a quarter, a dial may take half,
-    /// and a handshake twice as long. The default is 2 s, and the nodes of a cluster should agree.
+    /// A connection that is silent for this long is closed. All other timers derive from it: an end
+    /// that sends no frames pings every eighth of it, a failed dial is repeated within a quarter, a
+    /// dial may take half, and a handshake twice as long. The default is 2 s, and the nodes of a
+    /// cluster should agree.
     pub timeout: Duration,
     /// A longer frame ends its connection before memory is taken for it. The default is 1 MiB.
     pub frame_bytes_max: usize,

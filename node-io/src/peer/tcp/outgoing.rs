@@ -4,13 +4,15 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use mio::net::TcpStream;
 use quorum::NodeId;
 
-use super::{Context, Socket};
-use crate::peer::{Closed, Connection, Dialer, Peers, Phase, lock, socket};
+use super::reactor::Context;
+use super::socket::Socket;
+use super::{BUSY_BYTES, QUEUE_BYTES_MAX};
+use crate::peer::{Closed, Connection, Dialer, Handler, Peers, Phase, push_frame, socket};
 
 enum Step {
     Waiting,
@@ -28,9 +30,11 @@ pub(super) struct Outgoing {
     deadline: Instant,
     /// The addresses of this attempt that are still to be tried, the next one last.
     addresses: Vec<SocketAddr>,
+    /// The frames that the connection has not taken yet.
     frames: Vec<u8>,
-    /// When it was last needed.
-    pub(super) used: Instant,
+    pub(super) is_member: bool,
+    /// Since when it has not been needed.
+    unused_since: Option<Instant>,
 }
 
 impl Outgoing {
@@ -42,7 +46,8 @@ impl Outgoing {
             deadline: now,
             addresses: Vec::new(),
             frames: Vec::new(),
-            used: now,
+            is_member: false,
+            unused_since: None,
         }
     }
 
@@ -67,32 +72,75 @@ impl Outgoing {
         }
     }
 
-    /// Takes the queued frames, if all earlier ones have left.
+    pub(super) fn push(&mut self, frame: &[u8]) {
+        self.unused_since = None;
+        if self.frames.len() < QUEUE_BYTES_MAX {
+            push_frame(&mut self.frames, &[frame]);
+        }
+    }
+
+    /// Takes a queue of frames, if all earlier ones have left.
     pub(super) fn fetch(&mut self, queued: &mut Vec<u8>) {
-        if self.is_idle() {
+        self.unused_since = None;
+        if self.frames.is_empty() {
             std::mem::swap(&mut self.frames, queued);
         }
     }
 
-    fn is_idle(&self) -> bool {
-        let is_idle = |it: &Connection| it.phase() == Phase::Open && it.poll_output().is_empty();
-        matches!(&self.step, Step::Connected(_, connection) if is_idle(connection))
+    pub(super) fn is_busy(&self) -> bool {
+        self.frames.len() >= BUSY_BYTES
     }
 
-    pub(super) fn serve(&mut self, now: Instant, context: &mut Context) {
-        let was_idle = self.is_idle();
-        if let Err(closed) = self.advance(now, context) {
+    pub(super) fn unused_time(&mut self, now: Instant) -> Duration {
+        if self.is_member {
+            self.unused_since = None;
+        }
+        now.saturating_duration_since(*self.unused_since.get_or_insert(now))
+    }
+
+    pub(super) fn flush(&mut self, context: &mut Context) {
+        if !self.frames.is_empty() {
+            let now = Instant::now();
+            if let Err(closed) = self.write(now, context) {
+                self.fail(now, &closed, context);
+            }
+        }
+    }
+
+    pub(super) fn serve(&mut self, now: Instant, context: &mut Context, handler: &mut dyn Handler) {
+        let advanced = self.advance(now, context, handler);
+        if let Err(closed) = advanced.and_then(|()| self.write(now, context)) {
             self.fail(now, &closed, context);
         }
-        // Frames may have been queued while it could take none.
-        context.is_unfinished |= !was_idle && self.is_idle();
     }
 
-    fn advance(&mut self, now: Instant, context: &mut Context) -> Result<(), Closed> {
+    /// Writes the connection's output, and gives it the queued frames once all of that has left.
+    fn write(&mut self, now: Instant, context: &mut Context) -> Result<(), Closed> {
+        let was_busy = self.is_busy();
+        let Step::Connected(socket, connection) = &mut self.step else {
+            return Ok(());
+        };
+        socket.write(now, connection);
+        let is_idle = connection.phase() == Phase::Open && connection.poll_output().is_empty();
+        if is_idle && !self.frames.is_empty() {
+            connection.send(now, &mut self.frames);
+            self.frames.shrink_to(2 * QUEUE_BYTES_MAX);
+            context.has_news |= was_busy;
+            socket.write(now, connection);
+        }
+        connection.closed().cloned().map_or(Ok(()), Err)
+    }
+
+    fn advance(
+        &mut self,
+        now: Instant,
+        context: &mut Context,
+        handler: &mut dyn Handler,
+    ) -> Result<(), Closed> {
         let unknown = Closed::Lost(ErrorKind::NotFound);
         match &mut self.step {
             Step::Waiting if now < self.deadline => Ok(()),
-            Step::Waiting if self.addresses.is_empty() => self.resolve(now, context),
+            Step::Waiting if self.addresses.is_empty() => self.resolve(now, context, handler),
             Step::Waiting => self.connect(now, context),
             Step::Resolving(result) => match result.try_recv() {
                 Ok(Ok(addresses)) => {
@@ -120,7 +168,10 @@ impl Outgoing {
                     Ok(Some(error)) | Err(error) => Err(error),
                 };
                 match connected {
-                    Ok(_) => self.greet(now, context),
+                    Ok(_) => {
+                        self.greet(now);
+                        self.advance(now, context, handler)
+                    }
                     Err(error) if error.kind() == ErrorKind::NotConnected => {
                         socket.is_writable = false;
                         Ok(())
@@ -129,7 +180,8 @@ impl Outgoing {
                 }
             }
             Step::Connected(socket, connection) => {
-                socket.read(now, connection, context);
+                socket.read(now, connection, &mut context.buffer);
+                context.is_unfinished |= socket.is_readable;
                 connection.poll_frames(now);
                 // The addresses are kept until the handshake has succeeded.
                 if connection.phase() == Phase::Open && !self.addresses.is_empty() {
@@ -138,29 +190,33 @@ impl Outgoing {
                     let settings = context.peers.settings();
                     socket::bound_silence((&socket.stream).into(), connection, settings);
                 }
-                if !self.frames.is_empty() {
-                    connection.send(now, &mut self.frames);
-                }
+                // Linux reports room only once a third of the send buffer is free. A slow peer may
+                // need so long for that that it would count as stalled.
+                socket.is_writable |= now >= connection.poll_timeout();
                 connection.handle_timeout(now);
-                socket.write(now, connection);
-                connection.closed().cloned().map_or(Ok(()), Err)
+                Ok(())
             }
         }
     }
 
-    fn resolve(&mut self, now: Instant, context: &mut Context) -> Result<(), Closed> {
-        let name = context.handler.address(self.node);
+    fn resolve(
+        &mut self,
+        now: Instant,
+        context: &mut Context,
+        handler: &mut dyn Handler,
+    ) -> Result<(), Closed> {
+        let name = handler.address(self.node);
         let name = name.ok_or(Closed::Lost(ErrorKind::NotFound))?;
         if let Ok(address) = name.parse() {
             self.addresses = vec![address];
             return self.connect(now, context);
         }
-        let ((found, result), sender) = (channel(), context.sender.clone());
+        let ((found, result), waker) = (channel(), context.waker.clone());
         let resolve = move || {
             let addresses = name.to_socket_addrs().map(Iterator::collect);
             let explain = |error| format!("cannot resolve {name:?}: {error}; check that address");
             if found.send(addresses.map_err(explain)).is_ok() {
-                sender.wake();
+                waker.interrupt();
             }
         };
         let spawned = thread::Builder::new().name("resolve".into()).spawn(resolve);
@@ -184,14 +240,13 @@ impl Outgoing {
         Ok(())
     }
 
-    fn greet(&mut self, now: Instant, context: &mut Context) -> Result<(), Closed> {
+    fn greet(&mut self, now: Instant) {
         if let Step::Connecting(socket, remote) = std::mem::replace(&mut self.step, Step::Waiting) {
             self.step = Step::Connected(socket, Box::new(self.dialer.connect(now, remote, &[])));
         }
-        self.advance(now, context)
     }
 
-    fn fail(&mut self, now: Instant, closed: &Closed, context: &Context) {
+    fn fail(&mut self, now: Instant, closed: &Closed, context: &mut Context) {
         (self.step, self.deadline) = (Step::Waiting, now);
         if *closed == Closed::Unanswered && self.dialer.fall_back() {
             return;
@@ -199,8 +254,9 @@ impl Outgoing {
         self.addresses.pop();
         if self.addresses.is_empty() {
             self.deadline += self.dialer.handle_closed(closed);
+            context.has_news |= self.is_busy();
             // They would only grow old.
-            lock(&context.sender.0.queues).clear(self.node);
+            self.frames = Vec::new();
         }
     }
 }

@@ -4,12 +4,8 @@ use std::collections::BTreeMap;
 
 use quorum::NodeId;
 
+use super::{BUSY_BYTES, QUEUE_BYTES_MAX, STRANGERS_MAX};
 use crate::peer::push_frame;
-
-/// Frames for a peer that has this much waiting are dropped.
-const QUEUE_BYTES_MAX: usize = 4 << 20;
-/// Nodes other than members that frames can wait for.
-const STRANGERS_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub(super) struct Queues {
@@ -34,29 +30,19 @@ impl Queues {
         !std::mem::replace(&mut self.is_woken, true)
     }
 
-    /// Shows the thread the queue of each member and of each other node that has one. A queue for
-    /// which `visit` returns false is removed.
+    /// Shows the thread each queue, and notes the number of members. A queue for which `visit`
+    /// returns false is removed.
     pub(super) fn visit(
         &mut self,
-        members: impl ExactSizeIterator<Item = NodeId>,
+        members: usize,
         mut visit: impl FnMut(NodeId, &mut Vec<u8>) -> bool,
     ) {
-        (self.is_woken, self.members) = (false, members.len());
-        for member in members {
-            self.frames.entry(member).or_default();
-        }
+        (self.is_woken, self.members) = (false, members);
         self.frames.retain(|node, frames| visit(*node, frames));
     }
 
-    pub(super) fn clear(&mut self, node: NodeId) {
-        self.frames.insert(node, Vec::new());
-    }
-
     pub(super) fn busy(&self) -> Vec<NodeId> {
-        let busy = self
-            .frames
-            .iter()
-            .filter(|(_, it)| it.len() >= QUEUE_BYTES_MAX / 2);
+        let busy = self.frames.iter().filter(|(_, it)| it.len() >= BUSY_BYTES);
         busy.map(|(node, _)| *node).collect()
     }
 }
@@ -94,7 +80,7 @@ mod tests {
                     signal = waker.wait(signal).unwrap();
                 }
                 drop(signal);
-                queues.lock().unwrap().visit([].into_iter(), |_, frames| {
+                queues.lock().unwrap().visit(0, |_, frames| {
                     taken.append(frames);
                     true
                 });

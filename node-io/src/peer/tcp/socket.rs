@@ -1,5 +1,7 @@
 //! A non-blocking socket, which moves the bytes of a connection.
 
+#![allow(unexpected_cfgs, reason = "one of them is `mio`'s")]
+
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::time::Instant;
 
@@ -7,25 +9,36 @@ use mio::event::Event;
 use mio::net::TcpStream;
 use mio::{Interest, Token};
 
-use super::Context;
+use super::reactor::{Context, LISTENER};
 use crate::peer::{Connection, Phase};
 
 const HANDSHAKE_READ_BYTES: usize = 4 << 10;
+/// epoll and kqueue report each arrival, so a read that does not fill its buffer has drained the
+/// socket; see epoll(7). On Windows and with poll(2), `mio` watches a socket again only after a call
+/// would have blocked. tokio's `PollEvented` makes the same distinction.
+const SHORT_READ_DRAINS: bool = cfg!(all(
+    not(mio_unsupported_force_poll_poll),
+    any(
+        target_os = "linux",
+        target_os = "android",
+        target_os = "macos",
+        target_os = "freebsd"
+    )
+));
 
-/// `mio` reports only changes, so a socket counts as ready until a call would block.
+/// `mio` reports only changes, so a socket counts as ready until a call shows that it is not.
 pub(super) struct Socket {
     pub(super) stream: TcpStream,
     token: Token,
-    is_readable: bool,
+    pub(super) is_readable: bool,
+    /// Its end was reported, perhaps together with data, and will not be reported again.
+    is_ending: bool,
     pub(super) is_writable: bool,
 }
 
 impl Socket {
     pub(super) fn new(mut stream: TcpStream, context: &mut Context) -> io::Result<Self> {
-        context.tokens = context
-            .tokens
-            .checked_add(1)
-            .unwrap_or(super::LISTENER.0 + 1);
+        context.tokens = context.tokens.checked_add(1).unwrap_or(LISTENER.0 + 1);
         let (token, interest) = (
             Token(context.tokens),
             Interest::READABLE | Interest::WRITABLE,
@@ -40,41 +53,43 @@ impl Socket {
             stream,
             token,
             is_readable: false,
+            is_ending: false,
             is_writable: false,
         })
     }
 
     pub(super) fn note(&mut self, event: &Event) {
         if event.token() == self.token {
-            self.is_readable |= event.is_readable() || event.is_read_closed() || event.is_error();
+            self.is_ending |= event.is_read_closed() || event.is_error();
+            self.is_readable |= event.is_readable() || self.is_ending;
             self.is_writable |= event.is_writable() || event.is_write_closed() || event.is_error();
         }
     }
 
-    /// Reads once, so that a peer with much to say does not keep the others waiting.
+    /// Reads once if there may be something to read, and says whether it did.
     pub(super) fn read(
         &mut self,
         now: Instant,
         connection: &mut Connection,
-        context: &mut Context,
-    ) {
-        if !self.is_readable {
-            return;
-        }
+        buffer: &mut [u8],
+    ) -> bool {
         let buffer = match connection.phase() {
-            Phase::Open => &mut context.buffer[..],
-            Phase::Handshake | Phase::Asked | Phase::Closed => {
-                &mut context.buffer[..HANDSHAKE_READ_BYTES]
-            }
+            _ if !self.is_readable => return false,
+            Phase::Closed => return false,
+            Phase::Open => buffer,
+            Phase::Handshake | Phase::Asked => &mut buffer[..HANDSHAKE_READ_BYTES],
         };
         match self.stream.read(buffer) {
             Ok(0) => connection.handle_lost(now, ErrorKind::UnexpectedEof),
-            Ok(len) => connection.handle_input(now, &buffer[..len]),
+            Ok(len) => {
+                self.is_readable = !SHORT_READ_DRAINS || len == buffer.len() || self.is_ending;
+                connection.handle_input(now, &buffer[..len]);
+            }
             Err(error) if error.kind() == ErrorKind::WouldBlock => self.is_readable = false,
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => connection.handle_lost(now, error.kind()),
         }
-        context.is_unfinished |= self.is_readable;
+        true
     }
 
     pub(super) fn write(&mut self, now: Instant, connection: &mut Connection) {

@@ -1,8 +1,11 @@
 //! WebAssembly has no sockets to wait on. There the transport compiles and fails to start, as the
 //! sockets of `std` do, so that a crate that only simulates its network still builds.
 
+use std::cell::Cell;
 use std::io;
+use std::marker::PhantomData;
 use std::net::TcpListener;
+use std::time::Duration;
 
 use quorum::NodeId;
 
@@ -44,6 +47,61 @@ impl Sender {
 
     /// The nodes whose queue is half full.
     pub fn busy(&self) -> Vec<NodeId> {
+        match self.0 {}
+    }
+}
+
+/// A transport without a thread, of which there is none on this target.
+#[derive(Debug)]
+pub struct Reactor(Waker, PhantomData<Cell<()>>);
+
+/// Ends a reactor's wait.
+#[derive(Clone, Debug)]
+pub struct Waker(std::convert::Infallible);
+
+impl Reactor {
+    /// Makes nothing.
+    ///
+    /// # Errors
+    ///
+    /// Always [`io::ErrorKind::Unsupported`].
+    pub fn new(_: &Peers, _: TcpListener) -> io::Result<Self> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// A handle with which other threads end a [`poll`](Self::poll).
+    pub fn waker(&self) -> Waker {
+        self.0.clone()
+    }
+
+    /// Queues a frame.
+    pub fn send(&mut self, _: NodeId, _: &[u8]) {
+        match self.0.0 {}
+    }
+
+    /// Whether a node's queue is half full.
+    pub fn is_busy(&self, _: NodeId) -> bool {
+        match self.0.0 {}
+    }
+
+    /// Writes the queued frames.
+    pub fn flush(&mut self) {
+        match self.0.0 {}
+    }
+
+    /// Serves all connections.
+    ///
+    /// # Errors
+    ///
+    /// None, since it cannot be called.
+    pub fn poll(&mut self, _: Duration, _: &mut dyn Handler) -> io::Result<()> {
+        match self.0.0 {}
+    }
+}
+
+impl Waker {
+    /// Wakes the reactor.
+    pub fn wake(&self) {
         match self.0 {}
     }
 }

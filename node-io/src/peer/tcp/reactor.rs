@@ -1,0 +1,327 @@
+//! The event loop over all sockets of a node, one turn at a time.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::marker::PhantomData;
+use std::net::TcpListener;
+use std::time::{Duration, Instant};
+use std::{fmt, io};
+
+use mio::{Events, Interest, Poll, Token};
+use quorum::NodeId;
+
+use super::outgoing::Outgoing;
+use super::socket::Socket;
+use super::{STRANGERS_MAX, Waker};
+use crate::peer::handler::{HANDSHAKES_MAX, UNUSED_TIMEOUTS};
+use crate::peer::{Connection, Greeting, Handler, Peers, Phase, frames};
+
+const READ_BYTES: usize = 256 << 10;
+/// Reads from one connection before the others get their turn.
+const READS_MAX: usize = 8;
+/// Connections that are accepted before the others get their turn.
+const ACCEPTS_MAX: usize = 16;
+const WAKER: Token = Token(0);
+pub(super) const LISTENER: Token = Token(1);
+
+/// A transport without a thread: the caller's event loop [sends](Self::send),
+/// [flushes](Self::flush) and [polls](Self::poll). Dropping it closes all sockets.
+///
+/// On Linux, receiving a batch of frames takes one wait and one read, and sending one takes one
+/// write. Nothing happens between calls, so poll several times per
+/// [timeout](crate::peer::Settings::timeout), or peers take this node for silent.
+pub struct Reactor {
+    context: Context,
+    events: Events,
+    listener: mio::net::TcpListener,
+    /// When to try `accept`; `None` until the listener is readable again.
+    next_accept: Option<Instant>,
+    /// The oldest first.
+    incoming: Vec<(Socket, Connection)>,
+    outgoing: BTreeMap<NodeId, Outgoing>,
+    /// The version of the member set that `outgoing` follows.
+    members_version: u64,
+    is_stopped: bool,
+    _not_sync: PhantomData<Cell<()>>,
+}
+
+/// What every socket of the reactor needs.
+pub(super) struct Context {
+    pub(super) poll: Poll,
+    pub(super) peers: Peers,
+    pub(super) waker: Waker,
+    pub(super) tokens: usize,
+    pub(super) buffer: Vec<u8>,
+    /// A socket has more to read at once.
+    pub(super) is_unfinished: bool,
+    /// Something has happened that `poll` has to return for.
+    pub(super) has_news: bool,
+}
+
+impl Reactor {
+    /// A reactor that accepts peers on a bound socket.
+    ///
+    /// # Errors
+    ///
+    /// The [settings](crate::peer::Settings::check_listen) do not allow the socket's address, or the
+    /// system gives no descriptor.
+    pub fn new(peers: &Peers, listener: TcpListener) -> io::Result<Self> {
+        peers.settings().check_listen(listener.local_addr()?)?;
+        listener.set_nonblocking(true)?;
+        let (poll, mut listener) = (Poll::new()?, mio::net::TcpListener::from_std(listener));
+        let registry = poll.registry();
+        registry.register(&mut listener, LISTENER, Interest::READABLE)?;
+        Ok(Self {
+            context: Context {
+                waker: Waker::new(registry, WAKER)?,
+                poll,
+                peers: peers.clone(),
+                tokens: LISTENER.0,
+                buffer: vec![0; READ_BYTES],
+                is_unfinished: false,
+                has_news: false,
+            },
+            events: Events::with_capacity(256),
+            listener,
+            next_accept: Some(Instant::now()),
+            incoming: Vec::new(),
+            outgoing: BTreeMap::new(),
+            members_version: 0,
+            is_stopped: false,
+            _not_sync: PhantomData,
+        })
+    }
+
+    /// A handle with which other threads end a [`poll`](Self::poll).
+    pub fn waker(&self) -> Waker {
+        self.context.waker.clone()
+    }
+
+    /// Queues a frame. It is lost if the next attempt to connect fails, if the connection ends, or if
+    /// 4 MiB already wait for that node. A node that is not busy takes a frame of any length.
+    pub fn send(&mut self, to: NodeId, frame: &[u8]) {
+        if let Some(outgoing) = self.outgoing(to) {
+            outgoing.push(frame);
+        }
+    }
+
+    /// Whether a node's queue is half full. Make no more frames for it for now.
+    pub fn is_busy(&self, to: NodeId) -> bool {
+        self.outgoing.get(&to).is_some_and(Outgoing::is_busy)
+    }
+
+    /// Writes the queued frames, as far as the sockets take them. [`poll`](Self::poll) writes the
+    /// rest.
+    pub fn flush(&mut self) {
+        for outgoing in self.outgoing.values_mut() {
+            outgoing.flush(&mut self.context);
+        }
+    }
+
+    /// Flushes, and serves all connections until the timeout has passed. It returns early after it
+    /// has given `handler` frames or a stop, when it is [woken](Waker), and when a busy node has room
+    /// again. One call delivers at most 2 MiB from each peer, plus the frame that those complete.
+    ///
+    /// # Errors
+    ///
+    /// The system cannot wait for the sockets. The failure of a connection is not an error.
+    pub fn poll(&mut self, timeout: Duration, handler: &mut dyn Handler) -> io::Result<()> {
+        self.flush();
+        let (began, mut left) = (Instant::now(), timeout);
+        while !self.turn(left, handler)? {
+            left = timeout.saturating_sub(began.elapsed());
+            if left.is_zero() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes a whole queue of frames if none waits for that node. Says whether the node is dialled.
+    pub(super) fn fetch(&mut self, to: NodeId, frames: &mut Vec<u8>) -> bool {
+        if frames.is_empty() {
+            return self.outgoing.contains_key(&to);
+        }
+        let outgoing = self.outgoing(to);
+        outgoing.map(|outgoing| outgoing.fetch(frames)).is_some()
+    }
+
+    /// Whether the handler was told to stop.
+    pub(super) fn is_stopped(&self) -> bool {
+        self.is_stopped
+    }
+
+    /// Waits once and serves all sockets. Says whether there is news for the caller.
+    pub(super) fn turn(
+        &mut self,
+        timeout: Duration,
+        handler: &mut dyn Handler,
+    ) -> io::Result<bool> {
+        self.follow_members();
+        self.wait(timeout)?;
+        let now = Instant::now();
+        self.accept(now);
+        self.serve_incoming(now, handler);
+        self.serve_outgoing(now, handler);
+        if let (false, Some(stop)) = (self.is_stopped, self.context.peers.stop()) {
+            (self.is_stopped, self.context.has_news) = (true, true);
+            handler.handle_stop(stop);
+        }
+        Ok(std::mem::take(&mut self.context.has_news))
+    }
+
+    /// The connection to a node, which is added if there is room.
+    fn outgoing(&mut self, to: NodeId) -> Option<&mut Outgoing> {
+        if !self.outgoing.contains_key(&to) {
+            let state = self.context.peers.state();
+            let has_room = self.outgoing.len() < state.members.len() + STRANGERS_MAX;
+            if to == state.identity.node || !(has_room || state.members.contains(&to)) {
+                return None;
+            }
+            let outgoing = Outgoing::new(Instant::now(), &self.context.peers, to);
+            self.outgoing.insert(to, outgoing);
+        }
+        self.outgoing.get_mut(&to)
+    }
+
+    fn follow_members(&mut self) {
+        let (peers, state) = (&self.context.peers, self.context.peers.state());
+        if self.members_version == state.members_version {
+            return;
+        }
+        self.members_version = state.members_version;
+        for &node in state
+            .members
+            .iter()
+            .filter(|it| **it != state.identity.node)
+        {
+            let add = || Outgoing::new(Instant::now(), peers, node);
+            self.outgoing.entry(node).or_insert_with(add);
+        }
+        for (node, outgoing) in &mut self.outgoing {
+            outgoing.is_member = state.members.contains(node);
+        }
+    }
+
+    fn wait(&mut self, timeout: Duration) -> io::Result<()> {
+        let context = &mut self.context;
+        let incoming = self.incoming.iter().map(|(_, it)| it.poll_timeout());
+        let outgoing = self.outgoing.values().map(Outgoing::poll_timeout);
+        let first = incoming.chain(outgoing).chain(self.next_accept).min();
+        let until_first = first.map(|at| at.saturating_duration_since(Instant::now()));
+        // Another thread may change the members.
+        let timeout = timeout.min(context.peers.settings().tick());
+        context.has_news |= context.waker.begin_wait();
+        let timeout = match std::mem::take(&mut context.is_unfinished) || context.has_news {
+            true => Duration::ZERO,
+            false => until_first.map_or(timeout, |it| it.min(timeout)),
+        };
+        let waited = context.poll.poll(&mut self.events, Some(timeout));
+        context.has_news |= context.waker.end_wait();
+        match waited {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
+            waited => waited?,
+        }
+        for event in &self.events {
+            if event.token() == LISTENER {
+                self.next_accept.get_or_insert_with(Instant::now);
+            }
+            let incoming = self.incoming.iter_mut().map(|(socket, _)| socket);
+            let outgoing = self.outgoing.values_mut().filter_map(Outgoing::socket);
+            let sockets = incoming.chain(outgoing);
+            sockets.for_each(|socket| socket.note(event));
+        }
+        Ok(())
+    }
+
+    fn accept(&mut self, now: Instant) {
+        for _ in 0..ACCEPTS_MAX {
+            if self.next_accept.is_none_or(|at| at > now) {
+                return;
+            }
+            let accepted = self.listener.accept().and_then(|(stream, remote)| {
+                Socket::new(stream, &mut self.context).map(|socket| (socket, remote))
+            });
+            let peers = &self.context.peers;
+            match accepted {
+                Ok((socket, remote)) => {
+                    let is_unproven = |(_, it): &(_, Connection)| it.phase() == Phase::Handshake;
+                    if self.incoming.iter().filter(|it| is_unproven(it)).count() >= HANDSHAKES_MAX
+                        && let Some(oldest) = self.incoming.iter().position(is_unproven)
+                    {
+                        self.incoming.remove(oldest);
+                    }
+                    self.incoming
+                        .push((socket, Connection::incoming(now, peers, remote)));
+                }
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.next_accept = None,
+                Err(error) => {
+                    let text = format!("cannot accept a peer's connection: {error}");
+                    peers.complaints().report(now, &text);
+                    self.next_accept = Some(now + peers.settings().tick() / 4);
+                }
+            }
+        }
+    }
+
+    fn serve_incoming(&mut self, now: Instant, handler: &mut dyn Handler) {
+        let context = &mut self.context;
+        self.incoming.retain_mut(|(socket, connection)| {
+            for _ in 0..READS_MAX {
+                if !socket.read(now, connection, &mut context.buffer) {
+                    break;
+                }
+                if let Some(node) = answer_hello(now, connection, handler)
+                    && let Some(outgoing) = self.outgoing.get_mut(&node)
+                {
+                    outgoing.hurry(now);
+                }
+                if let Some(from) = connection.peer().map(Greeting::node) {
+                    while let Some(arrived) = connection.poll_frames(now) {
+                        frames(arrived).for_each(|frame| handler.handle_frame(from, frame));
+                        context.has_news = true;
+                    }
+                }
+            }
+            connection.handle_timeout(now);
+            socket.write(now, connection);
+            let is_kept = connection.phase() != Phase::Closed;
+            context.is_unfinished |= is_kept && socket.is_readable;
+            is_kept
+        });
+    }
+
+    fn serve_outgoing(&mut self, now: Instant, handler: &mut dyn Handler) {
+        let timeout = self.context.peers.settings().timeout;
+        let unused_time_max = timeout.saturating_mul(UNUSED_TIMEOUTS);
+        self.outgoing.retain(|_, outgoing| {
+            outgoing.serve(now, &mut self.context, handler);
+            outgoing.unused_time(now) < unused_time_max
+        });
+    }
+}
+
+/// Answers a dialer that waits for it, and returns its id if it is accepted. A refused one is not
+/// returned, because two nodes that refuse each other must not hurry each other.
+fn answer_hello(
+    now: Instant,
+    connection: &mut Connection,
+    handler: &mut dyn Handler,
+) -> Option<NodeId> {
+    let is_asked = connection.phase() == Phase::Asked;
+    let peer = connection.peer().filter(|_| is_asked)?;
+    let node = peer.node();
+    match handler.handle_hello(peer, connection.remote()) {
+        Ok(()) => connection.accept(now, &[]),
+        Err(reason) => connection.refuse(now, &reason),
+    }
+    (connection.phase() == Phase::Open).then_some(node)
+}
+
+impl fmt::Debug for Reactor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reactor")
+            .field("listener", &self.listener)
+            .finish_non_exhaustive()
+    }
+}

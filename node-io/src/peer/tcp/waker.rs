@@ -1,0 +1,55 @@
+//! Ends a reactor's wait from another thread.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+use mio::{Registry, Token};
+
+const RUNNING: u8 = 0;
+const WAITING: u8 = 1;
+const WOKEN: u8 = 2;
+
+/// Makes the current or the next [`poll`](super::Reactor::poll) of a reactor return. It does nothing
+/// once the reactor is dropped.
+#[derive(Clone, Debug)]
+pub struct Waker(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    waker: mio::Waker,
+    /// It is only ever swapped, so the reactor sees all that a thread did before it called `wake`.
+    state: AtomicU8,
+}
+
+impl Waker {
+    pub(super) fn new(registry: &Registry, token: Token) -> io::Result<Self> {
+        Ok(Self(Arc::new(Shared {
+            waker: mio::Waker::new(registry, token)?,
+            state: AtomicU8::new(RUNNING),
+        })))
+    }
+
+    /// Wakes the reactor. This is a system call only if the reactor is waiting.
+    pub fn wake(&self) {
+        if self.0.state.swap(WOKEN, Ordering::AcqRel) == WAITING {
+            self.interrupt();
+        }
+    }
+
+    /// Makes the reactor look at its connections, without a return to its caller.
+    pub(super) fn interrupt(&self) {
+        // If this fails, the reactor wakes at its next tick.
+        let _ = self.0.waker.wake();
+    }
+
+    /// Says whether the reactor was woken since its last wait.
+    pub(super) fn begin_wait(&self) -> bool {
+        self.0.state.swap(WAITING, Ordering::AcqRel) == WOKEN
+    }
+
+    /// Says whether the reactor was woken during the wait.
+    pub(super) fn end_wait(&self) -> bool {
+        self.0.state.swap(RUNNING, Ordering::AcqRel) == WOKEN
+    }
+}
