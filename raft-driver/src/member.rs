@@ -22,7 +22,7 @@ use raft_core::{Config, Raft};
 use crate::data::Data;
 use crate::network::{Network, Setup};
 use crate::{Files, Node, Origin, Outcome, Place, State, Threaded, Why};
-use mail::{Budget, COMMANDS_BYTES_MAX, Client, Frames, Mail};
+use mail::{Budget, COMMANDS_BYTES_MAX, Client, Mail};
 use worker::Worker;
 
 /// The most members of a group.
@@ -42,10 +42,14 @@ pub type Machine = Raft<Vec<u8>, MEMBERS_MAX>;
 #[doc(alias = "handle")]
 pub struct Member<S: State> {
     mail: Sender<Mail<S>>,
+    wake: Wake,
     thread: Option<JoinHandle<()>>,
     commands: Budget,
     shared: Arc<Shared>,
 }
+
+// A panic cannot leave the waker half changed.
+type Wake = AssertUnwindSafe<Arc<dyn Fn() + Send + Sync>>;
 
 /// What a handle shares with the node's thread.
 #[derive(Default)]
@@ -62,10 +66,13 @@ where
     /// Starts a node whose frames have up to `F` bytes.
     pub(crate) fn start<const F: usize>(setup: Setup, path: &Path) -> Result<Self> {
         let (mail, letters) = channel();
-        let wake = mail.clone();
+        let waker = Arc::new(OnceLock::<Wake>::new());
+        let later = Arc::clone(&waker);
         let mut data = Data::open(path, setup.id)?;
         let files = Files::within(data.folder.clone());
-        let disk = Threaded::new(files, move || drop(wake.send(Mail::Wake)));
+        let disk = Threaded::new(files, move || {
+            later.get().into_iter().for_each(|wake| (wake.0)())
+        });
         let settings = Config::builder(setup.id)
             .election_timeout(Duration::from_millis(500), Duration::from_millis(1000))
             .heartbeat_interval(Duration::from_millis(100));
@@ -79,7 +86,9 @@ where
         let node = node.map_err(|failure| data.note_failure(failure))?;
         data.note_group(node.stored_group())?;
 
-        let network = Network::open(setup, F, &data, Box::new(Frames::new(mail.clone())))?;
+        let network = Network::open(setup, &data)?;
+        let wake = AssertUnwindSafe(network.waker());
+        waker.get_or_init(|| AssertUnwindSafe(network.waker()));
         let mut worker = Worker::<S, F>::new(node, data, network, letters);
         let shared = Arc::new(Shared::default());
         let told = Arc::clone(&shared);
@@ -95,6 +104,7 @@ where
         })?;
         Ok(Member {
             mail,
+            wake,
             thread: Some(thread),
             commands: Budget::new(COMMANDS_BYTES_MAX),
             shared,
@@ -147,6 +157,7 @@ where
         let (answer, result) = channel();
         let act = move |machine: &mut Machine, now| drop(answer.send(act(machine, now)));
         let _ = self.mail.send(Mail::Operator(Box::new(act)));
+        (self.wake.0)();
         result.recv().ok()
     }
 
@@ -162,13 +173,14 @@ where
         {
             client.refuse(Why::Stopped);
         }
+        (self.wake.0)();
     }
 }
 
 impl<S: State> Drop for Member<S> {
     fn drop(&mut self) {
         self.shared.is_dropped.store(true, Ordering::Relaxed);
-        let _ = self.mail.send(Mail::Wake);
+        (self.wake.0)();
         if let Some(thread) = self.thread.take() {
             // It catches the panics of the node.
             let _ = thread.join();

@@ -1,42 +1,62 @@
-//! Connects a [`Member`](crate::Member) to its peers, through a transport of `node-io`.
+//! Connects a node to its peers, on the node's own thread.
+
+#![allow(
+    dead_code,
+    unused_imports,
+    unreachable_pub,
+    reason = "the server engine uses the rest"
+)]
 
 mod bootstrap;
+mod carrier;
+mod custom;
+mod inbound;
 mod legacy;
 mod reception;
 mod roster;
 
 use std::boxed::Box;
+use std::collections::BTreeMap;
 use std::format;
 use std::io::{Error, ErrorKind, Result};
-use std::net::{TcpListener, UdpSocket};
 use std::string::String;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time;
 use std::vec::Vec;
 
 use clocks::{Duration, Instant};
-use node_io::ClusterId;
-use node_io::peer::{Peers, Security, Settings, Stop, tcp, udp};
+use node_io::peer::{History, Peers, Security, Stop};
+use node_io::{ClusterId, Folder};
 use quorum::NodeId;
 use raft_core::LogIndex;
 
 use crate::Machine;
-use crate::book::{Book, BookFile, Listed, is_address};
+use crate::book::{self, Book, BookFile, Listed};
 use crate::data::Data;
 use bootstrap::{Bootstrap, Witness};
-pub(crate) use reception::Inbox;
-use reception::Reception;
+use carrier::Carrier;
+pub use custom::{Inbox, Transport};
+pub(crate) use inbound::Inbound;
 use roster::Roster;
 
-/// A connection that is silent for this long is replaced.
-const TIMEOUT: time::Duration = time::Duration::from_secs(1);
+/// The timeout of connections that [`tcp`](crate::tcp) and [`udp`](crate::udp) use.
+pub(crate) const TIMEOUT: time::Duration = time::Duration::from_secs(1);
 /// How often unknown addresses of members are asked for, and learned ones are stored.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Copy)]
+/// Where a node's frames go.
+pub(crate) trait Link {
+    /// Queues a frame, which may be lost.
+    fn send(&mut self, to: NodeId, frame: &[u8]);
+
+    /// Whether nothing more should be sent to this node for now.
+    fn is_busy(&self, to: NodeId) -> bool;
+}
+
 pub(crate) enum Protocol {
     Tcp,
     Udp,
+    Custom(Box<dyn Transport>),
 }
 
 /// How a node is connected.
@@ -48,6 +68,9 @@ pub(crate) struct Setup {
     pub(crate) security: Security,
     /// The seed nodes. A node that joins later is not among them.
     pub(crate) listed: Listed,
+    pub(crate) frame_bytes_max: usize,
+    /// A connection that is silent for this long is replaced.
+    pub(crate) timeout: time::Duration,
 }
 
 impl Setup {
@@ -62,28 +85,21 @@ pub(crate) fn unlisted(id: u64) -> Error {
     Error::new(ErrorKind::InvalidInput, why)
 }
 
-#[derive(Clone)]
-enum Sender {
-    Tcp(tcp::Sender),
-    Udp(udp::Sender),
-}
-
-impl Sender {
-    fn send(&self, to: NodeId, frame: &[u8]) {
-        match self {
-            Sender::Tcp(sender) => sender.send(to, frame),
-            Sender::Udp(sender) => sender.send(to, frame),
-        }
-    }
+/// Records that this address is the node's own, whatever members of another cluster remember. Call
+/// it before a recovery or a restore stores its new group. The old members are then refused, and do
+/// not stop the node.
+pub(crate) fn claim_address(folder: &mut Folder, announce: &str) -> Result<()> {
+    let mut history = History::load(folder)?.unwrap_or_default();
+    history.settle(announce);
+    Ok(history.store(folder)?)
 }
 
 /// The node's side of a running transport. Dropping it frees the port and the directory.
 pub(crate) struct Network {
     id: NodeId,
-    peers: Peers,
-    sender: Sender,
-    _transport: Box<dyn Send>,
-    is_loopback: bool,
+    carrier: Carrier,
+    /// Whether the node had no cluster when it started.
+    was_empty: bool,
     book: Arc<Mutex<Book>>,
     book_file: BookFile,
     roster: Roster,
@@ -97,127 +113,105 @@ pub(crate) struct Network {
 /// The index of the configuration, whether it is committed, and the leader.
 type View = (LogIndex, bool, Option<NodeId>);
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+/// Locks a mutex whose contents stay whole if a thread panics, so poison is ignored.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn settings(setup: &Setup, frame_bytes_max: usize) -> Result<Settings> {
-    if !is_address(&setup.announce) {
-        let why = format!("the address {:?} is not host:port", setup.announce);
-        return Err(Error::new(ErrorKind::InvalidInput, why));
-    }
-    let mut settings = Settings::new(&setup.announce);
-    settings.security = setup.security.clone();
-    settings.timeout = TIMEOUT;
-    settings.frame_bytes_max = frame_bytes_max;
-    // No release before this one speaks TLS.
-    if matches!(setup.security, Security::Loopback | Security::Insecure) {
-        settings.legacy = Some(Arc::new(legacy::Released));
-    }
-    Ok(settings)
-}
-
 impl Network {
-    pub(crate) fn open(
-        setup: Setup,
-        frame_bytes_max: usize,
-        data: &Data,
-        inbox: Box<dyn Inbox>,
-    ) -> Result<Self> {
-        let (settings, seeds) = (settings(&setup, frame_bytes_max)?, setup.seeds());
-        let (id, listen) = (setup.id, setup.listen);
-        let (book, book_file) = Book::open(id, setup.listed, data.folder.clone())?;
+    pub(crate) fn open(mut setup: Setup, data: &Data) -> Result<Self> {
+        let (id, seeds, listed) = (setup.id, setup.seeds(), std::mem::take(&mut setup.listed));
+        let (book, book_file) = Book::open(id, listed, data.folder.clone())?;
         let (book, witness) = (Arc::new(Mutex::new(book)), Witness::default());
-        let peers = Peers::open(data.folder.clone(), data.identity.clone(), settings)?;
-        let reception = |sender| Reception {
-            sender,
-            book: Arc::clone(&book),
-            inbox,
-            announce: setup.announce,
-            witness: Arc::clone(&witness),
-        };
-        let unbound =
-            |error: Error| Error::new(error.kind(), format!("cannot listen on {listen}: {error}"));
-        let (local, sender, transport): (_, _, Box<dyn Send>) = match setup.protocol {
-            Protocol::Tcp => {
-                let socket = TcpListener::bind(&listen).map_err(unbound)?;
-                let (local, handler) = (socket.local_addr()?, |it| reception(Sender::Tcp(it)));
-                let transport = tcp::Transport::start(&peers, socket, handler)?;
-                let sender = Sender::Tcp(transport.sender().clone());
-                (local, sender, Box::new(transport))
-            }
-            Protocol::Udp => {
-                let socket = UdpSocket::bind(&listen).map_err(unbound)?;
-                let (local, handler) = (socket.local_addr()?, |it| reception(Sender::Udp(it)));
-                let transport = udp::Transport::start(&peers, socket, handler)?;
-                let sender = Sender::Udp(transport.sender().clone());
-                (local, sender, Box::new(transport))
-            }
-        };
-        let is_empty = data.identity.cluster.is_none();
+        let was_empty = data.identity.cluster.is_none();
         Ok(Network {
             id,
-            peers,
-            sender,
-            _transport: transport,
-            is_loopback: local.ip().is_loopback(),
+            carrier: Carrier::open(setup, data, Arc::clone(&book), Arc::clone(&witness))?,
+            was_empty,
             book,
             book_file,
-            bootstrap: Bootstrap::new(id, &seeds, witness).filter(|_| is_empty),
+            bootstrap: Bootstrap::new(id, &seeds, witness).filter(|_| was_empty),
             roster: Roster::new(id, seeds),
             reviewed: None,
             next_review: Instant::ZERO,
         })
     }
 
-    /// The frame may be lost.
-    pub(crate) fn send(&self, to: NodeId, frame: &[u8]) {
-        self.look_for(to);
-        self.sender.send(to, frame);
+    /// The longest frame that may be sent: that of the setup, or less if the transport carries less.
+    pub(crate) fn frame_bytes_max(&self) -> usize {
+        self.carrier.frame_bytes_max
     }
 
-    /// Asks the other nodes for this one's address, if that is unknown.
-    fn look_for(&self, node: NodeId) {
-        let question = lock(&self.book).question(node);
-        if let Some((question, others)) = question {
-            for other in others {
-                self.sender.send(other, &question);
+    /// Makes the current or the next [`wait`](Self::wait) return. It may outlive the network.
+    pub(crate) fn waker(&self) -> Arc<dyn Fn() + Send + Sync> {
+        self.carrier.waker()
+    }
+
+    /// Sends what is queued.
+    pub(crate) fn flush(&mut self) {
+        self.carrier.flush();
+    }
+
+    /// Appends a bounded amount of frames. It returns early on frames, on the waker, on a
+    /// [stop](Self::stop), and when a busy peer has room again.
+    pub(crate) fn wait(&mut self, timeout: time::Duration, inbound: &mut Inbound) -> Result<()> {
+        let first = inbound.len();
+        self.carrier.wait(timeout, inbound)?;
+        inbound.retain_from(first, |from, frame| {
+            if let Some(bootstrap) = &mut self.bootstrap {
+                bootstrap.handle_frame(from, frame);
             }
+            if !book::is_lookup(frame) {
+                return true;
+            }
+            let answer = lock(&self.book).handle_lookup(frame);
+            if let Some(answer) = answer {
+                self.carrier.send(from, &answer);
+                self.carrier.flush();
+            }
+            false
+        });
+        Ok(())
+    }
+
+    /// Names the members of the cluster's replicated list. From the next [`follow`](Self::follow) on
+    /// they are dialled, at these addresses too.
+    pub(crate) fn set_addresses(&mut self, addresses: &BTreeMap<NodeId, String>) {
+        if lock(&self.book).set_replicated(addresses) {
+            self.next_review = Instant::ZERO;
         }
     }
 
-    /// The nodes to which nothing more should be sent for now.
-    pub(crate) fn busy(&self) -> Vec<NodeId> {
-        match &self.sender {
-            Sender::Tcp(sender) => sender.busy(),
-            Sender::Udp(_) => Vec::new(),
+    /// The address at which a node is most likely to be.
+    pub(crate) fn address(&self, node: NodeId) -> Option<String> {
+        lock(&self.book).address(node).cloned()
+    }
+
+    /// Asks the other nodes for this one's address, if that is unknown. A custom transport may need
+    /// no addresses.
+    fn look_for(&mut self, node: NodeId) {
+        let is_needed = self.carrier.peers.is_some();
+        let question = is_needed.then(|| lock(&self.book).question(node));
+        if let Some((question, others)) = question.flatten() {
+            for other in others {
+                self.carrier.send(other, &question);
+            }
         }
     }
 
     /// Why the node has to stop, if it has to.
     pub(crate) fn stop(&self) -> Option<Stop> {
-        self.peers.stop()
+        self.carrier.peers.as_ref().and_then(Peers::stop)
     }
 
-    /// Within this time every running member that knows this address dials it: twice the pause
-    /// between two dials, plus the timeout of a dial where that may get no answer at all.
+    /// Within this time every running member that knows this address dials it.
     pub(crate) fn dial_time_max(&self) -> time::Duration {
-        match self.is_loopback {
-            true => self.peers.settings().redial_time_max() * 2,
-            false => self.peers.settings().redial_time_max() * 2 + TIMEOUT / 2,
-        }
+        self.carrier.dial_time_max
     }
 
     /// Whether the node would create a cluster, and has not heard of a running one.
     pub(crate) fn may_bootstrap(&self) -> bool {
         (self.bootstrap.as_ref()).is_some_and(|bootstrap| !bootstrap.has_witness())
-    }
-
-    /// Sees each frame before the node does.
-    pub(crate) fn note_frame(&mut self, from: NodeId, frame: &[u8]) {
-        if let Some(bootstrap) = &mut self.bootstrap {
-            bootstrap.handle_frame(from, frame);
-        }
     }
 
     /// Tells the transport of the cluster and its members. Call it before the node is served.
@@ -227,7 +221,14 @@ impl Network {
     /// The node would create a second cluster if it were served.
     pub(crate) fn follow(&mut self, now: Instant, raft: Option<&Machine>) -> Result<()> {
         if let (Some(raft), None) = (raft, self.reviewed) {
-            self.peers.set_cluster(ClusterId::new(raft.group().value()));
+            if let Some(peers) = &self.carrier.peers {
+                // It has joined a cluster and not created one. A member of the cluster that this
+                // one was recovered from may be connected, and must not stop it.
+                if self.was_empty && !raft.is_voter() {
+                    peers.settle();
+                }
+                peers.set_cluster(ClusterId::new(raft.group().value()));
+            }
             self.bootstrap = None;
         }
         let view = raft.map(|raft| {
@@ -242,7 +243,8 @@ impl Network {
     }
 
     fn review(&mut self, now: Instant, raft: Option<&Machine>) {
-        let members = self.roster.update(now, raft);
+        let mut members = self.roster.update(now, raft);
+        members.extend(lock(&self.book).replicated().filter(|it| *it != self.id));
         // Before they are needed: the nodes that know the addresses may be gone by then.
         members.iter().for_each(|member| self.look_for(*member));
         let mut book = lock(&self.book);
@@ -253,7 +255,20 @@ impl Network {
         let text = book.text();
         drop(book);
         self.book_file.update(text);
-        self.peers.set_members(members);
+        if let Some(peers) = &self.carrier.peers {
+            peers.set_members(members);
+        }
+    }
+}
+
+impl Link for Network {
+    fn send(&mut self, to: NodeId, frame: &[u8]) {
+        self.look_for(to);
+        self.carrier.send(to, frame);
+    }
+
+    fn is_busy(&self, to: NodeId) -> bool {
+        self.carrier.is_busy(to)
     }
 }
 

@@ -17,7 +17,8 @@ use std::string::{String, ToString};
 use quorum::NodeId;
 
 use crate::book::Listed;
-use crate::network::{Protocol, Setup, unlisted};
+use crate::data::PROGRAM;
+use crate::network::{Protocol, Setup, TIMEOUT, unlisted};
 use crate::{Member, State};
 pub use options::Options;
 
@@ -122,7 +123,9 @@ fn setup(id: u64, announce: String, listed: Listed, options: &Options) -> Result
         protocol: Protocol::Tcp,
         listen: options.listen.clone().unwrap_or_else(|| announce.clone()),
         announce,
-        security: options.security(id)?,
+        security: options.security(id, PROGRAM)?,
         listed,
+        frame_bytes_max: FRAME_BYTES_MAX,
+        timeout: TIMEOUT,
     })
 }

@@ -17,7 +17,7 @@ use node_io::peer::Security;
 use quorum::NodeId;
 
 use crate::book::Listed;
-use crate::network::{Protocol, Setup, unlisted};
+use crate::network::{Protocol, Setup, TIMEOUT, unlisted};
 use crate::{Member, State};
 
 const FRAME_BYTES_MAX: usize = 1392;
@@ -87,5 +87,7 @@ fn setup(id: u64, own: impl ToSocketAddrs, members: &[(u64, impl ToSocketAddrs)]
         announce: own.to_string(),
         security: Security::Insecure,
         listed,
+        frame_bytes_max: FRAME_BYTES_MAX,
+        timeout: TIMEOUT,
     })
 }

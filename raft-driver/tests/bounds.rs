@@ -63,20 +63,22 @@ fn a_read_does_not_wait_behind_a_refused_command() {
 }
 
 #[test]
-fn frames_are_dropped_while_the_node_is_stalled() {
+fn datagrams_are_dropped_while_the_node_is_stalled() {
     capture();
     let (directory, all) = (tempdir().unwrap(), addresses(1));
-    let member: Member<List> = tcp::start(1, &all, &directory).unwrap();
+    let member: Member<List> = udp::start(1, &all, &directory).unwrap();
     write(&member, 1);
     let ((resume, resumed), (stall, stalled)) = (channel::<()>(), channel());
     thread::scope(|scope| {
         scope.spawn(|| member.operate(move |_, _| (stall.send(()), resumed.recv())));
         stalled.recv().unwrap();
-        let (mut stream, mut frame) = (connect(&all[0].1, 9), Vec::new());
-        push_frame(&mut frame, &[&[13; 1 << 16]]);
-        (0..300).for_each(|_| stream.write_all(&frame).unwrap());
+        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let datagram = [&9_u64.to_le_bytes()[..], &[13; 60_000]].concat();
         let _resume_at_the_end = resume;
-        wait_for(|| has_line(&["messages from peers are dropped"]).then_some(()));
+        wait_for(|| {
+            (0..10).for_each(|_| drop(socket.send_to(&datagram, &all[0].1)));
+            has_line(&["messages from peers are dropped"]).then_some(())
+        });
     });
     write(&member, 2);
 }

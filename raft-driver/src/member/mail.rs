@@ -3,23 +3,16 @@
 use std::boxed::Box;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::Sender;
 use std::time;
 use std::vec::Vec;
 
 use clocks::Instant;
-use node_io::Complaints;
-use node_io::peer::Stop;
-use quorum::NodeId;
 
-use crate::network::Inbox;
 use crate::{Machine, Outcome, State, Why};
 
 /// The memory for commands that have no outcome yet.
 pub(super) const COMMANDS_BYTES_MAX: usize = 64 << 20;
-/// The memory for frames that the node has not read yet.
-const FRAMES_BYTES_MAX: usize = 16 << 20;
-/// What a command or a frame is taken to cost beside its bytes.
+/// What a command is taken to cost beside its bytes.
 const OVERHEAD_BYTES: usize = 256;
 
 /// Bounds the memory of a queue.
@@ -94,44 +87,6 @@ impl<S: State> Client<S> {
 }
 
 pub(super) enum Mail<S: State> {
-    Frame(NodeId, Charged),
     Client(Client<S>),
     Operator(Order),
-    /// Something was stored, or the handle was dropped.
-    Wake,
-    /// See [`Inbox::halt`].
-    Halt(Option<Stop>),
-}
-
-/// Passes frames to the node's thread.
-pub(super) struct Frames<S: State> {
-    mail: Sender<Mail<S>>,
-    budget: Budget,
-    complaints: Complaints,
-}
-
-impl<S: State> Frames<S> {
-    pub(super) fn new(mail: Sender<Mail<S>>) -> Self {
-        Frames {
-            mail,
-            budget: Budget::new(FRAMES_BYTES_MAX),
-            complaints: Complaints::default(),
-        }
-    }
-}
-
-// Sending fails only after the node has stopped.
-impl<S: State> Inbox for Frames<S> {
-    fn deliver(&self, from: NodeId, frame: &[u8]) {
-        let Some(frame) = self.budget.charge(frame) else {
-            let text = "the node's thread does not keep up, so messages from peers are dropped; \
-                        keep `apply` and callbacks quick";
-            return self.complaints.report(time::Instant::now(), text);
-        };
-        let _ = self.mail.send(Mail::Frame(from, frame));
-    }
-
-    fn halt(&self, stop: Option<Stop>) {
-        let _ = self.mail.send(Mail::Halt(stop));
-    }
 }

@@ -1,11 +1,11 @@
 //! The loop on the node's thread.
 
 use std::collections::VecDeque;
-use std::io::{Error, Result};
+use std::io::Result;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Receiver;
+use std::time;
 use std::vec::Vec;
-use std::{thread, time};
 
 use clocks::{Duration, Instant};
 use raft_core::Ready;
@@ -13,7 +13,7 @@ use raft_core::Ready;
 use super::MEMBERS_MAX;
 use super::mail::{Client, Mail};
 use crate::data::Data;
-use crate::network::Network;
+use crate::network::{Inbound, Link as _, Network};
 use crate::{Files, Node, Outcome, Output, Place, State, Threaded, Why};
 
 /// How soon a refused client is tried again if nothing happens.
@@ -75,6 +75,7 @@ pub(super) struct Worker<S: State, const F: usize> {
     desk: Desk<S>,
     waiting: Waiting<S>,
     mail: Receiver<Mail<S>>,
+    inbound: Inbound,
     began: time::Instant,
 }
 
@@ -92,6 +93,7 @@ impl<S: State + Clone + Send + 'static, const F: usize> Worker<S, F> {
             desk: Desk { network, refused },
             waiting: Waiting { reads, commands },
             mail,
+            inbound: Inbound::default(),
             began: time::Instant::now(),
         }
     }
@@ -116,15 +118,19 @@ impl<S: State + Clone + Send + 'static, const F: usize> Worker<S, F> {
     /// Before a node creates a cluster, or goes on with one that it should not have created, the
     /// members of its real cluster get the time to dial it. Mail waits meanwhile.
     fn listen_for_members(&mut self, is_dropped: impl Fn() -> bool) -> Result<()> {
-        let (network, was_displaced) = (&self.desk.network, self.data.was_displaced()?);
+        let (network, was_displaced) = (&mut self.desk.network, self.data.was_displaced()?);
         let mut left = network.dial_time_max();
         while (was_displaced || network.may_bootstrap()) && !left.is_zero() {
             if is_dropped() {
                 return Ok(());
             }
-            // Each step counts as one, so that a stall of the process does not use up the time.
-            thread::sleep(PAUSE.into());
-            left = left.saturating_sub(PAUSE.into());
+            let began = time::Instant::now();
+            network.wait(PAUSE.into(), &mut self.inbound)?;
+            if self.inbound.bytes() > 16 << 20 {
+                self.inbound.clear();
+            }
+            // A stall of the process does not use up the time.
+            left = left.saturating_sub(began.elapsed().min(PAUSE.into()));
             if let Some(stop) = network.stop() {
                 return Err(self.data.note_stop(stop));
             }
@@ -138,7 +144,9 @@ impl<S: State + Clone + Send + 'static, const F: usize> Worker<S, F> {
     fn serve(&mut self) -> Result<()> {
         let now = self.now();
         self.desk.network.follow(now, self.node.raft())?;
-        let busy = self.desk.network.busy();
+        let members = self.node.raft().into_iter().flat_map(|raft| raft.members());
+        let nodes = members.map(|seat| seat.identity.node);
+        let busy: Vec<_> = nodes.filter(|it| self.desk.network.is_busy(*it)).collect();
         let out = &mut |output: Output<'_, _, _>| self.desk.take(output);
         let served = self.node.serve_ready(now, Ready::Except(&busy), out);
         served.map_err(|failure| self.data.note_failure(failure))?;
@@ -156,42 +164,43 @@ impl<S: State + Clone + Send + 'static, const F: usize> Worker<S, F> {
         let pause = if is_idle { IDLE } else { PAUSE };
         let due = self.node.poll_timeout();
         let wait = due.map_or(pause, |at| at.saturating_since(self.now()).min(pause));
-        let Ok(first) = self.mail.recv_timeout(wait.into()) else {
-            return Ok(());
+        let wait = if self.inbound.is_empty() {
+            wait
+        } else {
+            Duration::ZERO
         };
-        self.handle(first)?;
+        self.desk.network.flush();
+        self.desk.network.wait(wait.into(), &mut self.inbound)?;
+        if let Some(stop) = self.desk.network.stop() {
+            return Err(self.data.note_stop(stop));
+        }
+        let now = self.now();
+        for (from, frame) in self.inbound.iter() {
+            let out = &mut |output: Output<'_, _, _>| self.desk.take(output);
+            let handled = self.node.handle(now, from, frame, out);
+            handled.map_err(|failure| self.data.note_failure(failure))?;
+        }
+        self.inbound.clear();
         for _ in 0..MAIL_MAX {
             let Ok(mail) = self.mail.try_recv() else {
-                break;
+                return Ok(());
             };
-            self.handle(mail)?;
+            self.handle(mail);
         }
+        self.desk.network.waker()();
         Ok(())
     }
 
-    fn handle(&mut self, mail: Mail<S>) -> Result<()> {
+    fn handle(&mut self, mail: Mail<S>) {
         let now = self.now();
         match mail {
-            Mail::Frame(from, frame) => {
-                self.desk.network.note_frame(from, &frame.bytes);
-                let out = &mut |output: Output<'_, _, _>| self.desk.take(output);
-                let handled = self.node.handle(now, from, &frame.bytes, out);
-                handled.map_err(|failure| self.data.note_failure(failure))?;
-            }
             Mail::Client(client) => self.waiting.queue(&client).push_back(client),
             Mail::Operator(act) => {
                 if let Some(machine) = self.node.raft_mut() {
                     act(machine, now);
                 }
             }
-            Mail::Wake => {}
-            Mail::Halt(Some(stop)) => return Err(self.data.note_stop(stop)),
-            Mail::Halt(None) => {
-                let why = "the transport's thread has panicked; restart the node";
-                return Err(Error::other(why));
-            }
         }
-        Ok(())
     }
 
     /// Gives the node the clients of one queue, until it refuses one.
@@ -227,7 +236,7 @@ impl<S: State + Clone + Send + 'static, const F: usize> Worker<S, F> {
         }
         let unread = self.mail.try_iter().filter_map(|mail| match mail {
             Mail::Client(client) => Some(client),
-            Mail::Frame(..) | Mail::Operator(_) | Mail::Wake | Mail::Halt(_) => None,
+            Mail::Operator(_) => None,
         });
         let mut clients = self.waiting.reads;
         clients.extend(self.waiting.commands.into_iter().chain(unread));

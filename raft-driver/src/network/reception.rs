@@ -1,6 +1,5 @@
-//! What happens on the transport's thread.
+//! What the transports of `node-io` ask and tell the node.
 
-use std::boxed::Box;
 use std::net::SocketAddr;
 use std::string::{String, ToString as _};
 use std::sync::{Arc, Mutex};
@@ -10,24 +9,18 @@ use node_io::peer::{Greeting, Handler, Stop};
 use quorum::NodeId;
 
 use super::bootstrap::Witness;
-use super::{Sender, lock};
-use crate::book::{Arrived, Book, is_address};
-
-/// The way from the transport's thread to the node's.
-pub(crate) trait Inbox: Send {
-    /// The frame may be dropped.
-    fn deliver(&self, from: NodeId, frame: &[u8]);
-
-    /// The transport has ended: for this reason, or by a panic.
-    fn halt(&self, stop: Option<Stop>);
-}
+use super::inbound::{Inbound, Queue};
+use super::lock;
+use crate::book::{Book, is_address};
 
 pub(super) struct Reception {
-    pub(super) sender: Sender,
     pub(super) book: Arc<Mutex<Book>>,
-    pub(super) inbox: Box<dyn Inbox>,
     pub(super) announce: String,
     pub(super) witness: Witness,
+    /// Where frames go over UDP, whose transport has a thread.
+    pub(super) queue: Option<Arc<Queue>>,
+    /// Where frames go over TCP: the caller's buffer, for the time of a wait.
+    pub(super) inbound: Inbound,
 }
 
 impl Handler for Reception {
@@ -36,15 +29,20 @@ impl Handler for Reception {
     }
 
     fn handle_hello(&mut self, peer: &Greeting, remote: SocketAddr) -> Result<(), String> {
-        let address = match self.sender {
-            Sender::Tcp(_) => peer.address.clone(),
+        let address = match self.queue {
+            None => peer.address.clone(),
             // An answer to the source also reaches a node that listens on all of its addresses.
-            Sender::Udp(_) => remote.to_string(),
+            Some(_) => remote.to_string(),
         };
         if !is_address(&address) {
             return Err("its address is not of the form host:port; correct it".into());
         }
-        lock(&self.book).note(peer.node(), address);
+        // `0.0.0.0` leads to this host, and the released handshake would not notice a wrong node.
+        let is_wildcard = (address.parse()).is_ok_and(|it: SocketAddr| it.ip().is_unspecified());
+        let mut book = lock(&self.book);
+        if !(is_wildcard || peer.is_legacy()) || !book.contradicts(peer.node(), &address) {
+            book.note(peer.node(), address);
+        }
         if let (Some(cluster), Some(seen)) = (peer.identity.cluster, &peer.remembers)
             && seen.address == self.announce
         {
@@ -54,23 +52,23 @@ impl Handler for Reception {
     }
 
     fn handle_frame(&mut self, from: NodeId, frame: &[u8]) {
-        let arrived = lock(&self.book).take(frame);
-        match arrived {
-            Arrived::Letter => self.inbox.deliver(from, frame),
-            Arrived::Answer(answer) => self.sender.send(from, &answer),
-            Arrived::Noted => {}
+        match &self.queue {
+            Some(queue) => queue.push(from, frame),
+            None => self.inbound.push(from, frame),
         }
     }
 
-    fn handle_stop(&mut self, stop: Stop) {
-        self.inbox.halt(Some(stop));
+    fn handle_stop(&mut self, _: Stop) {
+        if let Some(queue) = &self.queue {
+            queue.wake();
+        }
     }
 }
 
 impl Drop for Reception {
     fn drop(&mut self) {
-        if thread::panicking() {
-            self.inbox.halt(None);
+        if let (Some(queue), true) = (&self.queue, thread::panicking()) {
+            queue.close();
         }
     }
 }

@@ -21,7 +21,7 @@ use quorum::NodeId;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Options {
-    pub(super) listen: Option<String>,
+    pub(crate) listen: Option<String>,
     trust: Trust,
 }
 
@@ -84,9 +84,9 @@ impl Options {
 
     #[cfg_attr(
         not(feature = "tls"),
-        expect(unused_variables, reason = "only a certificate depends on the id")
+        expect(unused_variables, reason = "only a certificate depends on them")
     )]
-    pub(super) fn security(&self, id: NodeId) -> Result<Security> {
+    pub(crate) fn security(&self, id: NodeId, program: &str) -> Result<Security> {
         Ok(match &self.trust {
             Trust::Loopback => Security::Loopback,
             Trust::Insecure => Security::Insecure,
@@ -101,7 +101,7 @@ impl Options {
                     key,
                     authority,
                 };
-                Security::Tls(node_io::tls::Tls::load(files, crate::data::PROGRAM, id)?)
+                Security::Tls(node_io::tls::Tls::load(files, program, id)?)
             }
         })
     }

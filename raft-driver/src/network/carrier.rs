@@ -1,0 +1,164 @@
+//! The three kinds of transport behind one interface.
+
+use std::boxed::Box;
+use std::format;
+use std::io::{Error, ErrorKind, Result};
+use std::net::{TcpListener, UdpSocket};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use node_io::peer::{Peers, Security, Settings, tcp, udp};
+use quorum::NodeId;
+
+use super::bootstrap::Witness;
+use super::custom::Custom;
+use super::inbound::{Inbound, Queue};
+use super::reception::Reception;
+use super::{Link, Protocol, Setup, legacy};
+use crate::book::{Book, is_address};
+use crate::data::{Data, PROGRAM};
+
+/// What a datagram has room for, beside its headers.
+const DATAGRAM_BYTES_MAX: usize = 65_000;
+
+pub(super) struct Carrier {
+    kind: Kind,
+    /// The state of the handshakes, which a custom transport does not have.
+    pub(super) peers: Option<Peers>,
+    pub(super) frame_bytes_max: usize,
+    pub(super) dial_time_max: Duration,
+}
+
+enum Kind {
+    Tcp(Box<tcp::Reactor>, Reception),
+    Udp(udp::Transport, Arc<Queue>),
+    Custom(Custom),
+}
+
+fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
+    if !is_address(&setup.announce) {
+        let why = format!("the address {:?} is not host:port", setup.announce);
+        return Err(Error::new(ErrorKind::InvalidInput, why));
+    }
+    let mut settings = Settings::new(&setup.announce);
+    settings.security = setup.security.clone();
+    settings.timeout = setup.timeout;
+    settings.frame_bytes_max = setup.frame_bytes_max;
+    // The released handshake knows neither TLS nor cluster names.
+    let is_plain = matches!(setup.security, Security::Loopback | Security::Insecure);
+    if is_plain && data.identity.program == PROGRAM {
+        settings.legacy = Some(Arc::new(legacy::Released));
+    }
+    let (folder, identity) = (data.folder.clone(), data.identity.clone());
+    Ok(Peers::open(folder, identity, settings)?)
+}
+
+impl Carrier {
+    pub(super) fn open(
+        setup: Setup,
+        data: &Data,
+        book: Arc<Mutex<Book>>,
+        witness: Witness,
+    ) -> Result<Self> {
+        let mut frame_bytes_max = setup.frame_bytes_max;
+        if let Protocol::Custom(transport) = setup.protocol {
+            let program = &data.identity.program;
+            let custom = Custom::start(transport, program, setup.announce, frame_bytes_max, book)?;
+            return Ok(Carrier {
+                frame_bytes_max: custom.frame_bytes_max(),
+                kind: Kind::Custom(custom),
+                peers: None,
+                dial_time_max: Duration::ZERO,
+            });
+        }
+        let (peers, listen) = (open_peers(&setup, data)?, &setup.listen);
+        let mut reception = Reception {
+            book,
+            announce: setup.announce,
+            witness,
+            queue: None,
+            inbound: Inbound::default(),
+        };
+        let unbound =
+            |error: Error| Error::new(error.kind(), format!("cannot listen on {listen}: {error}"));
+        let (local, kind) = if matches!(setup.protocol, Protocol::Udp) {
+            frame_bytes_max = frame_bytes_max.min(DATAGRAM_BYTES_MAX);
+            let socket = UdpSocket::bind(listen).map_err(unbound)?;
+            let queue = Arc::clone(reception.queue.insert(Arc::default()));
+            let local = socket.local_addr()?;
+            let transport = udp::Transport::start(&peers, socket, |_| reception)?;
+            (local, Kind::Udp(transport, queue))
+        } else {
+            let socket = TcpListener::bind(listen).map_err(unbound)?;
+            let local = socket.local_addr()?;
+            let reactor = Box::new(tcp::Reactor::new(&peers, socket)?);
+            (local, Kind::Tcp(reactor, reception))
+        };
+        // Twice the pause between two dials, plus the timeout of a dial where that may get no
+        // answer at all.
+        let mut dial_time_max = peers.settings().redial_time_max() * 2;
+        if !local.ip().is_loopback() {
+            dial_time_max = dial_time_max.saturating_add(setup.timeout / 2);
+        }
+        Ok(Carrier {
+            kind,
+            peers: Some(peers),
+            frame_bytes_max,
+            dial_time_max,
+        })
+    }
+
+    pub(super) fn waker(&self) -> Arc<dyn Fn() + Send + Sync> {
+        let queue = match &self.kind {
+            Kind::Tcp(reactor, _) => {
+                let waker = reactor.waker();
+                return Arc::new(move || waker.wake());
+            }
+            Kind::Udp(_, queue) => Arc::clone(queue),
+            Kind::Custom(custom) => Arc::clone(custom.queue()),
+        };
+        Arc::new(move || queue.wake())
+    }
+
+    pub(super) fn flush(&mut self) {
+        match &mut self.kind {
+            Kind::Tcp(reactor, _) => reactor.flush(),
+            Kind::Udp(..) => {}
+            Kind::Custom(custom) => custom.transport.flush(),
+        }
+    }
+
+    pub(super) fn wait(&mut self, timeout: Duration, inbound: &mut Inbound) -> Result<()> {
+        match &mut self.kind {
+            Kind::Tcp(reactor, reception) => {
+                std::mem::swap(inbound, &mut reception.inbound);
+                let polled = reactor.poll(timeout, reception);
+                std::mem::swap(inbound, &mut reception.inbound);
+                polled.map_err(|error| {
+                    let why = format!("cannot wait for the peers' sockets: {error}");
+                    Error::new(error.kind(), why)
+                })
+            }
+            Kind::Udp(_, queue) => queue.wait(timeout, inbound),
+            Kind::Custom(custom) => custom.queue().wait(timeout, inbound),
+        }
+    }
+}
+
+impl Link for Carrier {
+    fn send(&mut self, to: NodeId, frame: &[u8]) {
+        match &mut self.kind {
+            Kind::Tcp(reactor, _) => reactor.send(to, frame),
+            Kind::Udp(transport, _) => transport.sender().send(to, frame),
+            Kind::Custom(custom) => custom.send(to, frame),
+        }
+    }
+
+    fn is_busy(&self, to: NodeId) -> bool {
+        match &self.kind {
+            Kind::Tcp(reactor, _) => reactor.is_busy(to),
+            Kind::Udp(..) => false,
+            Kind::Custom(custom) => custom.transport.is_busy(to),
+        }
+    }
+}

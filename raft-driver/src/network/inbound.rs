@@ -1,0 +1,144 @@
+//! Frames that have arrived and wait for the node.
+
+use std::io::{Error, Result};
+use std::ops::Range;
+use std::sync::{Condvar, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use std::vec::Vec;
+
+use node_io::Complaints;
+use quorum::NodeId;
+
+use super::lock;
+
+/// The memory for frames that the node has not read yet. The last frame may exceed it.
+const QUEUE_BYTES_MAX: usize = 16 << 20;
+/// An emptied buffer keeps at most this much memory.
+const KEPT_BYTES_MAX: usize = 8 << 20;
+
+/// Frames that have arrived, in one reused buffer.
+#[derive(Debug, Default)]
+pub(crate) struct Inbound {
+    bytes: Vec<u8>,
+    frames: Vec<(NodeId, Range<usize>)>,
+}
+
+impl Inbound {
+    pub(crate) fn push(&mut self, from: NodeId, frame: &[u8]) {
+        let start = self.bytes.len();
+        self.bytes.extend_from_slice(frame);
+        self.frames.push((from, start..self.bytes.len()));
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.frames.clear();
+        self.bytes.clear();
+        self.bytes.shrink_to(KEPT_BYTES_MAX);
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.frames.is_empty()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (NodeId, &[u8])> {
+        (self.frames.iter()).map(|(from, range)| (*from, &self.bytes[range.clone()]))
+    }
+
+    /// The number of frames.
+    pub(super) fn len(&self) -> usize {
+        self.frames.len()
+    }
+
+    /// The memory that the frames take.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes.len() + size_of_val(&self.frames[..])
+    }
+
+    /// Removes the frames from the index `first` on that `keep` does not want.
+    pub(super) fn retain_from(
+        &mut self,
+        first: usize,
+        mut keep: impl FnMut(NodeId, &[u8]) -> bool,
+    ) {
+        let is_removed =
+            |(from, range): &mut (_, Range<_>)| !keep(*from, &self.bytes[range.clone()]);
+        self.frames.extract_if(first.., is_removed).for_each(drop);
+        let end = self.frames.last().map_or(0, |(_, range)| range.end);
+        self.bytes.truncate(end);
+    }
+}
+
+/// Passes frames from a transport's threads to the node's.
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    state: Mutex<State>,
+    changed: Condvar,
+    complaints: Complaints,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    inbound: Inbound,
+    is_woken: bool,
+    /// The node waits, and has not been notified.
+    is_waiting: bool,
+    /// The node has stopped, or the transport's thread has panicked.
+    is_closed: bool,
+}
+
+impl Queue {
+    /// Drops the frame if the queue is full.
+    pub(super) fn push(&self, from: NodeId, frame: &[u8]) {
+        let mut is_full = false;
+        self.change(|state| {
+            is_full = state.inbound.bytes() >= QUEUE_BYTES_MAX;
+            if !is_full && !state.is_closed {
+                state.inbound.push(from, frame);
+            }
+        });
+        if is_full {
+            let text = "the node's thread does not keep up, so messages from peers are dropped; \
+                        keep `apply` and callbacks quick";
+            self.complaints.report(Instant::now(), text);
+        }
+    }
+
+    pub(super) fn wake(&self) {
+        self.change(|state| state.is_woken = true);
+    }
+
+    pub(super) fn close(&self) {
+        self.change(|state| (state.is_closed, state.inbound) = (true, Inbound::default()));
+    }
+
+    fn change(&self, change: impl FnOnce(&mut State)) {
+        let mut state = lock(&self.state);
+        change(&mut state);
+        let must_notify = std::mem::take(&mut state.is_waiting);
+        drop(state);
+        if must_notify {
+            self.changed.notify_one();
+        }
+    }
+
+    /// Waits for frames or a wake-up, and appends the frames to `inbound`.
+    pub(super) fn wait(&self, timeout: Duration, inbound: &mut Inbound) -> Result<()> {
+        let is_idle = |state: &mut State| {
+            state.is_waiting = state.inbound.is_empty() && !state.is_woken && !state.is_closed;
+            state.is_waiting
+        };
+        let waited = (self.changed).wait_timeout_while(lock(&self.state), timeout, is_idle);
+        let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        (state.is_waiting, state.is_woken) = (false, false);
+        if state.is_closed {
+            let why = "the transport's thread has panicked; restart the node";
+            return Err(Error::other(why));
+        }
+        match inbound.is_empty() {
+            true => std::mem::swap(inbound, &mut state.inbound),
+            false => (state.inbound.iter()).for_each(|(from, frame)| inbound.push(from, frame)),
+        }
+        state.inbound.clear();
+        Ok(())
+    }
+}
