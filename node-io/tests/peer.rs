@@ -1,6 +1,7 @@
 //! Peer connections: what their tests share.
 
 mod handshake;
+mod reactor;
 mod simulation;
 mod sockets;
 mod tls;

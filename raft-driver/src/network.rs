@@ -14,6 +14,8 @@ mod inbound;
 mod legacy;
 mod reception;
 mod roster;
+#[cfg(test)]
+mod tests;
 
 use std::boxed::Box;
 use std::collections::BTreeMap;

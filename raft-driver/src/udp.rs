@@ -5,7 +5,7 @@
 //!
 //! Names are resolved once, at the start, and their addresses are tried in turn. A node listens at
 //! the address that it is given for itself, which may be `0.0.0.0:PORT`. The others reach it at the
-//! address in their own list, or else at the source of its datagrams.
+//! source of its datagrams, or else at the address in their own list.
 
 use std::io::{Error, ErrorKind, Result};
 use std::net::{SocketAddr, ToSocketAddrs};

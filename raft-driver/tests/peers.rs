@@ -144,6 +144,7 @@ over_both!(
     a_second_process_with_the_id_of_a_member_stops,
     an_older_copy_of_a_directory_stops,
     a_dropped_member_has_freed_its_port_and_directory,
+    an_initial_member_that_has_moved_is_reached_at_its_announced_address,
 );
 
 fn a_wiped_sole_initial_member_creates_no_second_cluster(transport: Transport) {
@@ -260,4 +261,14 @@ fn a_dropped_member_has_freed_its_port_and_directory(transport: Transport) {
     drop(site.start(1));
     (1..=3).for_each(|number| write(&site.start(1), number));
     assert_eq!(numbers(&site.start(1)), [1, 2, 3]);
+}
+
+fn an_initial_member_that_has_moved_is_reached_at_its_announced_address(transport: Transport) {
+    let mut site = Site::new(transport, 3);
+    let [first, _second, _] = site.start_all();
+    write(&first, 1);
+    site.all[2].1 = addresses(1).remove(0).1;
+    let moved = site.start(3);
+    write(&moved, 2);
+    assert_eq!(numbers(&moved), [1, 2]);
 }

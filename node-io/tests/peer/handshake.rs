@@ -94,6 +94,12 @@ fn a_wrong_address_program_id_or_version_is_refused_with_its_cure() {
         refusal(&start(other, settings(2), History::default()), None),
         "another program, other",
     );
+    let mut other = identity(1, 2);
+    other.program = "cluster-staging".into();
+    says(
+        refusal(&start(other, settings(2), History::default()), None),
+        "another cluster, named staging; correct the cluster name",
+    );
     let mut newer = hello(&node(1, 2), 1);
     newer[8] = 2;
     assert_eq!(

@@ -1,0 +1,228 @@
+//! The TCP transport that its caller drives, and the pings that it leaves out.
+
+use std::collections::BTreeMap;
+use std::io::Write as _;
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness::peer_histories::OldHandshake;
+use node_io::peer::tcp::Reactor;
+use node_io::peer::{Greeting, Handler, History, Phase, Stop, push_frame};
+use node_io::{ClusterId, NodeId};
+
+use super::{Pair, id, identity, node, settings, start};
+
+/// A poll that should return early would keep its test waiting for this long.
+const FOREVER: Duration = Duration::from_secs(3600);
+const STEP: Duration = Duration::from_millis(1);
+
+#[derive(Default)]
+struct Recorder {
+    book: BTreeMap<NodeId, String>,
+    frames: Vec<Vec<u8>>,
+}
+
+impl Handler for Recorder {
+    fn address(&mut self, node: NodeId) -> Option<String> {
+        self.book.get(&node).cloned()
+    }
+
+    fn handle_hello(&mut self, _: &Greeting, _: SocketAddr) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn handle_frame(&mut self, _: NodeId, frame: &[u8]) {
+        self.frames.push(frame.to_vec());
+    }
+
+    fn handle_stop(&mut self, stop: Stop) {
+        panic!("{stop}");
+    }
+}
+
+struct Node {
+    reactor: Reactor,
+    seen: Recorder,
+    address: SocketAddr,
+}
+
+impl Node {
+    /// No tick falls into a test, so only the events of sockets make progress.
+    fn new(number: u64) -> Self {
+        let mut settings = settings(number);
+        settings.timeout = 100 * FOREVER;
+        settings.frame_bytes_max = 64 << 20;
+        settings.legacy = Some(Arc::new(OldHandshake::OneWay));
+        let peers = start(identity(1, number), settings, History::default());
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        Node {
+            address: listener.local_addr().unwrap(),
+            reactor: Reactor::new(&peers, listener).unwrap(),
+            seen: Recorder::default(),
+        }
+    }
+
+    fn poll(&mut self, timeout: Duration) {
+        self.reactor.poll(timeout, &mut self.seen).unwrap();
+    }
+
+    /// Polls both nodes until `other` has this many frames, and takes them.
+    fn deliver(&mut self, other: &mut Self, count: usize) -> Vec<Vec<u8>> {
+        let has_arrived = (0..60_000).any(|_| {
+            self.poll(Duration::ZERO);
+            other.poll(STEP);
+            other.seen.frames.len() >= count
+        });
+        assert!(has_arrived);
+        std::mem::take(&mut other.seen.frames)
+    }
+}
+
+/// Node 1 has a connection to node 2.
+fn connected() -> (Node, Node) {
+    let (mut first, mut second) = (Node::new(1), Node::new(2));
+    first.seen.book.insert(id(2), second.address.to_string());
+    first.reactor.send(id(2), b"first");
+    assert_eq!(first.deliver(&mut second, 1), [b"first"]);
+    (first, second)
+}
+
+#[test]
+fn a_flush_sends_without_a_poll_and_a_frame_ends_the_poll() {
+    let (mut first, mut second) = connected();
+    for round in 0..100 {
+        first.reactor.send(id(2), &[round]);
+        first.reactor.flush();
+        second.poll(FOREVER);
+        assert_eq!(second.seen.frames.pop(), Some(vec![round]));
+    }
+}
+
+#[test]
+fn the_waker_ends_the_current_or_the_next_poll_and_outlives_the_reactor() {
+    let mut node = Node::new(1);
+    let waker = node.reactor.waker();
+    waker.wake();
+    node.poll(FOREVER);
+    let (ask, asked) = std::sync::mpsc::channel();
+    let other = waker.clone();
+    let wakes = std::thread::spawn(move || asked.iter().map(|()| other.wake()).count());
+    for _ in 0..500 {
+        ask.send(()).unwrap();
+        node.poll(FOREVER);
+    }
+    drop((ask, node));
+    assert_eq!(wakes.join().unwrap(), 500);
+    waker.wake();
+}
+
+#[test]
+fn a_frame_of_64_mib_passes_the_bound_of_the_queue_and_later_ones_do_not() {
+    let (mut first, mut second) = connected();
+    let large = (0..=250).collect::<Vec<u8>>().repeat(1 << 19)[..64 << 20].to_vec();
+    first.reactor.send(id(2), b"before");
+    assert!(!first.reactor.is_busy(id(2)));
+    first.reactor.send(id(2), &large);
+    assert!(first.reactor.is_busy(id(2)));
+    first.reactor.send(id(2), b"dropped");
+    // The flush makes room, and the next poll has to say so.
+    first.reactor.flush();
+    first.poll(FOREVER);
+    assert!(!first.reactor.is_busy(id(2)));
+    first.reactor.send(id(2), b"after");
+    assert!(first.deliver(&mut second, 3) == [&b"before"[..], &large, b"after"]);
+}
+
+#[test]
+fn a_poll_ends_when_a_busy_peer_has_read_enough() {
+    let (mut first, mut second) = connected();
+    let mut sent = 0;
+    while !first.reactor.is_busy(id(2)) {
+        first.reactor.send(id(2), &[0; 1 << 16]);
+        first.poll(Duration::ZERO);
+        sent += 1;
+    }
+    std::thread::scope(|scope| {
+        let waker = first.reactor.waker();
+        let reader = scope.spawn(move || {
+            while second.seen.frames.len() < sent {
+                second.poll(FOREVER);
+            }
+            waker.wake();
+        });
+        first.poll(FOREVER);
+        assert!(!first.reactor.is_busy(id(2)));
+        while !reader.is_finished() {
+            first.poll(STEP);
+        }
+    });
+}
+
+#[test]
+fn an_end_that_arrives_together_with_frames_is_noticed_after_them() {
+    let mut node = Node::new(1);
+    let mut bytes = b"OLD\x02\0\0\0\0\0\0\0".to_vec();
+    push_frame(&mut bytes, &[b"last"]);
+    let mut stream = TcpStream::connect(node.address).unwrap();
+    stream.write_all(&bytes).unwrap();
+    stream.shutdown(std::net::Shutdown::Write).unwrap();
+    stream.set_nonblocking(true).unwrap();
+    let is_closed = (0..60_000).any(|_| {
+        node.poll(STEP);
+        stream.peek(&mut [0]).is_ok_and(|len| len == 0)
+    });
+    assert!(is_closed);
+    assert_eq!(node.seen.frames, [b"last"]);
+}
+
+#[test]
+fn a_dialer_that_has_just_sent_frames_sends_no_ping() {
+    let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+    for round in 0..50 {
+        let is_sending = round < 40;
+        assert!(!is_sending || pair.carries(b"frame"));
+        pair.now = pair.dialer.poll_timeout();
+        pair.dialer.handle_timeout(pair.now);
+        assert_eq!(pair.dialer.poll_output().is_empty(), is_sending);
+        pair.acceptor.handle_timeout(pair.now);
+        pair.exchange();
+    }
+    assert_eq!(pair.reasons(), ["", ""]);
+}
+
+#[test]
+fn a_node_that_joins_remembers_a_dialer_that_sends_only_frames() {
+    let (member, joiner) = (node(1, 1), node(0, 2));
+    let mut pair = Pair::connect(&member, &joiner);
+    assert!(pair.carries(b"frame"));
+    joiner.set_cluster(ClusterId::new(1));
+    for _ in 0..2 {
+        pair.tick();
+        assert!(pair.carries(b"frame"));
+    }
+    let back = Pair::connect(&joiner, &member);
+    assert!(back.acceptor.peer().unwrap().remembers.is_some());
+}
+
+#[test]
+fn a_large_frame_that_moves_slowly_keeps_its_connection() {
+    let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+    let mut queue = Vec::new();
+    push_frame(&mut queue, &[&[7; 1 << 20]]);
+    pair.dialer.send(pair.now, &mut queue);
+    // 4 KiB in each tick, which takes 32 timeouts.
+    while let Some(part) = pair.dialer.poll_output().get(..4096).map(<[u8]>::to_vec) {
+        pair.now = pair.dialer.poll_timeout();
+        pair.dialer.handle_sent(part.len());
+        pair.acceptor.handle_input(pair.now, &part);
+        assert_eq!(pair.acceptor.poll_frames(pair.now), None);
+        pair.acceptor.handle_timeout(pair.now);
+        super::pass(pair.now, &mut pair.acceptor, &mut pair.dialer);
+        pair.dialer.poll_frames(pair.now);
+        pair.dialer.handle_timeout(pair.now);
+        assert_eq!(pair.dialer.phase(), Phase::Open);
+    }
+    pair.exchange();
+    assert!(pair.received == [vec![7; 1 << 20]]);
+}

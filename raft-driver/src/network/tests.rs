@@ -1,0 +1,265 @@
+use std::net::TcpListener;
+use std::string::ToString as _;
+use std::vec;
+
+use node_io::Identity;
+use node_io::peer::{Closed, Connection, Dialer, Phase, Refusal, Settings};
+use raft_core::{Config, GroupId};
+use tempfile::{TempDir, tempdir};
+
+use super::*;
+
+const ANNOUNCE: &str = "host-1:1";
+/// A wait that should return early would keep its test waiting for this long.
+const FOREVER: time::Duration = time::Duration::from_secs(3600);
+
+fn id(node: u64) -> NodeId {
+    NodeId::new(node)
+}
+
+/// The directory of node 1.
+fn data(program: &str) -> (TempDir, Data) {
+    let directory = tempdir().unwrap();
+    let mut data = Data::open(directory.path(), id(1)).unwrap();
+    data.identity.program = program.into();
+    (directory, data)
+}
+
+fn open(protocol: Protocol, data: &Data) -> Result<Network> {
+    let setup = Setup {
+        id: id(1),
+        protocol,
+        listen: "127.0.0.1:0".into(),
+        announce: ANNOUNCE.into(),
+        security: Security::Loopback,
+        listed: Listed::new(),
+        frame_bytes_max: 1 << 20,
+        timeout: TIMEOUT,
+    };
+    Network::open(setup, data)
+}
+
+/// A custom transport that records what it is given.
+#[derive(Clone, Default)]
+struct Recorder(Arc<Mutex<Recorded>>);
+
+#[derive(Default)]
+struct Recorded {
+    inbox: Option<Inbox>,
+    sent: Vec<(Option<String>, Vec<u8>)>,
+    frame_bytes_max: Option<usize>,
+}
+
+impl Transport for Recorder {
+    fn start(&mut self, inbox: Inbox) -> Result<()> {
+        lock(&self.0).inbox = Some(inbox);
+        Ok(())
+    }
+
+    fn send(&mut self, _: NodeId, address: Option<&str>, frame: &[u8]) {
+        let sent = (address.map(String::from), frame.to_vec());
+        lock(&self.0).sent.push(sent);
+    }
+
+    fn frame_bytes_max(&self) -> usize {
+        lock(&self.0).frame_bytes_max.unwrap_or(1 << 16)
+    }
+}
+
+fn custom(data: &Data) -> (Network, Recorder, Inbox) {
+    let recorder = Recorder::default();
+    let network = open(Protocol::Custom(Box::new(recorder.clone())), data).unwrap();
+    let inbox = lock(&recorder.0).inbox.clone().unwrap();
+    (network, recorder, inbox)
+}
+
+/// The announcement of `host-1:1` and the frame `frame`, in the cluster `shop`.
+fn fixture() -> Vec<Vec<u8>> {
+    let byte = |digits| u8::from_str_radix(digits, 16).unwrap();
+    let lines = include_str!("../../tests/specimens/custom-1.hex").lines();
+    lines.map(|it| it.split(' ').map(byte).collect()).collect()
+}
+
+fn receive(network: &mut Network) -> Vec<(NodeId, Vec<u8>)> {
+    let mut inbound = Inbound::default();
+    network.wait(time::Duration::ZERO, &mut inbound).unwrap();
+    inbound.iter().map(|(id, it)| (id, it.to_vec())).collect()
+}
+
+#[test]
+fn a_custom_transport_carries_the_frames_of_the_fixture() {
+    let (_directory, data) = data("cluster-shop");
+    let (mut network, recorder, inbox) = custom(&data);
+    assert_eq!(network.frame_bytes_max(), (1 << 16) - 4);
+    network.set_addresses(&[(id(3), "any text\n".into())].into());
+    network.send(id(2), b"frame");
+    let sent = std::mem::take(&mut lock(&recorder.0).sent);
+    assert_eq!(
+        sent,
+        Vec::from_iter(fixture().into_iter().map(|it| (None, it)))
+    );
+    network.send(id(3), b"frame");
+    assert_eq!(lock(&recorder.0).sent[1].0.as_deref(), Some("any text\n"));
+
+    fixture().iter().for_each(|it| inbox.deliver(id(3), it));
+    assert_eq!(receive(&mut network), [(id(3), b"frame".to_vec())]);
+    assert_eq!(network.address(id(3)).unwrap(), ANNOUNCE, "it has moved");
+}
+
+#[test]
+fn a_custom_transport_delivers_nothing_of_a_cluster_with_another_name() {
+    let (_directory, data) = data("cluster-staging");
+    let (mut network, _, inbox) = custom(&data);
+    for frame in fixture().into_iter().chain([vec![], vec![1, 2, 3]]) {
+        inbox.deliver(id(2), &frame);
+    }
+    assert_eq!(
+        (receive(&mut network), network.address(id(2))),
+        (vec![], None)
+    );
+}
+
+#[test]
+fn the_inbox_is_bounded_in_bytes() {
+    let (_directory, data) = data("cluster-shop");
+    let (mut network, _, inbox) = custom(&data);
+    let mut frame = fixture().remove(1);
+    frame.resize((1 << 16) + 1, 0);
+    inbox.deliver(id(2), &frame);
+    assert!(receive(&mut network).is_empty(), "it is too long");
+    frame.pop();
+    for _ in 0..2 {
+        (0..300).for_each(|_| inbox.deliver(id(2), &frame));
+        assert_eq!(receive(&mut network).len(), 256);
+    }
+}
+
+#[test]
+fn a_transport_with_tiny_frames_is_refused() {
+    let ((_directory, data), recorder) = (data("cluster-shop"), Recorder::default());
+    lock(&recorder.0).frame_bytes_max = Some(3);
+    let error = open(Protocol::Custom(Box::new(recorder)), &data).err();
+    assert!(error.unwrap().to_string().contains("has to carry 1024"));
+}
+
+#[test]
+fn a_wait_keeps_earlier_frames_and_takes_out_address_lookups() {
+    let (_directory, data) = data("cluster-shop");
+    let (mut network, _, inbox) = custom(&data);
+    let (mut inbound, tag) = (Inbound::default(), &fixture()[1][..4]);
+    inbound.push(id(3), b"kept");
+    for frame in [&[14][..], b"new", &[15]] {
+        inbox.deliver(id(2), &[tag, frame].concat());
+    }
+    network.wait(FOREVER, &mut inbound).unwrap();
+    assert!(inbound.iter().eq([(id(3), &b"kept"[..]), (id(2), b"new")]));
+}
+
+#[test]
+fn the_waker_ends_a_wait_of_each_transport_and_outlives_it() {
+    let own = Protocol::Custom(Box::new(Recorder::default()));
+    for protocol in [Protocol::Tcp, Protocol::Udp, own] {
+        let (_directory, data) = data("cluster-shop");
+        let mut network = open(protocol, &data).unwrap();
+        let (wake, mut inbound) = (network.waker(), Inbound::default());
+        for _ in 0..50 {
+            std::thread::scope(|scope| {
+                scope.spawn(|| wake());
+                network.wait(FOREVER, &mut inbound).unwrap();
+            });
+        }
+        drop(network);
+        wake();
+        assert!(inbound.is_empty());
+    }
+}
+
+#[test]
+fn a_member_of_the_replicated_list_is_dialled_without_a_frame() {
+    let (_directory, data) = data("cluster-shop");
+    let mut network = open(Protocol::Tcp, &data).unwrap();
+    network.follow(Instant::ZERO, None).unwrap();
+    let member = TcpListener::bind("127.0.0.1:0").unwrap();
+    member.set_nonblocking(true).unwrap();
+    network.set_addresses(&[(id(2), member.local_addr().unwrap().to_string())].into());
+    network.follow(Instant::ZERO, None).unwrap();
+    let (step, mut inbound) = (time::Duration::from_millis(10), Inbound::default());
+    assert!((0..6000).any(|_| {
+        network.wait(step, &mut inbound).unwrap();
+        member.accept().is_ok()
+    }));
+    let peers = network.carrier.peers.as_ref().unwrap();
+    assert!(peers.settings().legacy.is_none());
+}
+
+#[test]
+fn all_addresses_of_a_member_are_tried_in_turn() {
+    let (_directory, data) = data("cluster-shop");
+    let listed = [(id(2), ["listed:1".into()].into())].into();
+    let (mut book, _) = Book::open(id(1), listed, data.folder.clone()).unwrap();
+    let dials = |book: &mut Book| [(); 4].map(|()| book.next_address(id(2)).unwrap());
+    book.set_replicated(&[(id(2), "replicated:1".into())].into());
+    book.note(id(2), "new:1".into());
+    assert_eq!(
+        dials(&mut book),
+        ["new:1", "replicated:1", "listed:1", "new:1"]
+    );
+    book.note(id(2), "listed:1".into());
+    assert_eq!(
+        dials(&mut book)[..3],
+        ["listed:1", "replicated:1", "listed:1"]
+    );
+}
+
+/// Node 2 of cluster 7, which has met node 1 at its address, sends its hello.
+fn dial_from_old_group(network: &Network) -> Connection {
+    let mut identity = Identity::new("cluster-shop", id(2)).unwrap();
+    identity.cluster = Some(ClusterId::new(7));
+    let history = History::parse(&format!("own 1\nnode 1 5 5 {ANNOUNCE}")).unwrap();
+    let old = Peers::new(identity, Settings::new("host-2:1"), history, 1).unwrap();
+    let (now, remote) = (time::Instant::now(), ([127, 0, 0, 1], 1).into());
+    let dialer = Dialer::new(&old, Some(id(1))).connect(now, remote, &[]);
+    let mut acceptor = Connection::incoming(now, network.carrier.peers.as_ref().unwrap(), remote);
+    acceptor.handle_input(now, dialer.poll_output());
+    acceptor.accept(now, &[]);
+    acceptor
+}
+
+fn is_refused(connection: &Connection) -> bool {
+    matches!(
+        connection.closed(),
+        Some(Closed::Refused(Refusal::Cluster { .. }))
+    )
+}
+
+#[test]
+fn a_recovered_node_that_has_claimed_its_address_refuses_its_old_group() {
+    let (_directory, mut data) = data("cluster-shop");
+    data.identity.cluster = Some(ClusterId::new(8));
+    let network = open(Protocol::Tcp, &data).unwrap();
+    dial_from_old_group(&network);
+    assert!(matches!(network.stop(), Some(Stop::Displaced { .. })));
+    drop(network);
+
+    claim_address(&mut data.folder, ANNOUNCE).unwrap();
+    let network = open(Protocol::Tcp, &data).unwrap();
+    assert!(is_refused(&dial_from_old_group(&network)));
+    assert_eq!(network.stop(), None);
+}
+
+#[test]
+fn the_old_group_stops_a_node_that_bootstraps_and_not_one_that_joins_another_group() {
+    let (config, now) = (|| Config::builder(id(1)).build().unwrap(), Instant::ZERO);
+    let joined = Machine::join(config(), GroupId::new(8), vec![0; 1 << 20], 1, now);
+    let created = Machine::found(config(), vec![0; 1 << 20], 1, now);
+    for (raft, has_joined) in [(joined.unwrap(), true), (created.unwrap(), false)] {
+        let (_directory, data) = data("cluster-shop");
+        let mut network = open(Protocol::Tcp, &data).unwrap();
+        let mut connection = dial_from_old_group(&network);
+        assert_eq!(connection.phase(), Phase::Open);
+        network.follow(now, Some(&raft)).unwrap();
+        connection.handle_timeout(connection.poll_timeout());
+        assert_eq!(is_refused(&connection), has_joined);
+        assert_eq!(network.stop().is_none(), has_joined);
+    }
+}
