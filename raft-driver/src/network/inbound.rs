@@ -41,7 +41,8 @@ impl Inbound {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (NodeId, &[u8])> {
-        (self.frames.iter()).map(|(from, range)| (*from, &self.bytes[range.clone()]))
+        (self.frames.iter())
+            .filter_map(|(from, range)| Some((*from, self.bytes.get(range.clone())?)))
     }
 
     /// The number of frames.
@@ -60,8 +61,12 @@ impl Inbound {
         first: usize,
         mut keep: impl FnMut(NodeId, &[u8]) -> bool,
     ) {
-        let is_removed =
-            |(from, range): &mut (_, Range<_>)| !keep(*from, &self.bytes[range.clone()]);
+        let is_removed = |(from, range): &mut (_, Range<_>)| {
+            !self
+                .bytes
+                .get(range.clone())
+                .is_some_and(|it| keep(*from, it))
+        };
         self.frames.extract_if(first.., is_removed).for_each(drop);
         let end = self.frames.last().map_or(0, |(_, range)| range.end);
         self.bytes.truncate(end);
