@@ -71,11 +71,12 @@ impl State for Counter {
     }
 
     fn load(_: &mut raft_driver::Source<'_>) -> Option<Self> {
-        unreachable!("nobody falls behind or starts again")
+        // Only to check a snapshot: nobody falls behind or starts again.
+        Some(Self::default())
     }
 }
 
-/// Storage in memory that is never read: the log's window is there as well.
+/// Storage that keeps nothing: the log is in the window, and every snapshot is all zeros.
 struct Memory;
 
 impl Disk<Counter> for Memory {
@@ -97,8 +98,9 @@ impl Disk<Counter> for Memory {
         unreachable!("nobody falls behind")
     }
 
-    fn read(&mut self, _: &Snapshot, _: u64, _: &mut [u8]) -> Result<bool, Infallible> {
-        unreachable!("nobody falls behind")
+    fn read(&mut self, _: &Snapshot, _: u64, into: &mut [u8]) -> Result<bool, Infallible> {
+        into.fill(0);
+        Ok(true)
     }
 }
 

@@ -6,7 +6,7 @@
 use core::marker::PhantomData;
 
 use clocks::{Duration, Instant};
-use raft_core::{EntryId, LogIndex, ReadTicket};
+use raft_core::{Entry, EntryId, LogIndex, ReadTicket};
 
 use crate::disk::low_half;
 
@@ -14,9 +14,15 @@ use crate::disk::low_half;
 enum Key {
     /// A command with its place in the log.
     Entry(EntryId),
-    /// A command on its way to the leader.
-    Sent(u32),
+    /// A command on its way to the leader: its number, and the commit index when it left.
+    Sent(u32, LogIndex),
     Read(ReadTicket),
+}
+
+impl Key {
+    const fn is_sent(self, count: u32) -> bool {
+        matches!(self, Key::Sent(sent, _) if sent == count)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -155,12 +161,30 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
     /// Whether the command with this number is on its way.
     pub(crate) fn is_sent(&mut self, count: u32) -> bool {
         let waiting = self.letter(count).and_then(|place| place.0.as_ref());
-        waiting.is_some_and(|waiting| waiting.key == Key::Sent(count))
+        waiting.is_some_and(|waiting| waiting.key.is_sent(count))
+    }
+
+    /// Whether a client waits for this entry.
+    pub(crate) fn is_awaited(&mut self, id: EntryId) -> bool {
+        let waiting = self.entry(id.index).and_then(|place| place.0.as_ref());
+        waiting.is_some_and(|waiting| waiting.key == Key::Entry(id))
+    }
+
+    /// Whether the command with this number is on its way, and could have become this entry.
+    pub(crate) fn may_have_sent(&mut self, count: u32, entry: &Entry<'_>) -> bool
+    where
+        C: AsRef<[u8]>,
+    {
+        let waiting = self.letter(count).and_then(|place| place.0.as_ref());
+        waiting.is_some_and(|waiting| {
+            matches!(waiting.key, Key::Sent(sent, commit) if sent == count && commit < entry.id.index)
+                && waiting.client.as_ref() == entry.payload
+        })
     }
 
     /// A command leaves for the leader, and its client waits at a place that is free.
-    pub(crate) fn send(&mut self, count: u32, since: Instant, client: C) {
-        let key = Key::Sent(count);
+    pub(crate) fn send(&mut self, count: u32, commit: LogIndex, since: Instant, client: C) {
+        let key = Key::Sent(count, commit);
         if let Some(place) = self.letter(count) {
             place.0 = Some(Waiting { key, since, client });
             self.note(since);
@@ -169,7 +193,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
 
     /// The leader has answered: who waited for that, and since when.
     pub(crate) fn sent(&mut self, count: u32) -> Option<(Instant, C)> {
-        let is_it = |waiting: &mut Waiting<C>| waiting.key == Key::Sent(count);
+        let is_it = |waiting: &mut Waiting<C>| waiting.key.is_sent(count);
         let waiting = self.letter(count)?.0.take_if(is_it)?;
         self.count -= 1;
         Some((waiting.since, waiting.client))
@@ -179,7 +203,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
     pub(crate) fn each_sent(&mut self, mut each: impl FnMut(u32, &C)) {
         let [_, sent, _] = self.parts();
         for waiting in sent.iter().filter_map(|place| place.0.as_ref()) {
-            if let Key::Sent(count) = waiting.key {
+            if let Key::Sent(count, _) = waiting.key {
                 each(count, &waiting.client);
             }
         }

@@ -43,6 +43,9 @@ impl Part<'_> {
     }
 }
 
+/// Loads a snapshot from a disk, and says whether that worked. See [`Disk::read_back`].
+pub type ReadBack<S, E> = fn(&mut dyn Disk<S, Error = E>, &Snapshot) -> Result<bool, E>;
+
 /// Storage: the write-ahead log and the snapshots of a node.
 ///
 /// It holds at most two complete snapshots: the one that the oldest record since [`append`](Disk::append) began anew names, and a newer one
@@ -130,6 +133,25 @@ pub trait Disk<S> {
     fn is_damage(&self, _error: &Self::Error) -> bool {
         false
     }
+
+    /// Whether a record of this length fits, together with the largest snapshot. The node asks once,
+    /// after it has opened empty storage, and does not start otherwise. A disk that wraps another
+    /// one passes the call on.
+    fn has_room(&mut self, _record_bytes: usize) -> bool {
+        true
+    }
+
+    /// Offers to run `check` in the background, on the snapshot that was just saved. A disk that
+    /// accepts returns `true`, and then [`poll_save`](Disk::poll_save) tells the result:
+    /// [`Stored::Done`] if the check passed, and [`Stored::Full`] if not. Otherwise the node runs
+    /// the check itself. A disk that wraps another one passes the call on.
+    fn read_back(&mut self, _of: &Snapshot, _check: ReadBack<S, Self::Error>) -> bool {
+        false
+    }
+
+    /// No record names this complete snapshot, and none will, so the disk may remove it. A disk that
+    /// wraps another one passes the call on.
+    fn discard(&mut self, _of: &Snapshot) {}
 
     /// Marks a clean stop, after which the disk can tell damage to its last record from a torn
     /// write. Nothing is appended afterwards. Leaving it out is as safe as a crash. A disk that

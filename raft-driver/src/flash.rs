@@ -13,6 +13,8 @@ use crate::{Disk, Part, State, Stored, save};
 /// In the journal, the first byte says what follows.
 const RECORD: &[u8] = b"r";
 const SNAPSHOT: &[u8] = b"s";
+/// That byte, and the most that the journal adds to a record.
+const OVERHEAD_BYTES: usize = 1 + 32;
 
 /// A flash for snapshots of at most `BYTES`.
 #[derive(Debug)]
@@ -36,6 +38,7 @@ enum Medium<F> {
 
 impl<F, B, const BYTES: usize> Flash<F, B, BYTES> {
     /// `record` has room for the longest record: the log's window, a configuration and 200 bytes more, or a snapshot and one byte more.
+    /// A third of the flash has room for such a record and `BYTES`.
     pub const fn new(flash: F, record: B) -> Self {
         Flash {
             medium: Medium::Closed(flash),
@@ -162,6 +165,12 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
             .get(..into.len())
             .filter(|_| bytes.len() as u64 == of.size);
         Ok(piece.map(|piece| into.copy_from_slice(piece)).is_some())
+    }
+
+    fn has_room(&mut self, record_bytes: usize) -> bool {
+        let needed = record_bytes.saturating_add(BYTES + 2 * OVERHEAD_BYTES);
+        record_bytes < self.record.as_mut().len()
+            && matches!(&self.medium, Medium::Open(journal) if needed <= journal.free())
     }
 }
 

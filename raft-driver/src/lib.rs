@@ -132,11 +132,11 @@ mod threaded;
 pub mod udp;
 
 pub use clients::Place;
-pub use disk::{Disk, Part, Stored, load, save};
+pub use disk::{Disk, Part, ReadBack, Stored, load, save};
 #[cfg(feature = "flash")]
 pub use flash::Flash;
 pub use node::{Forwarding, Node, Origin};
-pub use output::{Failure, Outcome, Output, Why};
+pub use output::{Failure, Notice, Outcome, Output, Why};
 pub use state::{Sink, Source, State};
 #[cfg(feature = "std")]
 pub use {

@@ -11,7 +11,7 @@ use std::vec::Vec;
 
 use raft_core::{EntryId, Snapshot};
 
-use crate::{Disk, Part, Stored};
+use crate::{Disk, Part, ReadBack, Stored};
 
 /// What a thread does, one job after the other.
 struct Worker<J, R> {
@@ -23,13 +23,14 @@ struct Worker<J, R> {
 impl<J: Send + 'static, R: Send + 'static> Worker<J, R> {
     fn start(
         wake: &Arc<dyn Fn() + Send + Sync>,
-        mut work: impl FnMut(J) -> R + Send + 'static,
+        mut work: impl FnMut(J) -> Option<R> + Send + 'static,
     ) -> Self {
         let ((jobs, queue), (report, results)) = (channel(), channel());
         let wake = Arc::clone(wake);
         let thread = thread::spawn(move || {
             for job in queue {
-                if report.send(work(job)).is_err() {
+                let Some(result) = work(job) else { continue };
+                if report.send(result).is_err() {
                     return;
                 }
                 wake();
@@ -81,9 +82,11 @@ impl<J, R> Drop for Worker<J, R> {
 }
 
 /// What the thread for snapshots does.
-enum Job<S> {
+enum Job<S, E> {
     Save(S, EntryId),
     Keep(Snapshot, u64, Vec<u8>),
+    ReadBack(Snapshot, ReadBack<S, E>),
+    Discard(Snapshot),
 }
 
 enum Kept<E> {
@@ -98,7 +101,7 @@ enum Write {
 }
 
 type Journal<E> = Worker<Write, Result<Stored, E>>;
-type Snapshots<S, E> = Worker<Job<S>, Kept<E>>;
+type Snapshots<S, E> = Worker<Job<S, E>, Kept<E>>;
 
 struct Workers<S, E> {
     journal: Journal<E>,
@@ -122,7 +125,8 @@ impl<S, E> Drop for Workers<S, E> {
     }
 }
 
-/// A disk whose clones are the same disk, with threads that append, and save a copy of the state.
+/// A disk whose clones are the same disk, with threads that append, save a copy of the state,
+/// and read it back.
 /// Dropping it waits for them, and [closes](Disk::close) the disk.
 pub struct Threaded<S, D: Disk<S>> {
     disk: D,
@@ -164,14 +168,28 @@ where
         self.disk.open(each)?;
         let (mut appender, mut keeper) = (self.disk.clone(), self.disk.clone());
         let journal = Worker::start(&self.wake, move |write| match write {
-            Write::Append(record, anew) => appender.append(&[&record], anew.as_ref()),
-            Write::Close => appender.close().map(Stored::Done),
+            Write::Append(record, anew) => Some(appender.append(&[&record], anew.as_ref())),
+            Write::Close => Some(appender.close().map(Stored::Done)),
         });
         let snapshots = Worker::start(&self.wake, move |job| match job {
-            Job::Save(state, last) => Kept::Saved(keeper.save(&state, last)),
+            Job::Save(state, last) => Some(Kept::Saved(keeper.save(&state, last))),
             Job::Keep(of, offset, bytes) => {
                 let bytes = &bytes;
-                Kept::Received(keeper.keep(&Part { of, offset, bytes }))
+                Some(Kept::Received(keeper.keep(&Part { of, offset, bytes })))
+            }
+            Job::ReadBack(of, check) => {
+                let stored = |is_good| {
+                    if is_good {
+                        Stored::Done(of)
+                    } else {
+                        Stored::Full
+                    }
+                };
+                Some(Kept::Saved(check(&mut keeper, &of).map(stored)))
+            }
+            Job::Discard(of) => {
+                keeper.discard(&of);
+                None
             }
         });
         self.workers = Some(Workers { journal, snapshots });
@@ -239,6 +257,23 @@ where
 
     fn is_damage(&self, error: &Self::Error) -> bool {
         self.disk.is_damage(error)
+    }
+
+    fn has_room(&mut self, record_bytes: usize) -> bool {
+        self.disk.has_room(record_bytes)
+    }
+
+    fn read_back(&mut self, of: &Snapshot, check: ReadBack<S, Self::Error>) -> bool {
+        if let Some(Workers { snapshots, .. }) = &self.workers {
+            snapshots.submit(Job::ReadBack(*of, check));
+        }
+        self.workers.is_some()
+    }
+
+    fn discard(&mut self, of: &Snapshot) {
+        if let Some(Workers { snapshots, .. }) = &self.workers {
+            snapshots.submit(Job::Discard(*of));
+        }
     }
 
     fn close(&mut self) -> Result<(), Self::Error> {

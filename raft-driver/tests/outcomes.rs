@@ -1,6 +1,8 @@
 //! What becomes of commands that get lost, come late or never fit. Storms are `simulator::drivers`.
 
-use raft_driver::{Config, Duration, Flash, Instant, Node, Origin, Outcome, Output, Place, Why};
+use raft_driver::{
+    Change, Config, Duration, Flash, Instant, Node, Origin, Outcome, Output, Place, Why,
+};
 
 use crate::world::{CALM, List, Medium, World, name};
 
@@ -172,4 +174,88 @@ fn command_that_can_never_fit_was_refused_as_temporary_at_a_follower() {
         });
         assert_eq!(told, expected);
     }
+}
+
+#[test]
+fn lost_answer_of_the_leader_made_an_applied_command_unknown() {
+    let (mut world, leader, follower) = World::settled();
+    world.lost_kind = Some(TAKEN);
+    let id = world.execute(follower);
+    world.run(20);
+    assert_eq!(world.node(leader).state().0, [id]);
+    world.lost_kind = None;
+    world.run(100);
+    assert_eq!(world.outcomes[&id], Some(Outcome::Done(1)));
+}
+
+/// The kind of message in which a leader tells the index of a forwarded command.
+const TAKEN: u8 = 4;
+
+#[test]
+fn follower_that_never_learns_an_index_applies_the_command_after_the_timeout() {
+    let (mut world, leader, follower) = World::settled();
+    world.lost_kind = Some(TAKEN);
+    let other = world.execute(leader);
+    let id = world.execute(follower);
+    world.run(100);
+    assert_eq!(world.node(follower).state().0, [other]);
+    world.run(800);
+    assert_eq!(world.outcomes[&id], Some(Outcome::Unknown));
+    assert_eq!(world.node(follower).state().0, [other, id]);
+}
+
+#[test]
+fn leader_had_no_slot_for_a_new_member_after_many_replacements() {
+    let mut world = World::new(11, 2, 1);
+    (2..11).for_each(|place| world.nodes[place] = None);
+    world.settle();
+    let leader = world.leader().expect("settled");
+    let term = world.node(leader).raft().unwrap().term();
+    for place in 2..11 {
+        world.start(place);
+        world.run_until(|world| world.is_voter(place));
+        let id = world.execute(place);
+        world.run(100);
+        assert_eq!(world.outcomes[&id], Some(Outcome::Done(place - 1)));
+        world.with(leader, |node, now, _| {
+            let raft = node.raft_mut().unwrap();
+            raft.change(now, &[Change::Remove(name(place))]).unwrap();
+        });
+        world.run(100);
+        world.nodes[place] = None;
+    }
+    assert_eq!(world.node(leader).raft().unwrap().term(), term);
+}
+
+/// Three voters of four nodes have gone quiet, and their leader has died. Returns a follower.
+fn quiet_without_leader() -> (World, usize) {
+    let mut world = World::new(4, 3, 1);
+    world.quiet_after = Some(Duration::from_secs(1));
+    (0..3).for_each(|place| world.start(place));
+    world.nodes[3] = None;
+    world.settle();
+    world.run(3000);
+    let leader = world.leader().expect("settled");
+    world.nodes[leader] = None;
+    world.run(3000);
+    assert_eq!(world.leader(), None);
+    (world, (leader + 1) % 3)
+}
+
+#[test]
+fn command_did_not_wake_a_quiet_group_whose_leader_died() {
+    let (mut world, follower) = quiet_without_leader();
+    world.execute(follower);
+    world.run(2000);
+    let id = world.execute(follower);
+    world.run(100);
+    assert_eq!(world.outcomes[&id], Some(Outcome::Done(1)));
+}
+
+#[test]
+fn newcomer_did_not_wake_a_quiet_group_whose_leader_died() {
+    let (mut world, _) = quiet_without_leader();
+    world.start(3);
+    world.run(2000);
+    assert!(world.leader().is_some());
 }

@@ -2,11 +2,11 @@
 
 use raft_core::{Body, ChunkData, wire};
 use raft_driver::{
-    Config, Disk, Duration, Entry, EntryId, Failure, Flash, Instant, Node, Origin, Outcome, Output,
-    Part, Place, Sink, Snapshot, Source, State, Stored, Why,
+    Config, Disk, Duration, Entry, EntryId, Failure, Flash, Instant, Node, Notice, Origin, Outcome,
+    Output, Part, Place, Sink, Snapshot, Source, State, Stored, Why,
 };
 
-use crate::world::{Frame, List, Medium, World, name};
+use crate::world::{Frame, LOADS, List, Medium, REFUSES_SNAPSHOTS, World, name};
 
 fn is_chunk(frame: &Frame) -> bool {
     wire::decode(&frame.bytes).is_ok_and(|message| matches!(message.body, Body::Chunk(_)))
@@ -49,6 +49,14 @@ fn snapshot_that_was_damaged_on_its_way_is_fetched_again() {
     *chunk.bytes.last_mut().expect("it has data") ^= 1;
     world.deliver(&chunk);
     assert_catches_up(&mut world, follower, 100);
+}
+
+#[test]
+fn damaged_snapshot_is_reported() {
+    let (mut world, follower, mut chunk) = lagging(10);
+    *chunk.bytes.last_mut().expect("it has data") ^= 1;
+    world.deliver(&chunk);
+    assert_eq!(notice(&mut world, follower), Some(Notice::SnapshotDamaged));
 }
 
 /// A disk has room for one snapshot that no record names.
@@ -171,4 +179,56 @@ fn state_may_leave_the_end_of_a_snapshot_unread() {
     offer(&mut node, 400);
     let older: Single<_, First> = start(flash::<4096>(&medium)).expect("the checksum is right");
     assert_eq!(older.state().0, Some(node.state().0[0].to_le_bytes()));
+}
+
+#[test]
+fn received_snapshot_was_loaded_twice() {
+    let (mut world, follower, _) = lagging(100);
+    LOADS.set(0);
+    world.run(1000);
+    assert_eq!(
+        (world.node(follower).state().0.len(), LOADS.get()),
+        (100, 1)
+    );
+}
+
+fn notice(world: &mut World, place: usize) -> Option<Notice> {
+    world.nodes[place].as_mut().and_then(Node::poll_notice)
+}
+
+#[test]
+fn refused_snapshot_was_fetched_again_at_once_and_not_reported() {
+    let (mut world, follower, _) = lagging(100);
+    REFUSES_SNAPSHOTS.set(true);
+    LOADS.set(0);
+    world.run(5000);
+    assert_eq!(
+        notice(&mut world, follower),
+        Some(Notice::SnapshotUnreadable)
+    );
+    assert_eq!(notice(&mut world, follower), None);
+    // The pauses are 50 ms, 100 ms and so on.
+    assert_eq!(LOADS.get(), 7);
+    REFUSES_SNAPSHOTS.set(false);
+    world.run(2000);
+    assert_catches_up(&mut world, follower, 100);
+}
+
+#[test]
+fn snapshot_without_room_at_a_follower_was_not_reported() {
+    let (mut world, follower, chunk) = lagging(100);
+    let (settings, disk) = (
+        Config::builder(name(follower)),
+        flash::<16>(&world.flashes[follower]),
+    );
+    let memory = (vec![0; 4096], Default::default());
+    world.nodes[follower] = None;
+    let mut node: Single<_> =
+        Node::start(settings, Origin::Before, disk, memory, 8, world.now).unwrap();
+    node.handle(world.now, name(chunk.from), &chunk.bytes, &mut |_| {})
+        .unwrap();
+    assert_eq!(
+        node.poll_notice(),
+        Some(Notice::SnapshotTooLarge { bytes: 400 })
+    );
 }

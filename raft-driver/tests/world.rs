@@ -1,15 +1,23 @@
 //! A group of nodes on simulated flashes, a network that loses, doubles and delays, and clients that remember what they were told.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use raft_driver::{
-    Config, Duration, Entry, Flash, Instant, Node, NodeId, Origin, Outcome, Output, Place, Sink,
-    Source, State,
+    Config, ConfigBuilder, Duration, Entry, Flash, Instant, Node, NodeId, Origin, Outcome, Output,
+    Place, Sink, Source, State,
 };
 
 /// What was applied, in order. The answer to a command is its place.
 #[derive(Default, Clone, PartialEq, Debug)]
 pub(crate) struct List(pub(crate) Vec<u32>);
+
+thread_local! {
+    /// How often a list was loaded on this thread.
+    pub(crate) static LOADS: Cell<u32> = const { Cell::new(0) };
+    /// Lists behave like an older program that does not know the format.
+    pub(crate) static REFUSES_SNAPSHOTS: Cell<bool> = const { Cell::new(false) };
+}
 
 impl State for List {
     type Answer = usize;
@@ -25,11 +33,12 @@ impl State for List {
     }
 
     fn load(from: &mut Source<'_>) -> Option<Self> {
+        LOADS.set(LOADS.get() + 1);
         let mut list = List::default();
         while from.left() > 0 {
             list.0.push(u32::from_le_bytes(from.array()?));
         }
-        Some(list)
+        (!REFUSES_SNAPSHOTS.get()).then_some(list)
     }
 }
 
@@ -84,6 +93,10 @@ pub(crate) struct World {
     pub(crate) weather: Weather,
     /// The log window of the nodes that start from now on.
     pub(crate) window_bytes: usize,
+    /// When the nodes that start from now on go quiet.
+    pub(crate) quiet_after: Option<Duration>,
+    /// All messages with this first byte are lost.
+    pub(crate) lost_kind: Option<u8>,
     /// Those that nobody hears and that hear nobody.
     pub(crate) cut: Vec<usize>,
     /// What each client was told; nothing yet, or nothing for ever if its node crashed.
@@ -117,6 +130,8 @@ impl World {
             nodes: (0..nodes).map(|_| None).collect(),
             weather: CALM,
             window_bytes: 4096,
+            quiet_after: None,
+            lost_kind: None,
             cut: Vec::new(),
             outcomes: BTreeMap::new(),
             reads: BTreeMap::new(),
@@ -153,6 +168,10 @@ impl World {
         let settings = Config::builder(name(place))
             .election_timeout(Duration::from_millis(200), Duration::from_millis(400))
             .heartbeat_interval(Duration::from_millis(40));
+        let settings = self
+            .quiet_after
+            .into_iter()
+            .fold(settings, ConfigBuilder::quiet_after);
         let disk = Flash::new(self.flashes[place].clone(), vec![0; SNAPSHOT_BYTES + 1]);
         let memory = (vec![0; self.window_bytes], <[Place<Client>; 32]>::default());
         let origin = Origin::Seeds(&self.seeds);
@@ -212,11 +231,12 @@ impl World {
     }
 
     fn post(&mut self, from: usize, to: NodeId, bytes: &[u8]) {
-        let copies = if self.roll(self.weather.lost) == 0 {
-            0
-        } else {
-            1 + usize::from(self.roll(self.weather.doubled) == 0)
-        };
+        let copies =
+            if self.roll(self.weather.lost) == 0 || bytes.first().copied() == self.lost_kind {
+                0
+            } else {
+                1 + usize::from(self.roll(self.weather.doubled) == 0)
+            };
         for copy in 0..=copies {
             let delay = Duration::from_millis(1 + self.roll(self.weather.delay_max));
             let frame = Frame {

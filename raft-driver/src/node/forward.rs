@@ -2,7 +2,7 @@
 //!
 //! A command that is sent twice must not take effect twice, and a network doubles and delays what it carries. So each has a number, and
 //! names the term of the leader that it is for: no node leads in one term twice. The leader remembers the last [`SPAN`] numbers of each
-//! member and where their commands stand. So a member can ask again, and no copy that comes up to [`LATE`] is taken for a new command.
+//! member and where their commands stand. So a member can ask again, and no copy that comes up to ten seconds late is taken for a new command.
 //!
 //! When the term is over, what was on its way has an unknown end: the old leader may have passed it on.
 
@@ -10,17 +10,15 @@ use clocks::{Duration, Instant};
 use heapless::Vec;
 use quorum::NodeId;
 use raft_core::error::ProposeError;
-use raft_core::{EntryId, GroupId, LogIndex, Raft, Term};
+use raft_core::{EntryId, EntryKind, GroupId, LogIndex, Raft, Term};
 
+use super::senders::{Arrival, REFUSED, SPAN, Senders};
 use super::{Machine, Node, Out};
+use crate::clients::Clients;
 use crate::disk::low_half;
 use crate::letter::{BYTES_MAX, COMMAND_HEADER_BYTES, Letter, Number};
 use crate::{Disk, Outcome, Output, Place, State, Why};
 
-/// So many commands of a member can be on their way to the leader.
-const SPAN: usize = 16;
-/// By so much a letter may be late.
-const LATE: Duration = Duration::from_secs(10);
 /// The place of a command that was taken too long ago.
 const FORGOTTEN: LogIndex = LogIndex::new(u64::MAX);
 /// Also a group without stickiness takes its time.
@@ -56,106 +54,9 @@ pub(super) struct Forward<const N: usize> {
     term: Term,
     /// When to ask again.
     repeat: Option<Instant>,
-    heard: Vec<Heard, N>,
-}
-
-/// The latest commands of a member.
-#[derive(Clone, Debug)]
-struct Heard {
-    from: NodeId,
-    latest: Number,
-    /// The member's start before this one, or the same again if there was none. What still arrives of that is late.
-    before: u32,
-    /// When the latest start was first heard of.
-    since: Instant,
-    /// The low half of the index that its last command got.
-    last: u32,
-    /// What became of them: [`ABSENT`], [`REFUSED`], or how far before `last` each stands, [`TAKEN`] added.
-    places: [u16; SPAN],
-}
-
-/// It has not come.
-const ABSENT: u16 = 0;
-const REFUSED: u16 = 1;
-/// The last one; others stand farther back.
-const TAKEN: u16 = 2;
-/// It stands too far back for a number of this length.
-const FAR: u16 = u16::MAX;
-
-enum Arrival {
-    /// It is to be proposed.
-    First,
-    Refused,
-    /// The low half of its index.
-    Taken(u32),
-    /// Nobody knows any more.
-    Late,
-    /// It may be of an earlier start than is remembered.
-    Doubtful,
-}
-
-impl Heard {
-    const fn new(from: NodeId, latest: Number, since: Instant) -> Self {
-        Heard {
-            from,
-            latest,
-            before: latest.start,
-            since,
-            last: 0,
-            places: [ABSENT; SPAN],
-        }
-    }
-
-    #[expect(
-        clippy::cast_possible_truncation,
-        reason = "`SPAN` is a small constant"
-    )]
-    fn arrive(&mut self, now: Instant, number: Number) -> Arrival {
-        if number.start != self.latest.start {
-            if number.start == self.before {
-                return Arrival::Late;
-            }
-            let before = self.latest.start;
-            if self.before != before && now < self.since.saturating_add(LATE) {
-                return Arrival::Doubtful;
-            }
-            *self = Heard::new(self.from, number, now);
-            self.before = before;
-        }
-        let ahead = number.count.wrapping_sub(self.latest.count);
-        if ahead < 1 << 31 {
-            // What was noted there is a whole span older.
-            for step in 0..ahead.min(SPAN as u32) {
-                self.note(number.count.wrapping_sub(step), ABSENT);
-            }
-            self.latest = number;
-        }
-        if self.latest.count.wrapping_sub(number.count) >= SPAN as u32 {
-            return Arrival::Late;
-        }
-        match self.places.get(number.count as usize % SPAN) {
-            Some(&ABSENT) => Arrival::First,
-            Some(&REFUSED) => Arrival::Refused,
-            Some(&FAR) | None => Arrival::Late,
-            Some(back) => Arrival::Taken(self.last.wrapping_sub((back - TAKEN).into())),
-        }
-    }
-
-    fn note(&mut self, count: u32, what: u16) {
-        if let Some(place) = self.places.get_mut(count as usize % SPAN) {
-            *place = what;
-        }
-    }
-
-    /// The command with this number has a place in the log, behind all others of this member.
-    fn note_taken(&mut self, count: u32, index: LogIndex) {
-        let index = low_half(index.value());
-        let ahead = u16::try_from(index.wrapping_sub(self.last)).unwrap_or(FAR);
-        let taken = self.places.iter_mut().filter(|place| **place >= TAKEN);
-        taken.for_each(|place| *place = place.saturating_add(ahead));
-        self.last = index;
-        self.note(count, TAKEN);
-    }
+    /// It has woken a quiet group, and no leader has answered since.
+    is_waking: bool,
+    senders: Senders<N>,
 }
 
 impl<const N: usize> Forward<N> {
@@ -165,7 +66,8 @@ impl<const N: usize> Forward<N> {
             next: Number { start, count: 0 },
             term: Term::ZERO,
             repeat: None,
-            heard: Vec::new(),
+            is_waking: false,
+            senders: Senders::new(),
         }
     }
 
@@ -173,12 +75,45 @@ impl<const N: usize> Forward<N> {
         self.repeat
     }
 
+    /// Whether the next command to apply may be one that this node has forwarded, and whose index
+    /// the leader's answer has not told yet. Applying it now would lose the state's answer, so it
+    /// waits until the leader answers again, the term ends, or the client times out.
+    #[inline]
+    pub(super) fn awaits_index<B, C, W>(
+        &self,
+        raft: &Raft<B, N>,
+        clients: &mut Clients<C, W>,
+    ) -> bool
+    where
+        B: AsRef<[u8]> + AsMut<[u8]>,
+        C: AsRef<[u8]>,
+        W: AsMut<[Place<C>]>,
+    {
+        if self.repeat.is_none() || self.term != raft.term() {
+            return false;
+        }
+        let mut index = raft.delivered();
+        while index < raft.commit() {
+            index = index.next();
+            let Some(entry) = raft.entry(index) else {
+                break;
+            };
+            if entry.kind == EntryKind::Command {
+                let mut counts = (1..)
+                    .take(SPAN)
+                    .map(|back| self.next.count.wrapping_sub(back));
+                return entry.id.term == self.term
+                    && !clients.is_awaited(entry.id)
+                    && counts.any(|count| clients.may_have_sent(count, &entry));
+            }
+        }
+        false
+    }
+
     /// The clock was corrected: what counts from a later time counts from `now`.
     pub(super) fn restart_waits(&mut self, now: Instant) {
         self.repeat = self.repeat.map(|_| now);
-        for heard in &mut self.heard {
-            heard.since = heard.since.min(now);
-        }
+        self.senders.restart_waits(now);
     }
 }
 
@@ -194,6 +129,7 @@ where
     /// [served](Node::serve), at the latest after some seconds.
     pub fn execute(&mut self, now: Instant, client: C, out: &mut Out<'_, S, C>) {
         self.observe(now);
+        self.wake(now, out);
         let now = self.latest.now();
         let Machine::Member(raft) = &mut self.machine else {
             return answer(client, Outcome::Not(Why::NoLeader), out);
@@ -227,6 +163,23 @@ where
         answer(client, Outcome::Not(why), out);
     }
 
+    /// A quiet group does not notice that its leader is gone, so a follower with a command wakes
+    /// it. A node that cannot campaign depends on a message that may be lost, and tries again with
+    /// each command.
+    fn wake(&mut self, now: Instant, out: &mut Out<'_, S, C>) {
+        if !cfg!(feature = "quiet") || self.raft().is_none_or(Raft::is_leader) {
+            return;
+        }
+        self.enter_term(out);
+        if let Some(raft) = self.machine.raft_mut() {
+            self.forward.is_waking |= raft.is_quiet();
+            if self.forward.is_waking || raft.leader().is_none() && !raft.is_voter() {
+                // The next call of `serve` reports a fault.
+                let _ = raft.wake(now);
+            }
+        }
+    }
+
     /// Chooses whether forwarded commands name the group. It is not stored: call it after each
     /// start, before the first call of [`handle`](Node::handle).
     pub const fn set_forwarding(&mut self, mode: Forwarding) {
@@ -242,7 +195,7 @@ where
 
     /// How long an answer of the leader may take.
     #[inline(never)]
-    fn interval(&self) -> Duration {
+    pub(super) fn interval(&self) -> Duration {
         let stickiness = self.raft().map_or(STICKINESS_MIN, Raft::stickiness);
         Duration::from_micros(stickiness.max(STICKINESS_MIN).as_micros() / 4)
     }
@@ -287,7 +240,8 @@ where
         let repeat = now.saturating_add(self.interval());
         self.forward.repeat.get_or_insert(repeat);
         send_command::<S, C, F>(to, addressee, number, client.as_ref(), out);
-        self.clients.send(number.count, now, client);
+        let commit = self.raft().map_or(LogIndex::ZERO, Raft::commit);
+        self.clients.send(number.count, commit, now, client);
     }
 
     /// The term may have changed. What belonged to the last one is over.
@@ -296,7 +250,8 @@ where
         if term != self.forward.term {
             self.forward.term = term;
             self.forward.repeat = None;
-            self.forward.heard.clear();
+            self.forward.is_waking = false;
+            self.forward.senders.clear();
             let forget = |client| answer(client, Outcome::Unknown, out);
             self.clients.forget_sent(forget);
         }
@@ -333,26 +288,23 @@ where
         out: &mut Out<'_, S, C>,
     ) {
         self.enter_term(out);
+        let (now, timeout) = (self.latest.now(), self.patience());
         let Machine::Member(raft) = &mut self.machine else {
             return;
         };
-        let is_member = raft.members().any(|seat| seat.identity.node == from);
+        let is_member = |node| raft.members().any(|seat| seat.identity.node == node);
         let is_ours = match group {
             Some(group) => group == raft.group(),
             None => self.forward.mode != Forwarding::RequireGroup,
         };
-        if term != raft.term() || !raft.is_leader() || !is_member || !is_ours {
+        if term != raft.term() || !raft.is_leader() || !is_member(from) || !is_ours {
             return;
         }
-        let (heard, now) = (&mut self.forward.heard, self.latest.now());
-        let known = heard.iter().position(|heard| heard.from == from);
-        let place = known.unwrap_or_else(|| {
-            // Those of members that are gone stay until the term is over: a new life of one may come back and ask again.
-            let place = heard.len();
-            let _ = heard.push(Heard::new(from, number, now));
-            place
-        });
-        let Some(heard) = heard.get_mut(place) else {
+        let Some(heard) = self
+            .forward
+            .senders
+            .of((from, number), (now, timeout), is_member)
+        else {
             return;
         };
         let index = match heard.arrive(now, number) {
@@ -384,6 +336,7 @@ where
         if number.start != self.forward.next.start || id.term != self.forward.term {
             return;
         }
+        self.forward.is_waking = false;
         let Some((since, client)) = self.clients.sent(number.count) else {
             return;
         };

@@ -29,6 +29,14 @@ where
         letter: Letter<'_>,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
+        if let (Letter::Newcomer { group, .. }, Some(raft)) = (letter, self.machine.raft_mut())
+            && cfg!(feature = "admission")
+            && raft.is_quiet()
+            && group == raft.group()
+        {
+            // The leader that the newcomer is sent to may be gone.
+            raft.wake(now)?;
+        }
         let send = &mut |to, letter: Letter<'_>| send::<S, C>(to, letter, out);
         let met = self
             .admission

@@ -158,6 +158,7 @@ assert_all! { [Format + Serialize + DeserializeOwned]
     flashlog::Misfit,
     raft_driver::Failure<u8>,
     raft_driver::Forwarding,
+    raft_driver::Notice,
     raft_driver::Outcome<u32>,
     raft_driver::Stored<u32>,
     raft_driver::Why,

@@ -14,6 +14,7 @@ const NODE: &[&str] = &[
     "serve_ready",
     "checkpoint",
     "poll_timeout",
+    "poll_notice",
     "raft",
     "(|node, now, changes| node.raft_mut().is_some_and(|raft| raft.change(now, changes).is_ok())) \
      as fn(&mut State, Instant, &[raft_core::Change]) -> bool",

@@ -1,0 +1,95 @@
+//! What a node keeps on the heap to save time. Without `std` it keeps nothing, so firmware spends
+//! no RAM on it: frames are built on the stack, and a received snapshot is loaded twice.
+
+#[cfg(feature = "std")]
+use std::{boxed::Box, vec, vec::Vec};
+
+use raft_core::Snapshot;
+
+use super::snapshot::load;
+use crate::{Disk, State};
+
+/// Room for a frame of `F` bytes.
+#[derive(Clone)]
+pub(super) struct Buffer<const F: usize>(#[cfg(feature = "std")] Vec<u8>);
+
+impl<const F: usize> core::fmt::Debug for Buffer<F> {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str("Buffer")
+    }
+}
+
+#[cfg(feature = "std")]
+impl<const F: usize> Buffer<F> {
+    pub(super) fn new() -> Self {
+        Buffer(vec![0; F])
+    }
+
+    /// It still holds what was written last.
+    pub(super) fn bytes(&mut self) -> impl AsMut<[u8]> {
+        &mut self.0
+    }
+}
+
+#[cfg(not(feature = "std"))]
+impl<const F: usize> Buffer<F> {
+    pub(super) const fn new() -> Self {
+        Buffer()
+    }
+
+    #[inline(always)]
+    pub(super) const fn bytes(&self) -> impl AsMut<[u8]> {
+        [0; F]
+    }
+}
+
+/// The state in a received snapshot, from its check until it replaces the node's state.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Loaded<S>(
+    #[cfg(feature = "std")] Option<(Snapshot, Box<S>)>,
+    #[cfg(not(feature = "std"))] core::marker::PhantomData<S>,
+);
+
+#[cfg(feature = "std")]
+impl<S: State> Loaded<S> {
+    /// Whether the snapshot can be loaded.
+    pub(super) fn check<D: Disk<S>>(
+        &mut self,
+        disk: &mut D,
+        name: &Snapshot,
+    ) -> Result<bool, D::Error> {
+        self.0 = load(disk, name)?.map(|state| (*name, Box::new(state)));
+        Ok(self.0.is_some())
+    }
+
+    pub(super) fn take<D: Disk<S>>(
+        &mut self,
+        disk: &mut D,
+        name: &Snapshot,
+    ) -> Result<Option<S>, D::Error> {
+        match self.0.take().filter(|(loaded, _)| loaded == name) {
+            Some((_, state)) => Ok(Some(*state)),
+            None => load(disk, name),
+        }
+    }
+}
+
+#[cfg(not(feature = "std"))]
+impl<S: State> Loaded<S> {
+    pub(super) fn check<D: Disk<S>>(
+        &self,
+        disk: &mut D,
+        name: &Snapshot,
+    ) -> Result<bool, D::Error> {
+        super::snapshot::is_loadable(disk, name)
+    }
+
+    #[inline(always)]
+    pub(super) fn take<D: Disk<S>>(
+        &self,
+        disk: &mut D,
+        name: &Snapshot,
+    ) -> Result<Option<S>, D::Error> {
+        load(disk, name)
+    }
+}

@@ -1,0 +1,64 @@
+//! Sizes that cannot work together. Without these checks the cluster would never form, or a node
+//! would stop on the day that its log window fills.
+//!
+//! Only a node with empty storage is checked, so an update never locks a node out of its data.
+
+use quorum::NodeId;
+use raft_core::RECORD_HEADER_BYTES_MAX;
+use raft_core::error::{ConfigError, RestoreError};
+use raft_core::wire::CHUNK_HEADER_BYTES;
+
+use crate::Failure;
+
+/// Checks that a configuration of all seeds fits the table of `N` members, and a snapshot chunk of
+/// `F` bytes.
+pub(super) fn check_seeds<E, const N: usize, const F: usize>(
+    seeds: &[NodeId],
+) -> Result<(), Failure<E>> {
+    if seeds.len() > N {
+        return Err(Failure::Restore(RestoreError::TooManyMembers));
+    }
+    // With frames of a usual size, the rest is not in the program.
+    if F > CHUNK_HEADER_BYTES + configuration_bytes_max(N) || seeds.len() < 2 {
+        return Ok(());
+    }
+    // Version, stickiness of up to four minutes and count; then id, incarnation and standing.
+    let seat_bytes = |id: &NodeId| (id.value() | 1).ilog2() as usize / 7 + 1 + 5 + 1;
+    let configuration = 1 + 4 + 1 + seeds.iter().map(seat_bytes).sum::<usize>();
+    let needed = CHUNK_HEADER_BYTES + configuration + 1;
+    match F < needed {
+        true => Err(Failure::Config(ConfigError::FrameTooSmall { needed })),
+        false => Ok(()),
+    }
+}
+
+const fn configuration_bytes_max(members: usize) -> usize {
+    13 + 16 * members
+}
+
+/// The longest record: a header, a configuration and all entries of a full window. The window also
+/// holds two configurations, and an index that takes an eighth of its size rounded down to a power
+/// of two.
+pub(super) const fn record_bytes_max(window_bytes: usize, members: usize) -> usize {
+    let index = (1 << (window_bytes | 1).ilog2()) / 8;
+    let rest = (window_bytes - index).saturating_sub(configuration_bytes_max(members));
+    rest.saturating_add(RECORD_HEADER_BYTES_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use clocks::Instant;
+    use raft_core::{Config, Raft};
+
+    use super::*;
+
+    #[test]
+    fn the_longest_record_follows_the_layout_of_the_window() {
+        for bytes in [1024, 1500, 2047, 2048, 4096, 100_000] {
+            let config = Config::builder(NodeId::new(1)).build().unwrap();
+            let raft = Raft::<_, 5>::found(config, std::vec![0; bytes], 7, Instant::ZERO).unwrap();
+            let rest = RECORD_HEADER_BYTES_MAX + configuration_bytes_max(5);
+            assert_eq!(record_bytes_max(bytes, 5), raft.log_bytes_max() + rest);
+        }
+    }
+}

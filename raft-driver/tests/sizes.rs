@@ -1,0 +1,92 @@
+//! Sizes that cannot work are refused at the first start.
+
+use raft_driver::error::{ConfigError, RestoreError};
+use raft_driver::{Config, Duration, Failure, Flash, Instant, Node, NodeId, Origin, Output, Place};
+
+use crate::world::{List, Medium, name};
+
+type Board<const F: usize> =
+    Node<List, Flash<Medium, Vec<u8>, 64>, [u8; 4], Vec<u8>, [Place<[u8; 4]>; 8], 5, F>;
+
+/// The errors of the flash are left out.
+fn start<const F: usize>(
+    (place, seeds): (usize, usize),
+    flash: &Medium,
+    (window, record): (usize, usize),
+) -> Result<Board<F>, Failure<()>> {
+    let seeds: Vec<NodeId> = (0..seeds).map(name).collect();
+    let disk = Flash::new(flash.clone(), vec![0; record]);
+    let (settings, memory) = (
+        Config::builder(name(place)),
+        (vec![0; window], Default::default()),
+    );
+    let node = Node::start(
+        settings,
+        Origin::Seeds(&seeds),
+        disk,
+        memory,
+        7,
+        Instant::ZERO,
+    );
+    node.map_err(|failure| match failure {
+        Failure::Config(error) => Failure::Config(error),
+        Failure::Restore(error) => Failure::Restore(error),
+        Failure::Full => Failure::Full,
+        other => panic!("{other}"),
+    })
+}
+
+const USUAL: (usize, usize) = (2048, 2400);
+
+#[test]
+fn more_seeds_than_members_were_cut_off() {
+    assert!(start::<256>((0, 5), &Medium::new(3), USUAL).is_ok());
+    let failure = start::<256>((0, 6), &Medium::new(3), USUAL).unwrap_err();
+    assert_eq!(failure, Failure::Restore(RestoreError::TooManyMembers));
+    assert!(failure.to_string().contains("seeds"));
+}
+
+#[test]
+fn frames_too_short_for_the_seeds_left_the_founder_alone() {
+    let failure = start::<87>((0, 3), &Medium::new(3), USUAL).unwrap_err();
+    assert_eq!(
+        failure,
+        Failure::Config(ConfigError::FrameTooSmall { needed: 88 })
+    );
+
+    let mut boards = [0, 1, 2].map(|it| start::<88>((it, 3), &Medium::new(3), USUAL).unwrap());
+    let mut frames = Vec::<(NodeId, NodeId, Vec<u8>)>::new();
+    for step in 0..500 {
+        let now = Instant::ZERO.saturating_add(Duration::from_millis(10 * step));
+        let arrived = std::mem::take(&mut frames);
+        for (place, board) in boards.iter_mut().enumerate() {
+            let out = &mut |output: Output<'_, _, _>| {
+                if let Output::Send { to, bytes } = output {
+                    frames.push((name(place), to, bytes.to_vec()));
+                }
+            };
+            for (from, _, bytes) in arrived.iter().filter(|it| it.1 == name(place)) {
+                board.handle(now, *from, bytes, out).unwrap();
+            }
+            board.serve(now, out).unwrap();
+        }
+    }
+    assert!(boards.iter().all(|it| it.raft().unwrap().is_voter()));
+}
+
+#[test]
+fn flash_or_buffer_too_small_for_the_window_stopped_the_node_later() {
+    for sizes in [(8192, 8500), (16_384, 16_700), (2048, 512), (2048, 1024)] {
+        let failure = start::<256>((0, 1), &Medium::new(3), sizes).unwrap_err();
+        assert_eq!(failure, Failure::Full, "{sizes:?}");
+    }
+    assert!(start::<256>((0, 1), &Medium::new(3), (4096, 4400)).is_ok());
+}
+
+#[test]
+fn node_with_data_starts_whatever_its_sizes() {
+    let flash = Medium::new(3);
+    let mut board = start::<256>((0, 1), &flash, USUAL).unwrap();
+    board.serve(Instant::ZERO, &mut |_| {}).unwrap();
+    assert!(start::<256>((0, 6), &flash, (8192, 1024)).is_ok());
+}
