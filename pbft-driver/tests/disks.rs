@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::ops::RangeInclusive;
+use std::path::Path;
 
 use embedded_storage::nor_flash::{ErrorType, NorFlash, NorFlashErrorKind, ReadNorFlash};
 use harness::pbft_keys::Toy;
@@ -109,6 +110,17 @@ fn on_files() {
     saves_fetches_and_restarts(|me| Files::open(directory.path().join(me.to_string())).unwrap());
 }
 
+fn damage_snapshots(directory: &Path) {
+    for file in std::fs::read_dir(directory).unwrap() {
+        let file = file.unwrap();
+        if file.file_name().to_string_lossy().starts_with("snapshot") {
+            let mut bytes = std::fs::read(file.path()).unwrap();
+            bytes[100] ^= 1;
+            std::fs::write(file.path(), bytes).unwrap();
+        }
+    }
+}
+
 #[test]
 fn a_damaged_snapshot_file_is_fetched_again() {
     let root = tempfile::tempdir().unwrap();
@@ -118,14 +130,7 @@ fn a_damaged_snapshot_file_is_fetched_again() {
     let member = members.pop().unwrap();
     let expected = member.state().service().0.clone();
     member.close().unwrap();
-    for file in std::fs::read_dir(root.path().join("3")).unwrap() {
-        let file = file.unwrap();
-        if file.file_name().to_string_lossy().starts_with("snapshot") {
-            let mut bytes = std::fs::read(file.path()).unwrap();
-            bytes[100] ^= 1;
-            std::fs::write(file.path(), bytes).unwrap();
-        }
-    }
+    damage_snapshots(&root.path().join("3"));
     members.push(start(3));
     assert!(members[3].state().service().0.is_empty());
     settle(&mut members, Vec::new());
@@ -138,14 +143,7 @@ fn a_member_stopped_when_a_peer_fetched_its_damaged_snapshot() {
     let start = |me: u8| start(me, Files::open(root.path().join(me.to_string())).unwrap());
     let mut members: Vec<_> = (0..3).map(start).collect();
     request(&mut members, 1..=10);
-    for file in (0..3).flat_map(|me| std::fs::read_dir(root.path().join(me.to_string())).unwrap()) {
-        let file = file.unwrap();
-        if file.file_name().to_string_lossy().starts_with("snapshot") {
-            let mut bytes = std::fs::read(file.path()).unwrap();
-            bytes[100] ^= 1;
-            std::fs::write(file.path(), bytes).unwrap();
-        }
-    }
+    (0..3).for_each(|me| damage_snapshots(&root.path().join(me.to_string())));
     members.push(start(3));
     settle(&mut members, Vec::new());
     assert!(members[3].state().service().0.is_empty());
