@@ -1,4 +1,4 @@
-//! The data directory of a [`Member`](crate::Member): whose it is, and whether it can be trusted.
+//! The data directory of a server node: whose it is, and whether it can be trusted.
 //!
 //! The journal is created first, then the file `identity`, and the cluster id is added to that when
 //! the journal names the group. So an identity without those records means that they were lost. A
@@ -9,15 +9,12 @@ use std::format;
 use std::io::{Error, ErrorKind, Result};
 use std::path::Path;
 use std::string::ToString as _;
-use std::sync::Arc;
 
 use node_io::peer::Stop;
 use node_io::{ClusterId, Directory as _, Folder, Identity, file};
 use quorum::NodeId;
 use raft_core::GroupId;
-use raft_core::error::RestoreError;
 
-use crate::Failure;
 use crate::files::JOURNAL;
 
 pub(crate) const PROGRAM: &str = "raft-driver";
@@ -42,7 +39,7 @@ fn within(path: &Path, error: impl Into<Error>) -> Error {
     Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
-fn lost_entries() -> Error {
+pub(crate) fn lost_entries() -> Error {
     let why = "this node has lost entries that it had acknowledged, so its directory is an older \
                copy, or the end of its journal was damaged";
     Error::new(ErrorKind::InvalidData, format!("{why}; {REJOIN}"))
@@ -50,13 +47,13 @@ fn lost_entries() -> Error {
 
 impl Data {
     /// Locks the directory, and checks that this node may start from it. It writes no data.
-    pub(crate) fn open(path: &Path, id: NodeId) -> Result<Self> {
+    pub(crate) fn open(path: &Path, program: &str, id: NodeId) -> Result<Self> {
         let folder = Folder::open(path)?;
-        Self::check(folder, id).map_err(|error| within(path, error))
+        Self::check(folder, program, id).map_err(|error| within(path, error))
     }
 
-    fn check(mut folder: Folder, id: NodeId) -> Result<Self> {
-        let (wanted, stored) = (Identity::new(PROGRAM, id)?, Identity::load(&mut folder)?);
+    fn check(mut folder: Folder, program: &str, id: NodeId) -> Result<Self> {
+        let (wanted, stored) = (Identity::new(program, id)?, Identity::load(&mut folder)?);
         if let Some(stored) = &stored {
             stored.check(&wanted)?;
             if folder.len(JOURNAL)?.is_none() {
@@ -126,27 +123,21 @@ impl Data {
         self.folder.remove(DISPLACED)
     }
 
-    /// Says why the node has stopped and what to do, and remembers a loss of entries.
-    pub(crate) fn note_failure(&mut self, failure: Failure<Arc<Error>>) -> Error {
-        let error = match failure {
-            Failure::Disk(error) => Error::new(error.kind(), error.to_string()),
-            Failure::Amnesia => {
-                if let Err(error) = file::store(&mut self.folder, LOST, b"") {
-                    tracing::error!("do not restart this node from its directory: {error}");
-                }
-                lost_entries()
-            }
-            Failure::Restore(RestoreError::ForeignRecord) => {
-                let (found, wanted) = ("another node".into(), self.identity.to_string());
-                node_io::Error::Foreign { found, wanted }.into()
-            }
-            Failure::Snapshot => Error::other(format!(
-                "{failure}; if the program can read its files `snapshot-*`, {REJOIN}"
-            )),
-            Failure::Config(_) | Failure::Full | Failure::Restore(_) | Failure::Machine(_) => {
-                Error::other(failure.to_string())
-            }
-        };
+    /// Lets the journal name another group, for a recovery.
+    pub(crate) fn forget_group(&mut self) -> Result<()> {
+        self.identity.cluster = None;
+        Ok(self.identity.store(&mut self.folder)?)
+    }
+
+    /// Keeps the node from starting from this directory again.
+    pub(crate) fn note_amnesia(&mut self) {
+        if let Err(error) = file::store(&mut self.folder, LOST, b"") {
+            tracing::error!("do not restart this node from its directory: {error}");
+        }
+    }
+
+    /// Adds the path of the directory to an error.
+    pub(crate) fn within(&self, error: Error) -> Error {
         within(self.folder.path(), error)
     }
 }

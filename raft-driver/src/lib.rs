@@ -123,6 +123,8 @@ mod member;
 mod network;
 mod node;
 mod output;
+#[cfg(feature = "std")]
+pub mod server;
 mod state;
 #[cfg(feature = "std")]
 pub mod tcp;

@@ -1,61 +1,74 @@
-//! A node on files, with a thread of its own that any number of threads use.
+//! The handle of [`tcp`](crate::tcp) and [`udp`](crate::udp): a [`State`] with commands of bytes, on
+//! the engine of [`server`](crate::server).
 
-mod mail;
-mod worker;
+mod bare;
 
-use std::any::Any;
-use std::boxed::Box;
 use std::io::{Error, Result};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::marker::PhantomData;
+use std::panic::AssertUnwindSafe;
 use std::path::Path;
-use std::string::String;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Sender, channel};
+use std::sync::mpsc::channel;
 use std::sync::{Arc, OnceLock};
-use std::thread::{self, JoinHandle};
-use std::time;
-use std::vec::Vec;
+use std::time::Duration;
 
-use clocks::{Duration, Instant};
-use raft_core::{Config, Raft};
+use clocks::Instant;
+use raft_core::Raft;
 
-use crate::data::Data;
-use crate::network::{Network, Setup};
-use crate::{Files, Node, Origin, Outcome, Place, State, Threaded, Why};
-use mail::{Budget, COMMANDS_BYTES_MAX, Client, Mail};
-use worker::Worker;
+use crate::data::{Data, PROGRAM};
+use crate::network::Setup;
+use crate::server::applier::Look;
+use crate::server::call::Slot;
+use crate::server::prelude::*;
+use crate::server::replica::open::{Begin, Found, Parts};
+use crate::server::runtime::{self, Running};
+use crate::server::shared::{Mail, Request};
+use crate::server::storage::Storage;
+use crate::server::{self, Events, Settings, Stop, Waiting};
+use crate::{Outcome, State, Why};
+use bare::Bare;
 
 /// The most members of a group.
-const MEMBERS_MAX: usize = 7;
-const WINDOW_BYTES: usize = 16 << 20;
-const CLIENTS_MAX: usize = 4096;
+pub(crate) const MEMBERS_MAX: usize = 7;
 /// For so long a command or a read is tried again that cannot be taken now.
-const PATIENCE: time::Duration = time::Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Commit a278bbd8 has the same window.
+const SETTINGS: Settings = Settings::new()
+    .window_bytes(16 << 20)
+    .snapshot_log_bytes_min(7 << 20);
 
 /// The Raft state machine inside a [`Member`].
 pub type Machine = Raft<Vec<u8>, MEMBERS_MAX>;
 
-/// A handle to a running node, which any number of threads can share. The node stops when the
-/// handle is dropped: by then it has closed its journal, and freed its port and its directory.
+/// A handle to a running node, which any number of threads can share. New programs use
+/// [`server::Handle`], which has typed and async calls and says why one fails.
 ///
-/// What cannot be taken now, because no leader is known or because too much is under way, is tried again for ten seconds.
+/// The node stops when the handle is dropped. It first lets commands in flight end, and transfers its
+/// leadership. By then it has closed its journal, and freed its port and its directory.
+///
+/// A call is tried again for ten seconds while no leader is known or too much is in flight.
 #[doc(alias = "handle")]
 pub struct Member<S: State> {
-    mail: Sender<Mail<S>>,
-    wake: Wake,
-    thread: Option<JoinHandle<()>>,
-    commands: Budget,
-    shared: Arc<Shared>,
+    // A panic of the caller cannot leave the node half changed.
+    node: AssertUnwindSafe<Running>,
+    failure: OnceLock<Error>,
+    state: PhantomData<fn() -> S>,
 }
 
-// A panic cannot leave the waker half changed.
-type Wake = AssertUnwindSafe<Arc<dyn Fn() + Send + Sync>>;
-
-/// What a handle shares with the node's thread.
-#[derive(Default)]
-struct Shared {
-    failure: OnceLock<Error>,
-    is_dropped: AtomicBool,
+/// Old calls return only the reasons that they always had.
+fn outcome<A>(result: std::result::Result<A, server::Error>) -> Outcome<A> {
+    Outcome::Not(match result {
+        Ok(answer) => return Outcome::Done(answer),
+        Err(error) if error.may_have_applied() => return Outcome::Unknown,
+        Err(server::Error::TooLarge { bytes_max }) => Why::TooLarge {
+            command_bytes_max: bytes_max,
+        },
+        Err(server::Error::Unavailable(Waiting::Bootstrap)) => Why::Alone,
+        Err(
+            server::Error::Unavailable(Waiting::Backlog | Waiting::Storage) | server::Error::Busy,
+        ) => Why::Busy,
+        Err(server::Error::Unavailable(_)) => Why::NoLeader,
+        Err(_) => Why::Stopped,
+    })
 }
 
 impl<S> Member<S>
@@ -63,88 +76,78 @@ where
     S: State + Clone + Send + 'static,
     S::Answer: Send + 'static,
 {
-    /// Starts a node whose frames have up to `F` bytes.
-    pub(crate) fn start<const F: usize>(setup: Setup, path: &Path) -> Result<Self> {
-        let (mail, letters) = channel();
-        let waker = Arc::new(OnceLock::<Wake>::new());
-        let later = Arc::clone(&waker);
-        let mut data = Data::open(path, setup.id)?;
-        let files = Files::within(data.folder.clone());
-        let disk = Threaded::new(files, move || {
-            later.get().into_iter().for_each(|wake| (wake.0)())
-        });
-        let settings = Config::builder(setup.id)
-            .election_timeout(Duration::from_millis(500), Duration::from_millis(1000))
-            .heartbeat_interval(Duration::from_millis(100));
-        let places = (0..CLIENTS_MAX).map(|_| Place::default()).collect();
-        let memory = (std::vec![0; WINDOW_BYTES], places);
-        // The group id and the incarnation are drawn from it.
-        let seed = node_io::random()?;
-        let seeds = setup.seeds();
-        let origin = Origin::Seeds(&seeds);
-        let node = Node::start(settings, origin, disk, memory, seed, Instant::ZERO);
-        let node = node.map_err(|failure| data.note_failure(failure))?;
-        data.note_group(node.stored_group())?;
-
-        let network = Network::open(setup, &data)?;
-        let wake = AssertUnwindSafe(network.waker());
-        waker.get_or_init(|| AssertUnwindSafe(network.waker()));
-        let mut worker = Worker::<S, F>::new(node, data, network, letters);
-        let shared = Arc::new(Shared::default());
-        let told = Arc::clone(&shared);
-        let thread = thread::Builder::new().spawn(move || {
-            // After a panic the node is only dropped, and its state is not looked at again.
-            let work = AssertUnwindSafe(|| worker.run(&told.is_dropped));
-            if let Err(error) = catch_unwind(work).unwrap_or_else(|panic| Err(panicked(&*panic))) {
-                tracing::error!("the node has stopped: {error}");
-                // Before any client is answered or dropped, so that its caller finds it.
-                let _ = told.failure.set(error);
-            }
-            worker.finish(told.failure.get().is_some());
-        })?;
+    pub(crate) fn start(setup: Setup, path: &Path) -> Result<Self> {
+        server::check_size(setup.listed.len())?;
+        let data = Data::open(path, PROGRAM, setup.id)?;
+        let found = Found::read(&Storage::new(data.folder.clone()), &SETTINGS);
+        let found = found.map_err(|error| data.within(error))?;
+        let parts = Parts {
+            id: setup.id,
+            settings: SETTINGS,
+            listed: setup
+                .seeds()
+                .into_iter()
+                .map(|it| (it, String::new()))
+                .collect(),
+            frame_bytes: setup.frame_bytes_max,
+            begin: Begin::Seeds,
+            app: Box::new(Bare(S::default())),
+            format: Bare::<S>::FORMAT,
+        };
         Ok(Member {
-            mail,
-            wake,
-            thread: Some(thread),
-            commands: Budget::new(COMMANDS_BYTES_MAX),
-            shared,
+            node: AssertUnwindSafe(runtime::start(data, found, parts, setup)?),
+            failure: OnceLock::new(),
+            state: PhantomData,
         })
     }
 
     /// Proposes a command, at any node, and waits for its outcome.
     #[doc(alias("propose", "client_write"))]
     pub fn execute(&self, command: &[u8]) -> Outcome<S::Answer> {
-        let (answer, outcome) = channel();
-        self.submit(command, move |outcome| drop(answer.send(outcome)));
-        // A node that stops with the command under way says nothing.
-        outcome.recv().unwrap_or(Outcome::Unknown)
+        let Some(charge) = self.node.shared.charge(command.len()) else {
+            return Outcome::Not(Why::Busy);
+        };
+        let slot = Slot::new(Some(charge));
+        let call = slot.call();
+        (self.node.shared).post(Mail::Call(
+            Request::Command(command.to_vec()),
+            slot,
+            TIMEOUT,
+        ));
+        outcome(call.wait())
     }
 
-    /// The same without waiting: `answer` is called on the node's thread, and must be quick.
+    /// The same without waiting: `answer` is called exactly once, on one of the node's threads, and
+    /// must be quick.
     ///
     /// Commands without an outcome may take 64 MiB, where each counts 256 bytes more than its
     /// length. Beyond that, `answer` is called at once on the caller's thread, with [`Why::Busy`].
     pub fn submit(&self, command: &[u8], answer: impl FnOnce(Outcome<S::Answer>) + Send + 'static) {
-        let Some(command) = self.commands.charge(command) else {
+        let Some(charge) = self.node.shared.charge(command.len()) else {
             return answer(Outcome::Not(Why::Busy));
         };
-        let until = time::Instant::now() + PATIENCE;
-        self.send(Client::Command(command, until, Box::new(answer)));
+        let slot = Slot::with_callback(Some(charge), Box::new(|result| answer(outcome(result))));
+        (self.node.shared).post(Mail::Call(
+            Request::Command(command.to_vec()),
+            slot,
+            TIMEOUT,
+        ));
     }
 
     /// A linearizable read: `look` sees every command that any member acknowledged before this
-    /// call. Returns `None` if this node cannot confirm such a state. `look` is called on the
-    /// node's thread, and must be quick.
+    /// call. Returns `None` if this node cannot confirm such a state. Commands wait while `look` runs.
     #[doc(alias = "ReadIndex")]
     pub fn read<R: Send + 'static>(
         &self,
         look: impl FnOnce(&S) -> R + Send + 'static,
     ) -> Option<R> {
-        let (answer, seen) = channel();
-        let until = time::Instant::now() + PATIENCE;
-        let look = move |state: Option<&S>| drop(answer.send(state.map(look)));
-        self.send(Client::Read(until, Box::new(look)));
-        seen.recv().ok().flatten()
+        let slot = Slot::new(None);
+        let (call, filled) = (slot.call(), Arc::clone(&slot));
+        let look = Look::Read(Box::new(move |state| {
+            filled.finish(Ok(state.downcast_ref().map(look)))
+        }));
+        (self.node.shared).post(Mail::Call(Request::Read(look), slot, TIMEOUT));
+        call.wait().ok().flatten()
     }
 
     /// Runs an administrative call on the Raft state machine: to get its status, remove a member or
@@ -154,55 +157,35 @@ where
         &self,
         act: impl FnOnce(&mut Machine, Instant) -> R + Send + 'static,
     ) -> Option<R> {
-        let (answer, result) = channel();
+        let ((answer, result), slot) = (channel(), Slot::<()>::new(None));
         let act = move |machine: &mut Machine, now| drop(answer.send(act(machine, now)));
-        let _ = self.mail.send(Mail::Operator(Box::new(act)));
-        (self.wake.0)();
-        result.recv().ok()
+        let call = slot.call();
+        (self.node.shared).post(Mail::Call(Request::Operate(Box::new(act)), slot, TIMEOUT));
+        call.wait().ok().and_then(|()| result.try_recv().ok())
     }
 
-    /// Why the node has stopped, if it has, and what to do. A panic on the node's thread, such as
+    /// Why the node has stopped, if it has, and what to do. A panic on one of its threads, such as
     /// one in [`State::apply`], is reported here too.
     pub fn failure(&self) -> Option<&Error> {
-        self.shared.failure.get()
+        let stop = self.node.shared.stop().filter(|it| *it != Stop::Shutdown)?;
+        Some(self.failure.get_or_init(|| stop.into()))
     }
 
-    fn send(&self, client: Client<S>) {
-        if let Err(refused) = self.mail.send(Mail::Client(client))
-            && let Mail::Client(client) = refused.0
-        {
-            client.refuse(Why::Stopped);
-        }
-        (self.wake.0)();
+    /// What the node is and does, and why it waits: for example because it was removed.
+    pub fn status(&self) -> server::Status {
+        self.node.shared.status()
     }
-}
 
-impl<S: State> Drop for Member<S> {
-    fn drop(&mut self) {
-        self.shared.is_dropped.store(true, Ordering::Relaxed);
-        (self.wake.0)();
-        if let Some(thread) = self.thread.take() {
-            // It catches the panics of the node.
-            let _ = thread.join();
-        }
+    /// A reader of the node's events.
+    pub fn events(&self) -> Events {
+        Events::new(&self.node.shared)
     }
-}
-
-fn panicked(panic: &(dyn Any + Send)) -> Error {
-    let owned = panic.downcast_ref::<String>().map(String::as_str);
-    let text = owned.or(panic.downcast_ref().copied()).unwrap_or_default();
-    Error::other(std::format!(
-        "the node's thread has panicked with {text:?}; correct the program, and restart the node"
-    ))
 }
 
 #[cfg(feature = "defmt")]
 impl<S: State> defmt::Format for Member<S> {
     fn format(&self, f: defmt::Formatter<'_>) {
-        defmt::write!(
-            f,
-            "Member {{ has_failed: {}, .. }}",
-            self.shared.failure.get().is_some()
-        );
+        let has_failed = self.node.shared.stop().is_some();
+        defmt::write!(f, "Member {{ has_failed: {}, .. }}", has_failed);
     }
 }

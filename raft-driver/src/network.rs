@@ -1,12 +1,5 @@
 //! Connects a node to its peers, on the node's own thread.
 
-#![allow(
-    dead_code,
-    unused_imports,
-    unreachable_pub,
-    reason = "the server engine uses the rest"
-)]
-
 mod bootstrap;
 mod carrier;
 mod custom;

@@ -85,7 +85,7 @@ where
     let listed = list(members);
     let own = listed.get(&NodeId::new(id)).and_then(|it| it.front());
     let announce = own.ok_or_else(|| unlisted(id))?.clone();
-    Member::start::<FRAME_BYTES_MAX>(setup(id, announce, listed, options)?, path.as_ref())
+    Member::start(setup(id, announce, listed, options)?, path.as_ref())
 }
 
 /// Like [`join`], with options.
@@ -107,7 +107,7 @@ where
     let mut listed = list(members);
     listed.remove(&NodeId::new(id));
     let setup = setup(id, address.to_string(), listed, options)?;
-    Member::start::<FRAME_BYTES_MAX>(setup, path.as_ref())
+    Member::start(setup, path.as_ref())
 }
 
 fn list(members: &[(u64, impl ToString)]) -> Listed {

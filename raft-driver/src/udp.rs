@@ -40,7 +40,7 @@ where
 {
     let own = members.iter().rfind(|(member, _)| *member == id);
     let setup = setup(id, &own.ok_or_else(|| unlisted(id))?.1, members)?;
-    Member::start::<FRAME_BYTES_MAX>(setup, path.as_ref())
+    Member::start(setup, path.as_ref())
 }
 
 /// Starts a member that joins later. It has its own `address`, and knows some `members`.
@@ -60,7 +60,7 @@ where
 {
     let mut setup = setup(id, address, members)?;
     setup.listed.remove(&setup.id);
-    Member::start::<FRAME_BYTES_MAX>(setup, path.as_ref())
+    Member::start(setup, path.as_ref())
 }
 
 fn no_address() -> Error {

@@ -16,6 +16,7 @@ use crate::State;
 pub(super) const ENDING: &str = ".blocks";
 /// The names of files that are not complete.
 pub(crate) const SAVED: &str = "saved.new";
+pub(crate) const CHECKED: &str = "checked.new";
 pub(crate) const RECEIVED: &str = "received.new";
 const RELEASED_JOURNAL: &str = "journal.new";
 /// The size that a full record gives its snapshot if the window was compacted without making one.
@@ -82,7 +83,7 @@ pub(crate) fn remove_leftovers(directory: &mut dyn Directory) {
     let files = directory.names().unwrap_or_default();
     remove(directory, |file| {
         let is_copied = is_released(file) && files.contains(&format!("{file}{ENDING}"));
-        [SAVED, RECEIVED, RELEASED_JOURNAL].contains(&file) || is_copied
+        [SAVED, CHECKED, RECEIVED, RELEASED_JOURNAL].contains(&file) || is_copied
     });
 }
 

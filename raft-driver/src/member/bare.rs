@@ -1,0 +1,91 @@
+//! Runs a [`State`] on the server's engine, in the formats of commit a278bbd8: an entry is the
+//! command, and a snapshot is what [`State::save`] writes.
+
+use std::any::Any;
+use std::io::{self, ErrorKind, Read as _};
+
+use raft_core::{Entry, EntryId};
+
+use crate::State;
+use crate::disk::low_half;
+use crate::server::applier::{App, Content, Export, Format, Loaded};
+use crate::server::call::{Reply, answer};
+use crate::server::prelude::*;
+use crate::server::{SnapshotReader, Stop};
+
+pub(super) struct Bare<S>(pub(super) S);
+
+impl<S: State + Send + 'static> Bare<S> {
+    pub(super) const FORMAT: Format = Format {
+        has_envelopes: false,
+        version: 0,
+        checksum: S::checksum,
+        load: load::<S>,
+    };
+}
+
+impl<S> App for Bare<S>
+where
+    S: State + Clone + Send + 'static,
+    S::Answer: Send + 'static,
+{
+    fn state(&self) -> &dyn Any {
+        &self.0
+    }
+
+    fn applied_index(&self) -> Option<u64> {
+        None
+    }
+
+    fn apply(&mut self, entry: &Entry<'_>, reply: Option<&Reply>) -> Result<(), Stop> {
+        let given = self.0.apply(entry);
+        if let Some(reply) = reply {
+            answer(reply, given);
+        }
+        Ok(())
+    }
+
+    fn freeze(&mut self, _: Content) -> Result<Export, Stop> {
+        let state = self.0.clone();
+        Ok(Box::new(move |last, _, out| {
+            let mut written = Ok(());
+            let name = crate::save(&state, last, |bytes| {
+                if written.is_ok() {
+                    written = out.write_all(bytes);
+                }
+            });
+            written.map(|()| name.checksum)
+        }))
+    }
+
+    fn restore(&mut self, value: Box<dyn Any + Send>) -> Result<(), Stop> {
+        let state = value.downcast();
+        self.0 = *state.map_err(|_| Stop::Internal("a snapshot has another type".into()))?;
+        Ok(())
+    }
+}
+
+fn load<S: State + Send + 'static>(
+    mut reader: SnapshotReader,
+    checksum: Option<u32>,
+    _applied: Option<u64>,
+) -> io::Result<Loaded> {
+    let invalid = |why| io::Error::new(ErrorKind::InvalidData, why);
+    let mut bytes = Vec::new();
+    reader.read_to_end(&mut bytes)?;
+    let sum = || low_half(S::checksum(Some(S::checksum(None, &[])), &bytes));
+    let state = match checksum {
+        // A snapshot without bytes is a new state.
+        _ if bytes.is_empty() => S::default(),
+        Some(checksum) if checksum != sum() => return Err(invalid("its checksum is wrong")),
+        Some(_) | None => crate::load::<S>(&bytes).ok_or_else(|| {
+            invalid("it is whole, and `State::load` does not know it; it may be of a later version")
+        })?,
+    };
+    Ok(Loaded {
+        last: EntryId::ZERO,
+        roster: Default::default(),
+        content: Content::Full,
+        value: Box::new(state),
+    })
+}

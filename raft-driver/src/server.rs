@@ -1,0 +1,78 @@
+//! A replicated state machine for a server: typed commands, async calls, storage and network.
+//!
+//! Implement [`InMemory`] or [`StateMachine`], start a node with a [`Builder`], and use it through
+//! its [`Handle`]. The node has threads of its own, so its futures work on any executor.
+//!
+//! ```
+//! use raft_driver::server::{Builder, Context, InMemory};
+//!
+//! #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+//! struct Counter(u64);
+//!
+//! impl InMemory for Counter {
+//!     type Command = u64;
+//!     type Answer = u64;
+//!     fn apply(&mut self, amount: u64, _: &Context) -> u64 {
+//!         self.0 = self.0.saturating_add(amount);
+//!         self.0
+//!     }
+//! }
+//!
+//! # let directory = tempfile::tempdir()?;
+//! let members = [(1, "127.0.0.1:0")]; // a real cluster lists three or five
+//! let node = Builder::new("counter", 1, &directory).bootstrap(&members, Counter::default())?;
+//! assert_eq!(node.execute(&5).wait()?, 5); // or `.await`
+//! assert_eq!(node.read(|counter| counter.0).wait()?, 5);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # How it works
+//!
+//! One sans-IO machine holds the protocol. It gives out jobs for everything that blocks or grows
+//! with the state: journal writes, `apply`, and saving, receiving and sending snapshots. An event
+//! loop runs short jobs itself and long ones on other threads.
+//!
+//! The log on disk is longer than the window in memory. A snapshot is due when the log since the
+//! last one is as large as that snapshot, so the cost of a command does not grow with the state.
+//! A member that lags is served from the journal, and the leader keeps the log that it needs.
+
+pub(crate) mod applier;
+mod builder;
+pub(crate) mod call;
+mod codec;
+mod envelope;
+mod error;
+mod event;
+mod handle;
+mod job;
+mod keys;
+pub(crate) mod replica;
+mod roster;
+pub(crate) mod runtime;
+mod settings;
+pub(crate) mod shared;
+mod state;
+mod status;
+pub(crate) mod storage;
+mod typed;
+
+pub use crate::network::{Inbox, Transport};
+pub(crate) use builder::check_size;
+pub use builder::{Builder, inspect};
+pub use call::Call;
+pub use error::{Error, Refusal, Stop};
+pub use event::{Event, Events};
+pub use handle::Handle;
+pub use raft_core::Survivor;
+pub use settings::Settings;
+pub use state::{Context, Frozen, InMemory, SnapshotReader, StateMachine, Streamed};
+pub use status::{Counters, MemberStatus, Status, Waiting};
+
+/// What the modules of the server take from `std`, in a crate that is `no_std`.
+pub(crate) mod prelude {
+    pub(crate) use std::borrow::ToOwned as _;
+    pub(crate) use std::boxed::Box;
+    pub(crate) use std::string::{String, ToString};
+    pub(crate) use std::vec::Vec;
+    pub(crate) use std::{format, vec};
+}

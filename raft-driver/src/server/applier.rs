@@ -1,0 +1,143 @@
+//! The job that owns the state: it applies commands, serves reads, freezes and restores, in order.
+
+use std::any::Any;
+use std::io::{self, Write};
+use std::path::PathBuf;
+
+use raft_core::{Entry, EntryId, EntryKind};
+
+use super::call::Reply;
+use super::prelude::*;
+use super::roster::Roster;
+use super::{SnapshotReader, Stop};
+
+/// A state of any type, so that the rest of the node is compiled once.
+pub(crate) trait App: Send {
+    /// The user's value, for reads.
+    fn state(&self) -> &dyn Any;
+
+    /// For a state that is stored on its own: the last command that it contains.
+    fn applied_index(&self) -> Option<u64>;
+
+    fn apply(&mut self, entry: &Entry<'_>, reply: Option<&Reply>) -> Result<(), Stop>;
+
+    fn freeze(&mut self, content: Content) -> Result<Export, Stop>;
+
+    /// Takes the `value` of what [`Format::load`] has returned.
+    fn restore(&mut self, value: Box<dyn Any + Send>) -> Result<(), Stop>;
+}
+
+/// What a snapshot file holds.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Content {
+    Full,
+    /// Only the node's own tables, because the state has made itself durable.
+    Checkpoint,
+}
+
+/// Writes a frozen state as the snapshot at an entry, and returns its checksum.
+pub(crate) type Export =
+    Box<dyn FnOnce(EntryId, &Roster, &mut dyn Write) -> io::Result<u32> + Send>;
+
+/// A snapshot that was read.
+pub(crate) struct Loaded {
+    /// The last command in it, if the format says.
+    pub(crate) last: EntryId,
+    pub(crate) roster: Roster,
+    pub(crate) content: Content,
+    pub(crate) value: Box<dyn Any + Send>,
+}
+
+/// What can be done with the data of an [`App`] without it.
+#[derive(Clone, Copy)]
+pub(crate) struct Format {
+    /// Whether entries are [envelopes](super::envelope), or bare commands as in commit a278bbd8.
+    pub(crate) has_envelopes: bool,
+    pub(crate) version: u8,
+    /// As [`State::checksum`](crate::State::checksum).
+    pub(crate) checksum: fn(Option<u64>, &[u8]) -> u64,
+    /// The second argument is the name's checksum. The state is left out if one with this
+    /// [`App::applied_index`] has all of it, which `u64::MAX` always has.
+    pub(crate) load: fn(SnapshotReader, Option<u32>, Option<u64>) -> io::Result<Loaded>,
+}
+
+/// Something that needs the state at one point of the log.
+pub(crate) enum Look {
+    Read(Box<dyn FnOnce(&dyn Any) + Send>),
+    Backup(PathBuf),
+}
+
+pub(super) enum Item {
+    /// With the length of its payload.
+    Command(EntryId, usize, Option<Reply>),
+    Look(Look, Reply),
+    Freeze(Content),
+    Restore(Box<dyn Any + Send>),
+}
+
+/// What is to be done with the state, in order.
+#[derive(Default)]
+pub(super) struct Batch {
+    pub(super) items: Vec<Item>,
+    pub(super) payloads: Vec<u8>,
+    /// An item takes time in proportion to the state.
+    pub(super) is_long: bool,
+}
+
+impl Batch {
+    pub(super) fn push(&mut self, item: Item) {
+        self.is_long |= !matches!(item, Item::Command(..) | Item::Look(Look::Read(_), _));
+        self.items.push(item);
+    }
+
+    pub(super) fn push_command(&mut self, entry: &Entry<'_>, reply: Option<Reply>) {
+        self.payloads.extend_from_slice(entry.payload);
+        (self.items).push(Item::Command(entry.id, entry.payload.len(), reply));
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.payloads.len() + self.items.len() * size_of::<Item>()
+    }
+}
+
+/// A frozen state, and what it is for.
+pub(super) enum Output {
+    Snapshot(Export),
+    Backup(Export, PathBuf, Reply),
+}
+
+pub(crate) struct Applier {
+    pub(super) app: Box<dyn App>,
+    pub(super) batch: Batch,
+    pub(super) outputs: Vec<Output>,
+}
+
+impl Applier {
+    pub(super) fn run(&mut self) -> Result<(), Stop> {
+        let mut payloads = self.batch.payloads.as_slice();
+        for item in self.batch.items.drain(..) {
+            match item {
+                Item::Command(id, len, reply) => {
+                    let payload = payloads.split_off(..len).unwrap_or_default();
+                    let kind = EntryKind::Command;
+                    self.app
+                        .apply(&Entry { id, kind, payload }, reply.as_ref())?;
+                }
+                Item::Look(_, reply) if reply.is_done() => {}
+                Item::Look(Look::Read(read), _) => read(self.app.state()),
+                Item::Look(Look::Backup(path), reply) => {
+                    let export = self.app.freeze(Content::Full)?;
+                    self.outputs.push(Output::Backup(export, path, reply));
+                }
+                Item::Freeze(content) => {
+                    self.outputs
+                        .push(Output::Snapshot(self.app.freeze(content)?));
+                }
+                Item::Restore(value) => self.app.restore(value)?,
+            }
+        }
+        self.batch.payloads.clear();
+        self.batch.is_long = false;
+        Ok(())
+    }
+}

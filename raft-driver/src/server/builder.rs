@@ -1,0 +1,396 @@
+//! Starts a node.
+
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::{fmt, str};
+
+use node_io::{ClusterId, Directory as _, Folder, Identity, file};
+use quorum::NodeId;
+use raft_core::{GroupId, Survivor};
+
+use super::prelude::*;
+use super::replica::open::{Begin, Found, Parts};
+use super::settings::FRAME_BYTES_LIMIT;
+use super::storage::Storage;
+use super::typed::Typed;
+use super::{Handle, Settings, StateMachine, Transport, runtime};
+use crate::book::is_address;
+use crate::data::Data;
+use crate::member::MEMBERS_MAX;
+use crate::network::{Protocol, Setup, claim_address, unlisted};
+use crate::tcp::Options;
+
+/// Holds the id of the cluster that this directory was recovered from.
+const RECOVERED: &str = "recovered";
+/// What the frames of a custom transport need beside the node's own bytes.
+const CUSTOM_HEADER_BYTES: usize = 16;
+
+fn wrong(why: String) -> io::Error {
+    io::Error::new(ErrorKind::InvalidInput, why)
+}
+
+/// Describes a node, and starts it in one of four ways.
+///
+/// | The node's directory is empty, and | Call |
+/// |---|---|
+/// | it is one of the first members of a new cluster | [`bootstrap`](Self::bootstrap) |
+/// | it is to be added to a running cluster | [`join`](Self::join) |
+/// | it begins a new cluster from a backup | [`restore`](Self::restore) |
+///
+/// With a directory that has data each of these is a restart, so a node keeps its command line.
+/// [`recover`](Self::recover) is for a cluster that has lost its majority.
+///
+/// Starting blocks until the snapshot is loaded, and does not wait for a leader.
+#[must_use]
+pub struct Builder {
+    name: String,
+    id: NodeId,
+    directory: PathBuf,
+    announce: Option<String>,
+    options: Options,
+    has_tls: bool,
+    transport: Option<Box<dyn Transport>>,
+    settings: Settings,
+}
+
+impl Builder {
+    /// A node with this id and data directory, which is created if it is missing.
+    ///
+    /// The cluster's `name` has 1 to 24 ASCII letters, digits and inner hyphens. A directory or a peer
+    /// with another name is refused, so give production and staging different ones.
+    pub fn new(name: &str, id: u64, directory: impl AsRef<Path>) -> Self {
+        Builder {
+            name: name.to_owned(),
+            id: NodeId::new(id),
+            directory: directory.as_ref().to_owned(),
+            announce: None,
+            options: Options::new(),
+            has_tls: false,
+            transport: None,
+            settings: Settings::new(),
+        }
+    }
+
+    /// Listens for peers at this `"host:port"`. By default it is the announced address. Outside
+    /// loopback it needs `tls` or [`insecure`](Self::insecure).
+    #[doc(alias = "bind")]
+    pub fn listen(mut self, address: impl ToString) -> Self {
+        self.options = self.options.listen(address);
+        self
+    }
+
+    /// The `"host:port"` at which peers reach this node. By default it is the node's own entry in the
+    /// list of members, or else the listen address.
+    #[doc(alias = "advertise")]
+    pub fn announce(mut self, address: impl ToString) -> Self {
+        self.announce = Some(address.to_string());
+        self
+    }
+
+    /// Uses mutual TLS, with three PEM files that are read at the start: the node's certificate, its
+    /// private key, and the certificate of the cluster's own authority. The certificate of node 3 in
+    /// the cluster `orders` has the DNS name `node-3.cluster-orders`. Feature `tls`.
+    #[cfg(feature = "tls")]
+    pub fn tls(
+        mut self,
+        certificate: impl Into<PathBuf>,
+        key: impl Into<PathBuf>,
+        authority: impl Into<PathBuf>,
+    ) -> Self {
+        (self.options, self.has_tls) = (self.options.tls(certificate, key, authority), true);
+        self
+    }
+
+    /// Allows any listen address without TLS. Every process that reaches the port can then act as a
+    /// member. This replaces an earlier call of `tls`.
+    pub fn insecure(mut self) -> Self {
+        (self.options, self.has_tls) = (self.options.insecure(), false);
+        self
+    }
+
+    /// Uses this transport instead of TCP. Addresses are then any text that it understands.
+    pub fn transport(mut self, transport: impl Transport) -> Self {
+        self.transport = Some(Box::new(transport));
+        self
+    }
+
+    /// Sets the timeouts and limits.
+    pub fn settings(mut self, settings: Settings) -> Self {
+        self.settings = settings;
+        self
+    }
+
+    /// Starts one of the first members of a cluster. All of them get the same list of ids and
+    /// addresses, and an empty `state`. The cluster is created once all of them are running.
+    ///
+    /// A member whose disk was lost is started in the same way, and rejoins.
+    ///
+    /// # Errors
+    ///
+    /// The settings or the list are wrong, the node cannot listen, or its directory is in use,
+    /// damaged or another node's. The text says what to do.
+    #[doc(alias("initialize", "start"))]
+    pub fn bootstrap<S: StateMachine>(
+        mut self,
+        members: &[(u64, impl ToString)],
+        state: S,
+    ) -> io::Result<Handle<S>> {
+        let listed = self.list(members)?;
+        let own = listed
+            .get(&self.id)
+            .ok_or_else(|| unlisted(self.id.value()))?;
+        self.announce.get_or_insert_with(|| own.clone());
+        self.start(listed, Begin::Seeds, state)
+    }
+
+    /// Starts a node that joins a running cluster, of which it knows some `members`. It is let in
+    /// once [`Handle::add`] has been called for it, at any member. It never creates a cluster.
+    ///
+    /// # Errors
+    ///
+    /// As [`bootstrap`](Self::bootstrap).
+    pub fn join<S: StateMachine>(
+        mut self,
+        members: &[(u64, impl ToString)],
+        state: S,
+    ) -> io::Result<Handle<S>> {
+        let mut listed = self.list(members)?;
+        self.announce = self.announce.or(listed.remove(&self.id));
+        if listed.is_empty() {
+            return Err(wrong(
+                "a node that joins needs the address of another member".into(),
+            ));
+        }
+        self.start(listed, Begin::Seeds, state)
+    }
+
+    /// Creates a new cluster from a [backup](Handle::backup), with this node as its only member. Let
+    /// the others [`join`](Self::join) with empty directories. Indexes, the cluster's clock and
+    /// idempotency keys go on from the backup. Restore on one node only.
+    ///
+    /// # Errors
+    ///
+    /// As [`bootstrap`](Self::bootstrap). Also if the backup is missing, damaged or of a later version.
+    #[doc(alias = "import")]
+    pub fn restore<S: StateMachine>(
+        self,
+        backup: impl AsRef<Path>,
+        state: S,
+    ) -> io::Result<Handle<S>> {
+        self.start(
+            BTreeMap::new(),
+            Begin::Restore(backup.as_ref().to_owned()),
+            state,
+        )
+    }
+
+    /// After a majority of the cluster `lost` is gone for good: creates a new cluster from this
+    /// node's directory, with this node as its only member. Let the others [`join`](Self::join) with
+    /// empty directories. A restart with the same call changes nothing more.
+    ///
+    /// **Acknowledged commands that this node lacks are lost**, and commands that it holds and that
+    /// were never committed take effect. Stop all survivors, [`inspect`] their directories for the id
+    /// of the cluster and for the best log, and recover that one only. Keep the old members off.
+    ///
+    /// # Errors
+    ///
+    /// As [`bootstrap`](Self::bootstrap). Also if the directory is not of that cluster.
+    #[doc(alias("force_new_cluster", "quorum_loss"))]
+    pub fn recover<S: StateMachine>(self, lost: GroupId, state: S) -> io::Result<Handle<S>> {
+        self.start(BTreeMap::new(), Begin::Recover(lost), state)
+    }
+
+    fn list(&self, members: &[(u64, impl ToString)]) -> io::Result<BTreeMap<NodeId, String>> {
+        let mut listed = BTreeMap::new();
+        for (id, address) in members {
+            let address = address.to_string();
+            if self.transport.is_none() && !is_address(&address) {
+                return Err(wrong(format!(
+                    "the address {address:?} of node {id} is not host:port"
+                )));
+            }
+            if self.transport.is_none() && listed.values().any(|other| *other == address) {
+                return Err(wrong(format!(
+                    "the list of members has the address {address:?} twice"
+                )));
+            }
+            if listed.insert(NodeId::new(*id), address).is_some() {
+                return Err(wrong(format!("the list of members has node {id} twice")));
+            }
+        }
+        check_size(listed.len()).map(|()| listed)
+    }
+
+    fn program(&self) -> io::Result<String> {
+        let name = &self.name;
+        let is_plain = name
+            .bytes()
+            .all(|it| it.is_ascii_alphanumeric() || it == b'-');
+        match is_plain && (1..=24).contains(&name.len()) && name.trim_matches('-') == name {
+            true => Ok(format!("cluster-{name}")),
+            false => Err(wrong(format!(
+                "the cluster's name {name:?} is not 1 to 24 ASCII letters, digits and inner hyphens"
+            ))),
+        }
+    }
+
+    fn announced(&self) -> io::Result<String> {
+        let address = self
+            .announce
+            .clone()
+            .or_else(|| self.options.listen.clone());
+        let is_unspecified = |it: &str| {
+            it.parse()
+                .is_ok_and(|it: std::net::SocketAddr| it.ip().is_unspecified())
+        };
+        match address {
+            address if self.transport.is_some() => Ok(address.unwrap_or_default()),
+            Some(address) if is_address(&address) && !is_unspecified(&address) => Ok(address),
+            Some(address) => Err(wrong(format!(
+                "peers cannot reach this node at {address:?}; give `announce` a host:port"
+            ))),
+            None => Err(wrong(
+                "the node has no address; call `listen` or `announce`".into(),
+            )),
+        }
+    }
+
+    fn start<S: StateMachine>(
+        self,
+        mut listed: BTreeMap<NodeId, String>,
+        begin: Begin,
+        state: S,
+    ) -> io::Result<Handle<S>> {
+        let (id, program, announce) = (self.id, self.program()?, self.announced()?);
+        self.settings.check()?;
+        if self.has_tls && self.transport.is_some() {
+            return Err(wrong(
+                "a custom transport brings its own TLS; leave out `tls`".into(),
+            ));
+        }
+        if listed.is_empty() {
+            listed.insert(id, announce.clone());
+        }
+        let carried = self.transport.as_ref().map(|it| it.frame_bytes_max());
+        let carried = carried
+            .unwrap_or(usize::MAX)
+            .saturating_sub(CUSTOM_HEADER_BYTES);
+        let setup = Setup {
+            id,
+            protocol: self.transport.map_or(Protocol::Tcp, Protocol::Custom),
+            listen: self
+                .options
+                .listen
+                .clone()
+                .unwrap_or_else(|| announce.clone()),
+            security: self.options.security(id, &program)?,
+            announce,
+            listed: listed
+                .iter()
+                .map(|(id, it)| (*id, [it.clone()].into()))
+                .collect(),
+            frame_bytes_max: FRAME_BYTES_LIMIT,
+            timeout: self
+                .settings
+                .election_timeout_max
+                .max(crate::network::TIMEOUT),
+        };
+        let mut data = Data::open(&self.directory, &program, id)?;
+        let found = Found::read(&Storage::new(data.folder.clone()), &self.settings);
+        let found = found.and_then(|found| {
+            prepare(&mut data, &found, &begin, &setup.announce)?;
+            Ok(found)
+        });
+        let found = found.map_err(|error| data.within(error))?;
+        let parts = Parts {
+            id,
+            settings: self.settings.clone(),
+            listed,
+            frame_bytes: self.settings.frame_bytes().min(carried),
+            begin,
+            app: Box::new(Typed::new(state)),
+            format: Typed::<S>::FORMAT,
+        };
+        Ok(Handle::new(
+            runtime::start(data, found, parts, setup)?,
+            &self.settings,
+        ))
+    }
+}
+
+pub(crate) fn check_size(members: usize) -> io::Result<()> {
+    match members <= MEMBERS_MAX {
+        true => Ok(()),
+        false => Err(wrong(format!(
+            "the list has {members} members, and a cluster has at most {MEMBERS_MAX}"
+        ))),
+    }
+}
+
+/// Readies the directory for a cluster id of its own. Each step can be repeated after a crash.
+fn prepare(data: &mut Data, found: &Found, begin: &Begin, announce: &str) -> io::Result<()> {
+    match begin {
+        Begin::Restore(_) if found.is_blank() => data.note_group(None)?,
+        Begin::Seeds | Begin::Restore(_) => return Ok(()),
+        Begin::Recover(lost) => {
+            let marker = lost.value().to_le_bytes();
+            let is_marked = file::load(&mut data.folder, RECOVERED)?.is_some_and(|it| it == marker);
+            let unusable = |error| wrong(format!("it cannot be recovered from: {error}"));
+            match found.recovered.survivor().map(|it| it.group) {
+                Ok(group) if group == *lost => file::store(&mut data.folder, RECOVERED, &marker)?,
+                _ if is_marked && !found.is_blank() => return Ok(()),
+                Ok(group) => {
+                    let [group, lost] = [group, *lost].map(|it| it.value());
+                    return Err(wrong(format!(
+                        "it belongs to cluster {group} ({}), and not to {lost}",
+                        ClusterId::new(group)
+                    )));
+                }
+                Err(error) => return Err(unusable(error)),
+            }
+            data.forget_group()?;
+        }
+    }
+    if data.was_displaced()? {
+        data.forget_displaced()?;
+    }
+    claim_address(&mut data.folder, announce)
+}
+
+/// What the directory of a stopped node holds, in order to choose the one to
+/// [`recover`](Builder::recover): that which no other [`is_better_than`](Survivor::is_better_than).
+///
+/// # Errors
+///
+/// The directory is in use or damaged, or holds no member's log.
+pub fn inspect(directory: impl AsRef<Path>) -> io::Result<Survivor> {
+    let path = directory.as_ref();
+    let read = || {
+        let not_one = || io::Error::new(ErrorKind::NotFound, "it is not the directory of a node");
+        if Folder::unlocked(path).len("journal")?.is_none() {
+            return Err(not_one());
+        }
+        let mut folder = Folder::open(path)?;
+        Identity::load(&mut folder)?.ok_or_else(not_one)?;
+        // The largest window, whose pages cost nothing until they are used.
+        let found = Found::read(
+            &Storage::new(folder),
+            &Settings::new().window_bytes(1 << 30),
+        )?;
+        let survivor = found.recovered.survivor().map_err(io::Error::other);
+        found.close().and(survivor)
+    };
+    read().map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+}
+
+impl fmt::Debug for Builder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Builder")
+            .field("name", &self.name)
+            .field("id", &self.id)
+            .field("directory", &self.directory)
+            .field("settings", &self.settings)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,219 @@
+//! The result of a call: a future for its caller, and a slot that the node fills exactly once.
+
+use std::any::Any;
+use std::future::Future;
+use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
+use std::{fmt, mem};
+
+use super::Error;
+use super::prelude::*;
+use crate::network::lock;
+
+/// A call in flight: `.await` it on any executor, or [`wait`](Self::wait) for it.
+///
+/// The call has begun when it is returned, so one task can keep many in flight. Dropping it is safe
+/// and cancels nothing: a command may still be applied.
+#[must_use = "the call goes on, but nothing learns of its result"]
+pub struct Call<T>(pub(super) Arc<Slot<T>>);
+
+impl<T> Call<T> {
+    /// Blocks this thread until the call ends. Do not use it inside an async task, `apply` or the
+    /// closure of a read.
+    ///
+    /// # Errors
+    ///
+    /// As the method that made the call.
+    pub fn wait(self) -> Result<T, Error> {
+        block_on(self)
+    }
+
+    /// Whether it has ended, so that waiting for it returns at once.
+    #[must_use]
+    pub fn is_finished(&self) -> bool {
+        lock(&self.0.0).phase == Phase::Done
+    }
+}
+
+impl<T> Future for Call<T> {
+    type Output = Result<T, Error>;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let mut inner = lock(&self.0.0);
+        match mem::replace(&mut inner.receiver, Receiver::None) {
+            Receiver::Ready(result) => return Poll::Ready(result),
+            Receiver::Task(waker) if waker.will_wake(context.waker()) => {
+                inner.receiver = Receiver::Task(waker);
+            }
+            _ => inner.receiver = Receiver::Task(context.waker().clone()),
+        }
+        Poll::Pending
+    }
+}
+
+impl<T> fmt::Debug for Call<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let phase = lock(&self.0.0).phase;
+        f.debug_tuple("Call").field(&phase).finish()
+    }
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
+pub(super) fn block_on<F: Future>(future: F) -> F::Output {
+    let (mut future, waker) = (pin!(future), Arc::new(Unpark(thread::current())).into());
+    loop {
+        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            Poll::Ready(output) => return output,
+            Poll::Pending => thread::park(),
+        }
+    }
+}
+
+/// How far a call is, which decides what its caller hears when it is given up.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Phase {
+    /// It has had no effect, and has none unless this node sends it.
+    Queued,
+    /// It is in the log, or on its way there.
+    Sent,
+    /// A change of members is committed, and not carried out yet.
+    Recorded,
+    Done,
+}
+
+/// Bytes that count against the node's queue until this is dropped.
+pub(crate) struct Charge {
+    pub(super) used: Arc<AtomicUsize>,
+    pub(super) bytes: usize,
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.used.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+type Callback<T> = Box<dyn FnOnce(Result<T, Error>) + Send>;
+
+enum Receiver<T> {
+    None,
+    Task(Waker),
+    Callback(Callback<T>),
+    Ready(Result<T, Error>),
+}
+
+struct Inner<T> {
+    phase: Phase,
+    receiver: Receiver<T>,
+    charge: Option<Charge>,
+}
+
+pub(crate) struct Slot<T>(Mutex<Inner<T>>);
+
+impl<T> Slot<T> {
+    pub(crate) fn new(charge: Option<Charge>) -> Arc<Self> {
+        Arc::new(Slot(Mutex::new(Inner {
+            phase: Phase::Queued,
+            receiver: Receiver::None,
+            charge,
+        })))
+    }
+
+    /// A slot whose result goes to a function, on the thread that has it.
+    pub(crate) fn with_callback(charge: Option<Charge>, callback: Callback<T>) -> Arc<Self> {
+        let slot = Self::new(charge);
+        lock(&slot.0).receiver = Receiver::Callback(callback);
+        slot
+    }
+
+    pub(crate) fn call(self: &Arc<Self>) -> Call<T> {
+        Call(Arc::clone(self))
+    }
+
+    /// Only the first result counts.
+    pub(crate) fn finish(&self, result: Result<T, Error>) {
+        self.finish_with(|_| result);
+    }
+
+    fn finish_with(&self, result: impl FnOnce(Phase) -> Result<T, Error>) {
+        let mut inner = lock(&self.0);
+        let phase = mem::replace(&mut inner.phase, Phase::Done);
+        if phase == Phase::Done {
+            return;
+        }
+        inner.charge = None;
+        match mem::replace(&mut inner.receiver, Receiver::None) {
+            Receiver::Callback(callback) => {
+                drop(inner);
+                callback(result(phase));
+            }
+            Receiver::Task(waker) => {
+                inner.receiver = Receiver::Ready(result(phase));
+                drop(inner);
+                waker.wake();
+            }
+            Receiver::None | Receiver::Ready(_) => inner.receiver = Receiver::Ready(result(phase)),
+        }
+    }
+}
+
+/// A slot, as the node sees it without knowing the type of its result.
+pub(crate) trait Pending: Any + Send + Sync {
+    /// Says whether the call is still open. If it is not, its command must not be sent.
+    fn enter(&self, phase: Phase) -> bool;
+
+    fn is_done(&self) -> bool;
+
+    fn fail(&self, error: Error);
+
+    /// Ends the call with this error if it has had no effect, and else says what is known of it.
+    fn give_up(&self, error: Error);
+}
+
+pub(crate) type Reply = Arc<dyn Pending>;
+
+impl<T: Send + 'static> Pending for Slot<T> {
+    fn enter(&self, phase: Phase) -> bool {
+        let mut inner = lock(&self.0);
+        let is_open = inner.phase != Phase::Done;
+        if is_open {
+            inner.phase = phase;
+        }
+        is_open
+    }
+
+    fn is_done(&self) -> bool {
+        lock(&self.0).phase == Phase::Done
+    }
+
+    fn fail(&self, error: Error) {
+        self.finish(Err(error));
+    }
+
+    fn give_up(&self, error: Error) {
+        self.finish_with(|phase| match phase {
+            Phase::Queued | Phase::Done => Err(error),
+            Phase::Sent => Err(Error::Unknown),
+            Phase::Recorded => Err(Error::Incomplete),
+        });
+    }
+}
+
+/// Gives a call its result. Requests are made with slots of the right type.
+pub(crate) fn answer<T: Send + 'static>(reply: &Reply, value: T) {
+    let slot: &dyn Any = &**reply;
+    match slot.downcast_ref::<Slot<T>>() {
+        Some(slot) => slot.finish(Ok(value)),
+        None => reply.fail(Error::Unknown),
+    }
+}

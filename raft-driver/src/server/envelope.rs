@@ -1,0 +1,142 @@
+//! The payload of an entry in a cluster of the [`Builder`](super::Builder). Numbers are little endian.
+//!
+//! ```text
+//! kind 1 | version 1 | tag 8 | wall clock 8 | monotonic clock 8 | body
+//! kind 1, a command:     MessagePack
+//! kind 2, with a key:    retention 8 | length of the key 1 | key | MessagePack
+//! kind 3, a change:      cluster id 8 | verdict 1 | postcard
+//! ```
+//!
+//! The node that forwards a command writes the tag, and knows its entry by it. The leader writes the
+//! clocks, in microseconds, and for a change the cluster id and whether it refuses.
+
+use std::time::Duration;
+
+use raft_core::GroupId;
+
+use super::prelude::*;
+use super::roster::Change;
+
+const COMMAND: u8 = 1;
+const KEYED: u8 = 2;
+const CHANGE: u8 = 3;
+const TAG: usize = 2;
+const CLOCKS: usize = 10;
+const HEADER_BYTES: usize = 26;
+
+pub(super) struct Envelope<'a> {
+    /// The proposer's [`VERSION`](super::StateMachine::VERSION).
+    pub(super) version: u8,
+    pub(super) tag: u64,
+    pub(super) wall: u64,
+    pub(super) monotonic: u64,
+    pub(super) body: Body<'a>,
+}
+
+pub(super) enum Body<'a> {
+    Command {
+        /// An idempotency key, and for how many microseconds it is kept.
+        key: Option<(&'a [u8], u64)>,
+        bytes: &'a [u8],
+    },
+    Change {
+        group: GroupId,
+        is_refused: bool,
+        change: Change,
+    },
+}
+
+fn number(rest: &mut &[u8]) -> Option<u64> {
+    let (bytes, after) = rest.split_first_chunk()?;
+    *rest = after;
+    Some(u64::from_le_bytes(*bytes))
+}
+
+impl<'a> Envelope<'a> {
+    pub(super) fn read(payload: &'a [u8]) -> Option<Self> {
+        let (&[kind, version], mut rest) = payload.split_first_chunk()?;
+        let (tag, wall, monotonic) = (number(&mut rest)?, number(&mut rest)?, number(&mut rest)?);
+        let body = match kind {
+            COMMAND => Body::Command {
+                key: None,
+                bytes: rest,
+            },
+            KEYED => {
+                let retention = number(&mut rest)?;
+                let (len, rest) = rest.split_first()?;
+                let (key, bytes) = rest.split_at_checked(usize::from(*len))?;
+                let key = Some((key, retention));
+                Body::Command { key, bytes }
+            }
+            CHANGE => {
+                let group = GroupId::new(number(&mut rest)?);
+                let (verdict, rest) = rest.split_first()?;
+                Body::Change {
+                    group,
+                    is_refused: *verdict != 0,
+                    change: postcard::from_bytes(rest).ok()?,
+                }
+            }
+            _ => return None,
+        };
+        Some(Envelope {
+            version,
+            tag,
+            wall,
+            monotonic,
+            body,
+        })
+    }
+}
+
+fn header(kind: u8, version: u8) -> Vec<u8> {
+    let mut payload = Vec::with_capacity(128);
+    payload.extend_from_slice(&[0; HEADER_BYTES]);
+    put(&mut payload, 0, &[kind, version]);
+    payload
+}
+
+fn put(payload: &mut [u8], offset: usize, bytes: &[u8]) {
+    if let Some(place) = payload.get_mut(offset..offset + bytes.len()) {
+        place.copy_from_slice(bytes);
+    }
+}
+
+/// What precedes an encoded command.
+pub(super) fn command(version: u8) -> Vec<u8> {
+    header(COMMAND, version)
+}
+
+/// The same with a key, if that has 1 to 255 bytes.
+pub(super) fn keyed(version: u8, key: &[u8], retention: Duration) -> Option<Vec<u8>> {
+    let mut payload = header(KEYED, version);
+    payload.extend(clocks::Duration::from(retention).as_micros().to_le_bytes());
+    payload.push(u8::try_from(key.len()).ok().filter(|len| *len > 0)?);
+    payload.extend_from_slice(key);
+    Some(payload)
+}
+
+pub(super) fn change(change: &Change) -> Vec<u8> {
+    let mut payload = header(CHANGE, 0);
+    payload.extend([0; 9]);
+    // A change has no part that postcard cannot write.
+    postcard::to_extend(change, payload).unwrap_or_default()
+}
+
+pub(super) fn is_change(payload: &[u8]) -> bool {
+    payload.first() == Some(&CHANGE)
+}
+
+pub(super) fn set_tag(payload: &mut [u8], tag: u64) {
+    put(payload, TAG, &tag.to_le_bytes());
+}
+
+pub(super) fn set_clocks(payload: &mut [u8], wall: u64, monotonic: u64) {
+    put(payload, CLOCKS, &wall.to_le_bytes());
+    put(payload, CLOCKS + 8, &monotonic.to_le_bytes());
+}
+
+pub(super) fn set_verdict(payload: &mut [u8], group: GroupId, is_refused: bool) {
+    put(payload, HEADER_BYTES, &group.value().to_le_bytes());
+    put(payload, HEADER_BYTES + 8, &[is_refused.into()]);
+}

@@ -1,0 +1,208 @@
+//! Why a call fails, and why a node stops.
+
+use std::any::Any;
+use std::{fmt, io};
+
+use quorum::NodeId;
+use raft_core::error::{HandleError, RestoreError};
+
+use super::Waiting;
+use super::prelude::*;
+
+/// Why a call has no result. Unless [`may_have_applied`](Self::may_have_applied) says otherwise,
+/// the command was not applied and never will be.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Error {
+    /// The node's queue or the cluster's table of idempotency keys is full. Slow down, and try again.
+    #[doc(alias = "backpressure")]
+    Busy,
+    /// The deadline passed while the node waited for this. Try again, here or at another member.
+    #[doc(alias("NoLeader", "timeout"))]
+    Unavailable(Waiting),
+    /// The encoded command is too long. Split it, or raise the limit on all members.
+    TooLarge {
+        /// The limit in bytes.
+        bytes_max: usize,
+    },
+    /// An argument is wrong, for example a command that serde cannot read back. Correct the caller.
+    Invalid(String),
+    /// The cluster has refused a change of its members or of its leader.
+    Refused(Refusal),
+    /// The backup was not written.
+    Backup(String),
+    /// The node has stopped.
+    Stopped(Stop),
+    /// The command may have been applied, or may still be: the deadline passed or the node stopped
+    /// after the command had left. [`execute_once`](super::Handle::execute_once) makes a retry safe.
+    #[doc(alias = "indeterminate")]
+    Unknown,
+    /// The command with this idempotency key was applied, and this node no longer has its answer.
+    AnswerLost,
+    /// The cluster has recorded the change, and had not finished it at the deadline. A change of
+    /// members goes on until it is done or undone, and the same call waits for it again.
+    Incomplete,
+}
+
+impl Error {
+    /// Whether the command or change has taken effect, or may have.
+    #[must_use]
+    pub const fn may_have_applied(&self) -> bool {
+        matches!(self, Error::Unknown | Error::AnswerLost | Error::Incomplete)
+    }
+
+    /// Whether nothing was applied, and the same call may succeed later at this node.
+    #[must_use]
+    pub const fn is_temporary(&self) -> bool {
+        matches!(self, Error::Busy | Error::Unavailable(_))
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Error::Busy => f.write_str("too many calls are in flight; slow down, and try again"),
+            Error::Unavailable(waiting) => write!(f, "timed out without effect: {waiting}"),
+            Error::TooLarge { bytes_max } => {
+                write!(f, "an encoded command has at most {bytes_max} bytes; split it")
+            }
+            Error::Invalid(why) => f.write_str(why),
+            Error::Refused(refusal) => refusal.fmt(f),
+            Error::Backup(why) => write!(f, "the backup was not written: {why}"),
+            Error::Stopped(stop) => write!(f, "the node has stopped: {stop}"),
+            Error::Unknown => f.write_str(
+                "the command may or may not take effect; retry it only with an idempotency key",
+            ),
+            Error::AnswerLost => {
+                f.write_str("the command was applied earlier, and its answer is no longer known")
+            }
+            Error::Incomplete => f.write_str(
+                "the change is recorded but not finished; check that the node concerned is running, \
+                 and look at the leader's status",
+            ),
+        }
+    }
+}
+
+impl std::error::Error for Error {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match self {
+            Error::Stopped(stop) => Some(stop),
+            _ => None,
+        }
+    }
+}
+
+/// Why a change of the members or of the leader was refused. Nothing changed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Refusal {
+    /// This node is not a member.
+    NotAMember(NodeId),
+    /// This node has no vote, so it cannot lead.
+    NotAVoter(NodeId),
+    /// The cluster has as many members as it can hold, learners included.
+    TooManyMembers,
+    /// The change needs another voter, and there is none.
+    LastVoter,
+    /// Too few of the remaining voters answer the leader, so the cluster would stop.
+    NoQuorum,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Refusal::NotAMember(node) => write!(f, "node {node} is not a member; add it first"),
+            Refusal::NotAVoter(node) => write!(f, "node {node} has no vote; promote it first"),
+            Refusal::TooManyMembers => {
+                let most = crate::member::MEMBERS_MAX;
+                write!(f, "a cluster has at most {most} members; remove one first")
+            }
+            Refusal::LastVoter => f.write_str("there is no other voter; add one first"),
+            Refusal::NoQuorum => f.write_str(
+                "too few of the remaining voters answer; restart or remove the silent ones first",
+            ),
+        }
+    }
+}
+
+/// Why a node has stopped. Its text says what to do.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Stop {
+    /// It was shut down, or its last handle was dropped.
+    Shutdown,
+    /// It was removed from the cluster.
+    Removed,
+    /// The state machine or a closure has panicked with this message.
+    Panicked(String),
+    /// The state machine has failed, or cannot read a command.
+    State(String),
+    /// The data directory has failed or is full.
+    Storage(io::ErrorKind, String),
+    /// It has lost entries that it had acknowledged, so it must not vote again.
+    Amnesia,
+    /// Its peers have shown that it must not go on: it runs twice, from an older copy of its
+    /// directory, or in the wrong cluster. Or its transport has failed.
+    Network(String),
+    /// The Raft state machine has found one of its invariants broken.
+    Internal(String),
+}
+
+impl Stop {
+    pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Self {
+        let owned = panic.downcast_ref::<String>().map(String::as_str);
+        let text = owned.or(panic.downcast_ref().copied()).unwrap_or_default();
+        Stop::Panicked(text.to_owned())
+    }
+
+    pub(crate) fn storage(error: impl Into<io::Error>) -> Self {
+        let error = error.into();
+        Stop::Storage(error.kind(), error.to_string())
+    }
+}
+
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Stop::Shutdown => f.write_str("it was shut down"),
+            Stop::Removed => f.write_str(
+                "it was removed from the cluster; to bring it back, empty its directory, let it \
+                 join, and add it again",
+            ),
+            Stop::Panicked(text) => write!(
+                f,
+                "the node's thread has panicked with {text:?}; correct the program, and restart \
+                 the node"
+            ),
+            Stop::Amnesia => crate::data::lost_entries().fmt(f),
+            Stop::State(why) | Stop::Storage(_, why) | Stop::Network(why) => f.write_str(why),
+            Stop::Internal(why) => write!(f, "{why}; restart the node, and report this"),
+        }
+    }
+}
+
+impl std::error::Error for Stop {}
+
+impl From<Stop> for io::Error {
+    fn from(stop: Stop) -> Self {
+        let kind = match stop {
+            Stop::Storage(kind, _) => kind,
+            Stop::Amnesia => io::ErrorKind::InvalidData,
+            _ => io::ErrorKind::Other,
+        };
+        io::Error::new(kind, stop)
+    }
+}
+
+impl From<HandleError> for Stop {
+    fn from(error: HandleError) -> Self {
+        Stop::Internal(error.to_string())
+    }
+}
+
+impl From<RestoreError> for Stop {
+    fn from(error: RestoreError) -> Self {
+        Stop::Internal(error.to_string())
+    }
+}

@@ -1,0 +1,196 @@
+//! What happens to a node, as typed values and as lines of the log.
+
+use std::fmt;
+use std::sync::Arc;
+
+use quorum::NodeId;
+
+use super::call::block_on;
+use super::prelude::*;
+use super::shared::Shared;
+use super::{Stop, Waiting};
+
+/// Something that has happened at this node. Each event is also logged through `tracing`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Event {
+    /// Another leader is known, or none any more.
+    LeaderChanged {
+        /// The leader.
+        leader: Option<NodeId>,
+        /// Its term.
+        term: u64,
+    },
+    /// The configuration has changed.
+    MembersChanged {
+        /// The members that vote.
+        voters: Vec<NodeId>,
+        /// The members that only receive the log.
+        learners: Vec<NodeId>,
+    },
+    /// The node has been unable to serve calls for longer than an election takes, for this reason.
+    Waiting(Waiting),
+    /// At the leader: a node cannot be let in, promoted, demoted or removed now.
+    ChangeBlocked {
+        /// That node.
+        node: NodeId,
+        /// Why not.
+        reason: String,
+    },
+    /// At the leader: a member has stopped answering.
+    MemberUnreachable(NodeId),
+    /// At the leader: that member answers again.
+    MemberReachable(NodeId),
+    /// A snapshot was saved, and the log before it can be dropped.
+    SnapshotSaved {
+        /// The last entry that it contains.
+        index: u64,
+        /// Its size.
+        bytes: u64,
+    },
+    /// At the leader: a member has received a snapshot.
+    SnapshotSent {
+        /// That member.
+        to: NodeId,
+        /// The last entry that it contains.
+        index: u64,
+    },
+    /// A snapshot from the leader has replaced the log.
+    SnapshotInstalled {
+        /// The last entry that it contains.
+        index: u64,
+    },
+    /// A snapshot could not be saved or read back. The log is kept, and grows until one succeeds.
+    SnapshotFailed(String),
+    /// The leader's snapshot could not be stored or read. It is fetched again after a pause.
+    SnapshotRefused(String),
+    /// Stored data that a member needs is damaged. The leader makes a new snapshot for it.
+    StorageDamaged(String),
+    /// The disk is full, and the node uses its reserve.
+    StorageFull,
+    /// The node has stopped. This is the last event.
+    Stopped(Stop),
+    /// The reader was too slow, and has missed so many events.
+    Missed(u64),
+}
+
+impl Event {
+    pub(super) fn log(&self, node: NodeId) {
+        let node = node.value();
+        match self {
+            Event::LeaderChanged { .. }
+            | Event::MembersChanged { .. }
+            | Event::MemberReachable(_)
+            | Event::SnapshotSaved { .. }
+            | Event::SnapshotSent { .. }
+            | Event::SnapshotInstalled { .. }
+            | Event::Stopped(Stop::Shutdown) => tracing::info!(node, "{self}"),
+            Event::Waiting(_)
+            | Event::ChangeBlocked { .. }
+            | Event::MemberUnreachable(_)
+            | Event::SnapshotFailed(_)
+            | Event::SnapshotRefused(_)
+            | Event::StorageDamaged(_)
+            | Event::StorageFull
+            | Event::Missed(_) => tracing::warn!(node, "{self}"),
+            Event::Stopped(_) => tracing::error!(node, "{self}"),
+        }
+    }
+}
+
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ids = |nodes: &[NodeId]| nodes.iter().map(|it| it.value()).collect::<Vec<_>>();
+        match self {
+            Event::LeaderChanged { leader, term } => match leader {
+                Some(leader) => write!(f, "node {leader} leads in term {term}"),
+                None => write!(f, "no leader is known in term {term}"),
+            },
+            Event::MembersChanged { voters, learners } => {
+                write!(
+                    f,
+                    "the voters are {:?}, the learners {:?}",
+                    ids(voters),
+                    ids(learners)
+                )
+            }
+            Event::Waiting(waiting) => write!(f, "the node is not ready: {waiting}"),
+            Event::ChangeBlocked { node, reason } => {
+                write!(f, "the membership of node {node} cannot change: {reason}")
+            }
+            Event::MemberUnreachable(node) => write!(f, "node {node} does not answer"),
+            Event::MemberReachable(node) => write!(f, "node {node} answers again"),
+            Event::SnapshotSaved { index, bytes } => {
+                write!(f, "saved a snapshot of {bytes} bytes at index {index}")
+            }
+            Event::SnapshotSent { to, index } => {
+                write!(f, "node {to} has received the snapshot at index {index}")
+            }
+            Event::SnapshotInstalled { index } => {
+                write!(f, "installed the leader's snapshot at index {index}")
+            }
+            Event::SnapshotFailed(why) => {
+                write!(
+                    f,
+                    "a snapshot has failed, so the log is kept and grows: {why}"
+                )
+            }
+            Event::SnapshotRefused(why) => write!(f, "refused the leader's snapshot: {why}"),
+            Event::StorageDamaged(why) => {
+                write!(
+                    f,
+                    "a new snapshot replaces stored data that is unreadable: {why}"
+                )
+            }
+            Event::StorageFull => {
+                f.write_str("the disk is full, so the journal uses its reserve; free some space")
+            }
+            Event::Stopped(stop) => write!(f, "the node has stopped: {stop}"),
+            Event::Missed(count) => write!(f, "{count} events were missed"),
+        }
+    }
+}
+
+/// A reader of a node's events. It begins with the oldest of the last 256, and does not keep the
+/// node running.
+#[derive(Clone)]
+pub struct Events {
+    shared: Arc<Shared>,
+    next: Option<u64>,
+}
+
+impl Events {
+    pub(crate) fn new(shared: &Arc<Shared>) -> Self {
+        let shared = Arc::clone(shared);
+        Events { shared, next: None }
+    }
+
+    /// The next event, or `None` after [`Event::Stopped`]. Dropping the future loses no event.
+    pub async fn recv(&mut self) -> Option<Event> {
+        loop {
+            // Asked first, so that an event between the two calls is not slept through.
+            let news = self.shared.next_event();
+            match self.try_recv() {
+                Some(event) => return Some(event),
+                None if news.await.is_err() => return self.try_recv(),
+                None => {}
+            }
+        }
+    }
+
+    /// Blocks this thread until [`recv`](Self::recv) has a result.
+    pub fn blocking_recv(&mut self) -> Option<Event> {
+        block_on(self.recv())
+    }
+
+    /// The next event, if it has happened.
+    pub fn try_recv(&mut self) -> Option<Event> {
+        self.shared.event(&mut self.next)
+    }
+}
+
+impl fmt::Debug for Events {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Events").finish_non_exhaustive()
+    }
+}

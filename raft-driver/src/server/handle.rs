@@ -1,0 +1,250 @@
+//! The calls of a running node.
+
+use std::marker::PhantomData;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{any, fmt, panic};
+
+use super::applier::Look;
+use super::call::Slot;
+use super::prelude::*;
+use super::roster::{Change, Listing};
+use super::runtime::Running;
+use super::shared::{Mail, Request, Shared};
+use super::{Call, Error, Events, Settings, StateMachine, Status, Stop, codec, envelope};
+use crate::book::ADDRESS_BYTES_MAX;
+
+/// A running node. Any member takes any call, and clones can be shared by tasks and threads.
+///
+/// A call waits through elections, and is repeated whenever that is safe, until its deadline.
+/// Calls that are in flight together may take effect in any order. Dropping the last clone
+/// [shuts the node down](Self::shutdown), and blocks until that is done.
+#[doc(alias("Raft", "NodeHost", "client"))]
+pub struct Handle<S> {
+    node: Arc<Running>,
+    timeout: Duration,
+    key_retention: Duration,
+    command_bytes_max: usize,
+    state: PhantomData<fn() -> S>,
+}
+
+impl<S> Clone for Handle<S> {
+    fn clone(&self) -> Self {
+        let node = Arc::clone(&self.node);
+        Handle { node, ..*self }
+    }
+}
+
+impl<S> fmt::Debug for Handle<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let status = self.node.shared.status();
+        f.debug_tuple("Handle").field(&status).finish()
+    }
+}
+
+fn failed<T>(error: Error) -> Call<T> {
+    let slot = Slot::new(None);
+    slot.finish(Err(error));
+    Call(slot)
+}
+
+impl<S: StateMachine> Handle<S> {
+    pub(super) fn new(node: Running, settings: &Settings) -> Self {
+        Handle {
+            node: Arc::new(node),
+            timeout: settings.call_timeout,
+            key_retention: settings.key_retention,
+            command_bytes_max: settings.command_bytes_max,
+            state: PhantomData,
+        }
+    }
+
+    /// A handle to the same node whose calls have this deadline.
+    #[doc(alias = "deadline")]
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        let mut handle = self.clone();
+        handle.timeout = timeout;
+        handle
+    }
+
+    /// Replicates a command, and returns the answer once this node has applied it. The command takes
+    /// effect at most once, and [`Error::may_have_applied`] says whether it is safe to send it again.
+    #[doc(alias("propose", "client_write", "write"))]
+    pub fn execute(&self, command: &S::Command) -> Call<S::Answer> {
+        self.submit(envelope::command(S::VERSION), command)
+    }
+
+    /// Like [`execute`](Self::execute), but exactly once for each `key`, at whichever members and
+    /// however often it is called. A repetition gets the first answer, whatever its command is.
+    ///
+    /// A key has 1 to 255 bytes, such as a UUID or the `Idempotency-Key` of an HTTP request. The
+    /// cluster remembers it for [`Settings::key_retention`], through restarts and snapshots. With
+    /// about 1.8 million keys of 16 bytes the table is full, and refuses new ones. The newest 64 MiB
+    /// of answers are kept. A state on disk also loses those since its last checkpoint when it restarts.
+    #[doc(alias("idempotent", "session", "exactly_once"))]
+    pub fn execute_once(&self, key: impl AsRef<[u8]>, command: &S::Command) -> Call<S::Answer> {
+        match envelope::keyed(S::VERSION, key.as_ref(), self.key_retention) {
+            Some(payload) => self.submit(payload, command),
+            None => failed(Error::Invalid(
+                "an idempotency key has 1 to 255 bytes".into(),
+            )),
+        }
+    }
+
+    /// A linearizable read: `look` sees every command that any member had acknowledged before this
+    /// call. It writes nothing to the log. Commands wait while `look` runs, and if it panics, only
+    /// this call fails.
+    #[doc(alias("ReadIndex", "ensure_linearizable"))]
+    pub fn read<R: Send + 'static>(&self, look: impl FnOnce(&S) -> R + Send + 'static) -> Call<R> {
+        self.look(Request::Read, look)
+    }
+
+    /// Reads this node's state without asking the cluster. It works without a leader, and may be
+    /// stale by any amount. Just after a restart it may also lack commands that this node had answered.
+    #[doc(alias = "stale_read")]
+    pub fn read_local<R: Send + 'static>(
+        &self,
+        look: impl FnOnce(&S) -> R + Send + 'static,
+    ) -> Call<R> {
+        self.look(Request::LocalRead, look)
+    }
+
+    /// Adds a voter, and ends when it has caught up and votes. Start that node with
+    /// [`Builder::join`](super::Builder::join), before or after this call. For a member it changes
+    /// the address.
+    #[doc(alias = "change_membership")]
+    pub fn add(&self, id: u64, address: &str) -> Call<()> {
+        self.list(id, address, true)
+    }
+
+    /// Adds a member that receives the log and serves calls, but has no vote. It ends when that node
+    /// has joined.
+    pub fn add_learner(&self, id: u64, address: &str) -> Call<()> {
+        self.list(id, address, false)
+    }
+
+    /// Gives a learner a vote once it has caught up.
+    pub fn promote(&self, id: u64) -> Call<()> {
+        self.change(&Change::Promote(id))
+    }
+
+    /// Makes a voter a learner.
+    pub fn demote(&self, id: u64) -> Call<()> {
+        self.change(&Change::Demote(id))
+    }
+
+    /// Removes a member, which may be the leader or this node. It stops with [`Stop::Removed`], and
+    /// is not let in again unless it is added again. This also withdraws an unfinished `add`.
+    pub fn remove(&self, id: u64) -> Call<()> {
+        self.change(&Change::Remove(id))
+    }
+
+    /// Makes this voter the leader, or with `None` any other voter.
+    #[doc(alias = "transfer_leader")]
+    pub fn transfer(&self, to: Option<u64>) -> Call<()> {
+        self.change(&Change::Transfer(to))
+    }
+
+    /// Writes a file for [`Builder::restore`](super::Builder::restore), with every command that was
+    /// acknowledged before this call, while commands go on. It is read back before it replaces
+    /// `path`, atomically. The deadline holds only until the state is frozen.
+    #[doc(alias = "export")]
+    pub fn backup(&self, path: impl Into<PathBuf>) -> Call<()> {
+        self.call(0, |_| Request::Read(Look::Backup(path.into())))
+    }
+
+    /// What the node is and does.
+    #[must_use]
+    pub fn status(&self) -> Status {
+        self.node.shared.status()
+    }
+
+    /// Waits, without a deadline, until the status differs from `seen` in more than its indexes and
+    /// counters. It fails if `seen` shows that the node has stopped.
+    #[doc(alias = "watch")]
+    pub fn changed(&self, seen: &Status) -> Call<Status> {
+        self.node.shared.changed(seen)
+    }
+
+    /// A reader of the node's events.
+    #[must_use]
+    pub fn events(&self) -> Events {
+        Events::new(&self.node.shared)
+    }
+
+    /// Stops the node gracefully. It takes no new calls, lets those in flight end, and transfers its
+    /// leadership, each for at most the shortest election timeout. The call ends when the port and the
+    /// directory are free and the state is dropped. It fails if the node had failed before.
+    pub fn shutdown(&self) -> Call<()> {
+        self.node.shared.shutdown()
+    }
+
+    /// Waits, without a deadline, until the node has stopped, and says why. It does not fail. A
+    /// service usually exits then.
+    pub fn stopped(&self) -> Call<Stop> {
+        self.node.shared.stopped()
+    }
+
+    fn submit(&self, mut payload: Vec<u8>, command: &S::Command) -> Call<S::Answer> {
+        let (start, bytes_max) = (payload.len(), self.command_bytes_max);
+        let encoded = codec::encode(command, &mut payload);
+        let bytes = payload.get(start..).unwrap_or_default();
+        if bytes.len() > bytes_max {
+            return failed(Error::TooLarge { bytes_max });
+        }
+        // In the log it would stop every member, at every start.
+        if let Err(error) = encoded.and_then(|()| codec::decode::<S::Command>(bytes)) {
+            let name = any::type_name::<S::Command>();
+            let why = format!("serde cannot write this {name} and read it back: {error}");
+            return failed(Error::Invalid(why));
+        }
+        self.call(payload.len(), |_| Request::Command(payload))
+    }
+
+    fn look<R: Send + 'static>(
+        &self,
+        request: fn(Look) -> Request,
+        look: impl FnOnce(&S) -> R + Send + 'static,
+    ) -> Call<R> {
+        self.call(0, |slot| {
+            let slot = Arc::clone(slot);
+            request(Look::Read(Box::new(move |state| {
+                // It has only a shared reference, so the state is as it was.
+                let look = panic::AssertUnwindSafe(|| state.downcast_ref().map(look));
+                let seen = panic::catch_unwind(look).ok().flatten();
+                slot.finish(seen.ok_or_else(|| Error::Invalid("the read has panicked".into())));
+            })))
+        })
+    }
+
+    fn list(&self, id: u64, address: &str, is_voter: bool) -> Call<()> {
+        if address.len() > ADDRESS_BYTES_MAX || !(self.node.is_address)(address) {
+            return failed(Error::Invalid(format!(
+                "the address {address:?} is not host:port"
+            )));
+        }
+        let address = address.to_owned();
+        self.change(&Change::Add(id, Listing { address, is_voter }))
+    }
+
+    fn change(&self, change: &Change) -> Call<()> {
+        self.call(0, |_| Request::Command(envelope::change(change)))
+    }
+
+    fn call<T: Send + 'static>(
+        &self,
+        bytes: usize,
+        request: impl FnOnce(&Arc<Slot<T>>) -> Request,
+    ) -> Call<T> {
+        let shared: &Shared = &self.node.shared;
+        let Some(charge) = shared.charge(bytes) else {
+            return failed(Error::Busy);
+        };
+        let slot = Slot::new(Some(charge));
+        let call = slot.call();
+        shared.post(Mail::Call(request(&slot), slot, self.timeout));
+        call
+    }
+}

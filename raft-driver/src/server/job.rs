@@ -1,0 +1,80 @@
+//! Work that blocks or grows with the state, which the protocol leaves to its host.
+//!
+//! A job takes its worker along, and brings it back. So at most one job of each kind exists at a
+//! time, nothing is shared, and a host may run a job on any thread, or at any later time.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+use super::Stop;
+use super::applier::Applier;
+use super::prelude::*;
+use super::storage::fetcher::Fetcher;
+use super::storage::log::Log;
+use super::storage::receiver::Receiver;
+use super::storage::saver::Saver;
+
+pub(crate) enum Work {
+    Journal(Box<Log>),
+    Apply(Box<Applier>),
+    Save(Box<Saver>),
+    Receive(Box<Receiver>),
+    Fetch(Box<Fetcher>),
+}
+
+pub(crate) struct Job {
+    pub(crate) work: Work,
+    pub(crate) failure: Option<Box<Stop>>,
+    /// How long it has run. The host measures that.
+    pub(crate) took: Duration,
+}
+
+impl From<Work> for Job {
+    fn from(work: Work) -> Self {
+        Job {
+            work,
+            failure: None,
+            took: Duration::ZERO,
+        }
+    }
+}
+
+impl Job {
+    pub(crate) const KINDS: [&str; 5] = ["journal", "apply", "save", "receive", "fetch"];
+
+    /// Its position in [`KINDS`](Self::KINDS).
+    pub(crate) const fn kind(&self) -> usize {
+        match self.work {
+            Work::Journal(_) => 0,
+            Work::Apply(_) => 1,
+            Work::Save(_) => 2,
+            Work::Receive(_) => 3,
+            Work::Fetch(_) => 4,
+        }
+    }
+
+    /// Whether it is known to take longer than it takes to wake a thread.
+    pub(crate) fn is_long(&self) -> bool {
+        match &self.work {
+            Work::Journal(log) => log.is_long(),
+            Work::Apply(applier) => applier.batch.is_long,
+            Work::Save(_) | Work::Receive(_) | Work::Fetch(_) => true,
+        }
+    }
+
+    pub(crate) fn run(&mut self) {
+        // After a panic the node stops, and the worker is only dropped.
+        let run = AssertUnwindSafe(|| {
+            match &mut self.work {
+                Work::Journal(log) => log.run().map_err(Stop::storage)?,
+                Work::Apply(applier) => applier.run()?,
+                Work::Save(saver) => saver.run(),
+                Work::Receive(receiver) => receiver.run(),
+                Work::Fetch(fetcher) => fetcher.run(),
+            }
+            Ok(())
+        });
+        let result = catch_unwind(run).unwrap_or_else(|panic| Err(Stop::panicked(&*panic)));
+        self.failure = result.err().map(Box::new);
+    }
+}

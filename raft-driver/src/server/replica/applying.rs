@@ -1,0 +1,78 @@
+//! What waits for the state while that is busy with the batch before.
+
+use std::any::Any;
+use std::mem;
+
+use raft_core::LogIndex;
+
+use super::env::Env;
+use crate::server::applier::{App, Applier, Batch, Item, Output};
+use crate::server::job::Work;
+use crate::server::prelude::*;
+
+/// With this much waiting, committed entries stay in the window. When that is full, calls wait.
+const BATCH_BYTES_MAX: usize = 4 << 20;
+
+pub(super) struct Applying {
+    applier: Option<Box<Applier>>,
+    pub(super) batch: Batch,
+    /// The state contains the log up to here.
+    pub(super) applied: LogIndex,
+    /// It will, once the job that is away has run.
+    started: LogIndex,
+    /// Whether the batch, and the job that is away, restore a snapshot.
+    restores: [bool; 2],
+}
+
+impl Applying {
+    pub(super) fn new(app: Box<dyn App>, applied: LogIndex) -> Self {
+        let (batch, outputs) = (Batch::default(), Vec::new());
+        Applying {
+            applier: Some(Box::new(Applier {
+                app,
+                batch,
+                outputs,
+            })),
+            batch: Batch::default(),
+            applied,
+            started: applied,
+            restores: [false; 2],
+        }
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.batch.bytes() >= BATCH_BYTES_MAX
+    }
+
+    pub(super) const fn is_restoring(&self) -> bool {
+        matches!(self.restores, [true, _] | [_, true])
+    }
+
+    pub(super) fn restore(&mut self, value: Box<dyn Any + Send>) {
+        self.batch.push(Item::Restore(value));
+        self.restores[0] = true;
+    }
+
+    pub(super) fn start(&mut self, env: &mut Env, delivered: LogIndex) {
+        if self.batch.items.is_empty() {
+            if self.applier.is_some() {
+                self.applied = delivered;
+            }
+        } else if let Some(mut applier) = self.applier.take() {
+            mem::swap(&mut applier.batch, &mut self.batch);
+            (self.started, self.restores) = (delivered, [false, self.restores[0]]);
+            env.start(Work::Apply(applier));
+        }
+    }
+
+    pub(super) fn handle_done(&mut self, mut applier: Box<Applier>) -> Vec<Output> {
+        let outputs = mem::take(&mut applier.outputs);
+        (self.applier, self.applied, self.restores[1]) = (Some(applier), self.started, false);
+        outputs
+    }
+
+    pub(super) fn purge(&mut self) {
+        let is_over = |item: &Item| matches!(item, Item::Look(_, reply) if reply.is_done());
+        self.batch.items.retain(|item| !is_over(item));
+    }
+}

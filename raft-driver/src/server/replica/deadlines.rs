@@ -1,0 +1,78 @@
+//! All open calls, wherever they wait, so that each ends at its deadline or when the node stops.
+
+use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use clocks::{Duration, Instant};
+
+use crate::server::Error;
+use crate::server::call::Reply;
+
+pub(super) struct Deadlines {
+    /// In the order of their arrival, which is about that in which they end.
+    calls: VecDeque<(Instant, Reply)>,
+    /// At this length the calls that have ended are looked for.
+    len_max: usize,
+    /// No call expires before this.
+    pub(super) next: Instant,
+}
+
+impl Deadlines {
+    pub(super) const fn new() -> Self {
+        Deadlines {
+            calls: VecDeque::new(),
+            len_max: 0,
+            next: Instant::MAX,
+        }
+    }
+
+    pub(super) fn push(&mut self, deadline: Instant, reply: &Reply) {
+        if self.calls.len() >= self.len_max {
+            self.calls.retain(|(_, reply)| !reply.is_done());
+            self.len_max = 2 * self.calls.len() + 64;
+        }
+        self.calls.push_back((deadline, Arc::clone(reply)));
+        self.next = self.next.min(deadline);
+    }
+
+    /// It also frees the calls at the front that have ended.
+    pub(super) fn is_empty(&mut self) -> bool {
+        while self.calls.pop_front_if(|(_, it)| it.is_done()).is_some() {}
+        self.calls.is_empty()
+    }
+
+    /// This call has no deadline any more.
+    pub(super) fn lift(&mut self, reply: &Reply) {
+        let found = self.calls.iter_mut().find(|(_, it)| Arc::ptr_eq(it, reply));
+        found.into_iter().for_each(|call| call.0 = Instant::MAX);
+    }
+
+    /// Gives up the calls that are due, and counts them.
+    pub(super) fn expire(&mut self, now: Instant, error: &Error) -> u64 {
+        let (mut expired, mut next) = (0, Instant::MAX);
+        self.calls.retain(|(deadline, reply)| {
+            if reply.is_done() {
+                return false;
+            }
+            if *deadline > now {
+                next = next.min(*deadline);
+                return true;
+            }
+            expired += 1;
+            reply.give_up(error.clone());
+            false
+        });
+        // The search must not take most of the time while many calls expire one after the other.
+        let pause = Duration::from_micros(1000 + self.calls.len() as u64);
+        self.next = next.max(now.saturating_add(pause));
+        expired
+    }
+
+    pub(super) fn halt(&mut self, error: &Error) {
+        for (_, reply) in self.calls.drain(..) {
+            // A callback that panics must not keep the others from being called.
+            let _ = catch_unwind(AssertUnwindSafe(|| reply.give_up(error.clone())));
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! What all parts of a replica use: the time, the settings, and the ways out.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use clocks::{Duration, Instant};
+use quorum::NodeId;
+use raft_core::MemberProgress;
+
+use crate::Machine;
+use crate::letter::Letter;
+use crate::network::Link;
+use crate::server::applier::Format;
+use crate::server::job::{Job, Work};
+use crate::server::prelude::*;
+use crate::server::shared::Shared;
+use crate::server::{Counters, Event};
+
+pub(super) struct Env {
+    pub(super) now: Instant,
+    /// What the wall clock is ahead of `now`, in microseconds.
+    pub(super) wall_offset: u64,
+    /// When the last frame of the leader arrived.
+    pub(super) leader_heard: Instant,
+    pub(super) heartbeat: Duration,
+    pub(super) election_min: Duration,
+    pub(super) election_max: Duration,
+    pub(super) format: Format,
+    pub(super) shared: Arc<Shared>,
+    pub(super) counters: Counters,
+    pub(super) jobs: VecDeque<Job>,
+    /// Room for the longest frame.
+    pub(super) frame: Vec<u8>,
+    pub(super) letter: Vec<u8>,
+}
+
+impl Env {
+    pub(super) fn send(&mut self, link: &mut dyn Link, to: NodeId, letter: Letter<'_>) {
+        self.letter.clear();
+        letter.write_to(&mut self.letter);
+        self.counters.sent_bytes += self.letter.len() as u64;
+        link.send(to, &self.letter);
+    }
+
+    pub(super) fn start(&mut self, work: Work) {
+        self.jobs.push_back(work.into());
+    }
+
+    pub(super) fn report(&self, event: Event) {
+        self.shared.report(event);
+    }
+
+    pub(super) const fn since(&self, earlier: Instant) -> Duration {
+        self.now.saturating_since(earlier)
+    }
+
+    pub(super) const fn after_election_min(&self) -> Instant {
+        self.now.saturating_add(self.election_min)
+    }
+
+    /// The leader, unless it is another node that has been silent for an election timeout.
+    pub(super) fn live_leader(&self, raft: &Machine) -> Option<NodeId> {
+        let is_live = raft.is_leader() || self.since(self.leader_heard) < self.election_max;
+        raft.leader().filter(|_| is_live)
+    }
+
+    /// At the leader: the other members.
+    pub(super) fn followers(raft: &Machine) -> impl Iterator<Item = (NodeId, MemberProgress)> {
+        let nodes = raft.members().map(|seat| seat.identity.node);
+        let others = nodes.filter(|node| *node != raft.identity().node);
+        others.filter_map(|node| Some((node, raft.progress(node)?)))
+    }
+
+    /// At the leader: whether a member is this node, or has answered lately.
+    pub(super) fn is_heard(&self, raft: &Machine, node: NodeId) -> bool {
+        let is_fresh = |it: MemberProgress| self.since(it.contact) < self.election_max;
+        node == raft.identity().node || raft.progress(node).is_some_and(is_fresh)
+    }
+}
+
+/// A pause that doubles with each failure in a row.
+#[derive(Default)]
+pub(super) struct Backoff {
+    until: Instant,
+    pause: Duration,
+}
+
+impl Backoff {
+    pub(super) fn fail(&mut self, env: &Env) {
+        let longest = env.election_max.saturating_mul(64);
+        self.pause = self
+            .pause
+            .saturating_mul(2)
+            .clamp(env.election_max, longest);
+        self.until = env.now.saturating_add(self.pause);
+    }
+
+    pub(super) fn is_over(&self, env: &Env) -> bool {
+        env.now >= self.until
+    }
+}

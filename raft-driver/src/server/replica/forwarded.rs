@@ -1,0 +1,79 @@
+//! What a leader remembers of forwarded commands, so that it proposes none twice.
+//!
+//! A command has a number, and names the term that it is for; no node leads in one term twice. The
+//! messages are those of [`Node`](crate::Node), which keeps a shorter history in fixed memory.
+
+use quorum::NodeId;
+use raft_core::{LogIndex, Term};
+
+use crate::letter::Number;
+use crate::server::prelude::*;
+
+/// So many numbers of each sender are remembered.
+pub(super) const SPAN: u32 = 8192;
+/// So many starts of senders are remembered in one term.
+const SENDERS_MAX: usize = 64;
+/// The index in an answer for a command that was not proposed, and never will be.
+pub(super) const REFUSED: LogIndex = LogIndex::ZERO;
+/// The index in an answer for a command that came too long ago.
+pub(super) const FORGOTTEN: LogIndex = LogIndex::new(u64::MAX);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fate {
+    Absent,
+    Queued,
+    Answered(LogIndex),
+}
+
+struct Sender {
+    node: NodeId,
+    latest: Number,
+    fates: Vec<Fate>,
+}
+
+#[derive(Default)]
+pub(super) struct Forwarded {
+    /// The last term in which this node has led since its start.
+    pub(super) term: Term,
+    senders: Vec<Sender>,
+}
+
+impl Forwarded {
+    pub(super) fn lead(&mut self, term: Term) {
+        if term != self.term {
+            self.term = term;
+            self.senders.clear();
+        }
+    }
+
+    /// The place for what has become of a command, unless its number is too old.
+    pub(super) fn fate(&mut self, node: NodeId, number: Number) -> Option<&mut Fate> {
+        let is_it = |it: &Sender| it.node == node && it.latest.start == number.start;
+        if !self.senders.iter().any(is_it) {
+            if self.senders.len() >= SENDERS_MAX {
+                self.senders.remove(0);
+            }
+            self.senders.push(Sender {
+                node,
+                latest: number,
+                fates: vec![Fate::Absent; SPAN as usize],
+            });
+        }
+        let sender = self.senders.iter_mut().find(|it| is_it(it))?;
+        let place = |count: u32| (count % SPAN) as usize;
+        let ahead = number.count.wrapping_sub(sender.latest.count);
+        if ahead < 1 << 31 {
+            for step in 0..ahead.min(SPAN) {
+                *sender
+                    .fates
+                    .get_mut(place(number.count.wrapping_sub(step)))? = Fate::Absent;
+            }
+            sender.latest = number;
+        }
+        let is_remembered = sender.latest.count.wrapping_sub(number.count) < SPAN;
+        sender
+            .fates
+            .get_mut(place(number.count))
+            .filter(|_| is_remembered)
+    }
+}

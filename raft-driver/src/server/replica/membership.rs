@@ -1,0 +1,324 @@
+//! Brings Raft's configuration in line with the [list of members](crate::server::roster), and ends the
+//! calls that wait for that. A cluster of bare commands has no list, and lets every node in.
+
+use std::collections::BTreeMap;
+use std::mem;
+
+use clocks::Instant;
+use quorum::NodeId;
+use raft_core::error::{ChangeError, ReconfigureError};
+use raft_core::{Change as Step, Entry, Identity, LogIndex, Seat, Standing, Term};
+
+use super::env::Env;
+use super::proposals::{Proposal, Proposals};
+use crate::Machine;
+use crate::admission::{self, Admission};
+use crate::letter::Letter;
+use crate::member::MEMBERS_MAX;
+use crate::network::Link;
+use crate::server::call::{Phase, Reply, Slot, answer};
+use crate::server::envelope::{self, Body, Envelope};
+use crate::server::prelude::*;
+use crate::server::roster::{Change, Listing, Roster};
+use crate::server::{Error, Event, Refusal, Waiting};
+
+/// The reasons in [`Letter::Refused`].
+const NOT_LISTED: u8 = 1;
+const BLOCKED: u8 = 2;
+
+#[derive(Default)]
+pub(super) struct Membership {
+    pub(super) roster: Roster,
+    has_new_addresses: bool,
+    /// The addresses in the node's settings.
+    listed: BTreeMap<NodeId, String>,
+    /// Committed changes with their term, and their callers.
+    awaited: Vec<(Change, Term, Reply)>,
+    /// A committed transfer, and the term in which it was asked for.
+    transfer: Option<(Option<NodeId>, Term)>,
+    /// The term in which this node has proposed the first list.
+    begun: Term,
+    /// The commit index at the last two looks, and when the next one is due. A learner that has
+    /// reached the older one has caught up.
+    marks: ([LogIndex; 2], Instant),
+    /// The leader's last refusal to let this node in, and until when it counts.
+    refusal: Option<(u8, Instant)>,
+    /// What was reported last, so that it is not repeated.
+    blocked: Option<(NodeId, ChangeError)>,
+    pub(super) is_removed: bool,
+}
+
+fn seat(raft: &Machine, node: NodeId) -> Option<Seat> {
+    raft.members().find(|seat| seat.identity.node == node)
+}
+
+pub(super) fn voters(raft: &Machine) -> impl Iterator<Item = NodeId> {
+    let voters = raft.members().filter(|seat| seat.standing.is_in_incoming());
+    voters.map(|seat| seat.identity.node)
+}
+
+fn is_settled(raft: &Machine) -> bool {
+    raft.configuration_index() <= raft.commit() && !raft.is_joint()
+}
+
+/// At the leader: the other voter with the longest log, of those that answer.
+pub(super) fn successor(env: &Env, raft: &Machine) -> Option<NodeId> {
+    let may_lead = |node| seat(raft, node).is_some_and(|it| it.standing == Standing::Voter);
+    let voters = Env::followers(raft).filter(|(it, _)| may_lead(*it) && env.is_heard(raft, *it));
+    let best = voters.max_by_key(|(_, progress)| (progress.matched, progress.contact));
+    best.map(|(node, _)| node)
+}
+
+/// At the leader: whether this change would leave too few voters that answer.
+pub(super) fn would_stall(env: &Env, raft: &Machine, payload: &[u8]) -> bool {
+    let Some(Body::Change {
+        change: Change::Remove(id) | Change::Demote(id),
+        ..
+    }) = Envelope::read(payload).map(|it| it.body)
+    else {
+        return false;
+    };
+    let others = || voters(raft).filter(|node| node.value() != id);
+    2 * others().filter(|node| env.is_heard(raft, *node)).count() <= others().count()
+}
+
+impl Membership {
+    pub(super) fn new(roster: Roster, listed: BTreeMap<NodeId, String>) -> Self {
+        Membership {
+            roster,
+            has_new_addresses: true,
+            listed,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn replace(&mut self, roster: Roster) {
+        (self.roster, self.has_new_addresses) = (roster, true);
+    }
+
+    /// The list, if it is that of this cluster.
+    pub(super) fn list(&self, raft: &Machine) -> Option<&Roster> {
+        Some(&self.roster).filter(|roster| roster.is_of(raft.group()))
+    }
+
+    pub(super) fn poll_addresses(&mut self, raft: &Machine) -> Option<BTreeMap<NodeId, String>> {
+        let is_new = mem::take(&mut self.has_new_addresses);
+        let members = self.list(raft).filter(|_| is_new)?.iter();
+        Some(
+            members
+                .map(|(node, it)| (node, it.address.clone()))
+                .collect(),
+        )
+    }
+
+    /// Applies a committed change. Returns its proposal if that has to be made again.
+    pub(super) fn apply(&mut self, entry: &Entry<'_>, own: Option<Proposal>) -> Option<Proposal> {
+        let Some(Body::Change {
+            group,
+            is_refused,
+            change,
+        }) = Envelope::read(entry.payload).map(|it| it.body)
+        else {
+            return None;
+        };
+        let Some(result) = self.roster.apply(group, is_refused, &change) else {
+            return own;
+        };
+        self.has_new_addresses = true;
+        if let (Change::Transfer(to), Ok(())) = (&change, result) {
+            self.transfer = Some((to.map(NodeId::new), entry.id.term));
+        }
+        let reply = own?.reply;
+        match result {
+            Ok(()) if reply.enter(Phase::Recorded) => {
+                self.awaited.push((change, entry.id.term, reply))
+            }
+            Ok(()) => {}
+            Err(refusal) => reply.fail(Error::Refused(refusal)),
+        }
+        None
+    }
+
+    /// At the leader: the list, once no earlier leader's change can still be missing from it.
+    fn current_list(&self, raft: &Machine) -> Option<&Roster> {
+        let delivered = raft.entry(raft.delivered()).map_or(raft.base(), |it| it.id);
+        self.list(raft)
+            .filter(|_| raft.is_leader() && delivered.term == raft.term())
+    }
+
+    /// At the leader: a node asks to be let in, or for a vote.
+    pub(super) fn admit(
+        &mut self,
+        env: &mut Env,
+        raft: &mut Machine,
+        link: &mut dyn Link,
+        newcomer: Identity,
+        founders: &[NodeId],
+    ) {
+        let (node, [level, _]) = (newcomer.node, self.marks.0);
+        let is_bootstrapping =
+            founders.contains(&node) && self.list(raft).is_none() && voters(raft).count() == 1;
+        let changed = match (self.current_list(raft), seat(raft, node)) {
+            _ if !env.format.has_envelopes || is_bootstrapping => {
+                admission::admit(raft, env.now, newcomer, founders, level)
+            }
+            (None, _) => Ok(()),
+            (Some(list), _) if list.get(node).is_none() => {
+                let (group, reason) = (raft.group(), NOT_LISTED);
+                return env.send(link, node, Letter::Refused { group, reason });
+            }
+            (Some(_), None) => raft
+                .change(env.now, &[Step::AddLearner(newcomer)])
+                .map(drop),
+            // Its directory was emptied, and what its last incarnation has promised is forgotten.
+            (Some(_), Some(old)) if old.identity != newcomer => {
+                raft.change(env.now, &[Step::Remove(node)]).map(drop)
+            }
+            (Some(_), Some(_)) => Ok(()),
+        };
+        if self.is_blocked(env, node, changed) {
+            let (group, reason) = (raft.group(), BLOCKED);
+            env.send(link, node, Letter::Refused { group, reason });
+        }
+    }
+
+    /// Reports a refusal that does not pass by itself.
+    fn is_blocked(&mut self, env: &Env, node: NodeId, result: Result<(), ChangeError>) -> bool {
+        use ReconfigureError::{NotEstablished, NotLeader, Pending, Transferring};
+        let error = match result {
+            Ok(()) => return false,
+            Err(ChangeError::Refused(
+                Pending | NotEstablished | NotLeader { .. } | Transferring { .. },
+            )) => {
+                return false;
+            }
+            Err(ChangeError::Stranger(stranger)) if stranger == node => return false,
+            Err(error) => error,
+        };
+        if self.blocked.replace((node, error)) != Some((node, error)) {
+            let reason = error.to_string();
+            env.report(Event::ChangeBlocked { node, reason });
+        }
+        true
+    }
+
+    pub(super) fn note_refusal(&mut self, env: &Env, reason: u8) {
+        let lately = env.election_max.max(clocks::Duration::from_secs(1));
+        self.refusal = Some((reason, env.now.saturating_add(lately)));
+    }
+
+    /// Why the leader does not let this node in.
+    pub(super) fn refusal(&self, env: &Env) -> Option<Waiting> {
+        match self.refusal.filter(|(_, until)| env.now < *until)? {
+            (NOT_LISTED, _) => Some(Waiting::NotAdded),
+            _ => Some(Waiting::AdmissionBlocked),
+        }
+    }
+
+    pub(super) fn review(
+        &mut self,
+        env: &Env,
+        raft: &mut Machine,
+        admission: &Admission<MEMBERS_MAX>,
+        proposals: &mut Proposals,
+    ) {
+        let me = raft.identity();
+        if raft.members().any(|seat| seat.identity == me) {
+            // Only an operator of a cluster without a list can let the same incarnation in again.
+            self.is_removed &= env.format.has_envelopes || raft.leader().is_none();
+        } else if admission.was_let_in() && is_settled(raft) && !raft.is_leader() {
+            let is_unlisted = self.list(raft).is_some_and(|it| it.get(me.node).is_none());
+            self.is_removed |= is_unlisted || !env.format.has_envelopes;
+        }
+        if env.now >= self.marks.1 {
+            self.marks = (
+                [self.marks.0[1], raft.commit()],
+                env.now.saturating_add(env.election_min.saturating_div(2)),
+            );
+        }
+        if let Some((to, term)) = self.transfer.take()
+            && term == raft.term()
+            && let Some(to) = to.or_else(|| successor(env, raft))
+        {
+            // Elsewhere than at the leader this fails. The caller sees what comes of it.
+            let _ = raft.transfer(env.now, to);
+        }
+        if !env.format.has_envelopes || !raft.is_established() || admission.is_alone() {
+            return;
+        }
+        if self.list(raft).is_none() && mem::replace(&mut self.begun, raft.term()) != raft.term() {
+            let first = admission.founders().iter().copied().chain(voters(raft));
+            let listing = |node: NodeId| {
+                let (address, is_voter) =
+                    (self.listed.get(&node).cloned().unwrap_or_default(), true);
+                (node.value(), Listing { address, is_voter })
+            };
+            let change = Change::Begin(first.map(listing).collect());
+            proposals.push(envelope::change(&change), Slot::<()>::new(None));
+        }
+        if is_settled(raft) {
+            self.reconcile(env, raft);
+        }
+    }
+
+    /// Takes one step. Voters come before others go, so that the cluster does not get weaker.
+    fn reconcile(&mut self, env: &Env, raft: &mut Machine) {
+        let Some(list) = self.current_list(raft) else {
+            return;
+        };
+        let level = self.marks.0[0].max(LogIndex::new(1));
+        let step = |seat: Seat| {
+            let (node, is_voter) = (seat.identity.node, seat.standing != Standing::Learner);
+            match list.get(node).map(|listing| listing.is_voter) {
+                None => Some((node, Step::Remove(node))),
+                Some(false) if is_voter => Some((node, Step::Demote(node))),
+                Some(true) if !is_voter && raft.matched(node) >= Some(level) => {
+                    Some((node, Step::Promote(node)))
+                }
+                Some(_) => None,
+            }
+        };
+        let mut steps: Vec<(NodeId, Step)> = raft.members().filter_map(step).collect();
+        steps.sort_by_key(|(_, step)| !matches!(step, Step::Promote(_)));
+        for (node, step) in steps {
+            let changed = raft.change(env.now, &[step]).map(drop);
+            if changed.is_ok() {
+                self.blocked = None;
+                return;
+            }
+            self.is_blocked(env, node, changed);
+        }
+        if raft.stickiness() != env.election_min {
+            // It is tried again in the next review.
+            let _ = raft.change_stickiness(env.election_min);
+        }
+    }
+
+    pub(super) fn answer_callers(&mut self, raft: &Machine) {
+        let (roster, is_removed) = (&self.roster, self.is_removed);
+        self.awaited.retain(|(change, term, reply)| {
+            let standing = |id: &u64| seat(raft, NodeId::new(*id)).map(|seat| seat.standing);
+            let is_done = match change {
+                Change::Add(id, _) | Change::Promote(id)
+                    if roster.get(NodeId::new(*id)).is_none() =>
+                {
+                    reply.fail(Error::Refused(Refusal::NotAMember(NodeId::new(*id))));
+                    return false;
+                }
+                Change::Transfer(Some(id)) => raft.leader() == Some(NodeId::new(*id)),
+                Change::Transfer(None) => raft.term() > *term && raft.leader().is_some(),
+                Change::Remove(id) if is_removed && *id == raft.identity().node.value() => true,
+                _ if !is_settled(raft) => false,
+                Change::Begin(_) => true,
+                Change::Add(id, listing) if !listing.is_voter => standing(id).is_some(),
+                Change::Add(id, _) | Change::Promote(id) => standing(id) == Some(Standing::Voter),
+                Change::Demote(id) => standing(id).is_none_or(|it| it == Standing::Learner),
+                Change::Remove(id) => standing(id).is_none(),
+            };
+            if is_done {
+                answer(reply, ());
+            }
+            !reply.is_done()
+        });
+    }
+}

@@ -1,0 +1,394 @@
+//! Builds a replica from its directory: reads the journal, loads the snapshot, and applies the log
+//! that no longer fits the window. It also begins a cluster from a backup or from one survivor.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io::{self, ErrorKind, Read as _};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use clocks::Instant;
+use node_io::journal::Options;
+use node_io::snapshot::Writer;
+use node_io::{Directory as _, Journal};
+use quorum::NodeId;
+use raft_core::error::RestoreError;
+use raft_core::{
+    Entries, EntryId, EntryKind, GroupId, LogIndex, Raft, Record, Recovered, Snapshot,
+};
+
+use super::applying::Applying;
+use super::deadlines::Deadlines;
+use super::env::Env;
+use super::incoming::Incoming;
+use super::membership::Membership;
+use super::outgoing::Outgoing;
+use super::proposals::Proposals;
+use super::report::Report;
+use super::store::{Kept, Store};
+use super::{Pacing, Replica};
+use crate::Origin;
+use crate::admission::{Admission, Machine};
+use crate::disk::low_half;
+use crate::files::prepare_journal;
+use crate::files::snapshots::{CUT_SIZE, RECEIVED, file_of, name_of, remove_leftovers};
+use crate::member::MEMBERS_MAX;
+use crate::server::applier::{App, Content, Format};
+use crate::server::envelope::{Body, Envelope};
+use crate::server::prelude::*;
+use crate::server::roster::Roster;
+use crate::server::shared::{Mail, Shared};
+use crate::server::storage::Storage;
+use crate::server::storage::fetcher::Fetcher;
+use crate::server::storage::index::{Index, Summary};
+use crate::server::storage::log::{Log, stored_bytes};
+use crate::server::storage::receiver::Receiver;
+use crate::server::storage::saver::{self, Saver};
+use crate::server::{Settings, Stop};
+
+const REJOIN: &str = "start the node with an empty directory, and it joins again";
+
+/// What a start does beyond going on from the directory.
+pub(crate) enum Begin {
+    /// With an empty directory it bootstraps or joins, by its seeds.
+    Seeds,
+    /// With an empty directory it creates a cluster from this backup.
+    Restore(PathBuf),
+    /// If the directory belongs to this cluster, it leaves it and creates one of its own.
+    Recover(GroupId),
+}
+
+/// All that a replica is made of.
+pub(crate) struct Parts {
+    pub(crate) id: NodeId,
+    pub(crate) settings: Settings,
+    /// The seeds and their addresses. A node that joins is not among them.
+    pub(crate) listed: BTreeMap<NodeId, String>,
+    pub(crate) frame_bytes: usize,
+    pub(crate) begin: Begin,
+    pub(crate) app: Box<dyn App>,
+    pub(crate) format: Format,
+}
+
+/// What the journal holds.
+pub(crate) struct Found {
+    journal: Journal<Storage>,
+    index: Index,
+    pub(crate) recovered: Recovered<Vec<u8>, MEMBERS_MAX>,
+}
+
+fn invalid(why: String) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, why)
+}
+
+fn unusable(error: RestoreError) -> io::Error {
+    match error {
+        RestoreError::ForeignRecord => invalid(
+            "the journal belongs to another node; give each node a directory of its own".into(),
+        ),
+        RestoreError::WindowTooSmall { .. } => invalid(format!(
+            "{error}; start the node with the `window_bytes` and `command_bytes_max` that it had"
+        )),
+        error => invalid(format!("what was stored: {error}")),
+    }
+}
+
+impl Found {
+    pub(crate) fn read(storage: &Storage, settings: &Settings) -> io::Result<Self> {
+        let mut options = Options::new();
+        // A test's small log should not take as much room as a real one.
+        options.segment_bytes = options
+            .segment_bytes
+            .min(settings.snapshot_log_bytes_min.max(64 << 10));
+        options.reserve_bytes = options.reserve_bytes.min(options.segment_bytes);
+        let mut journal = Journal::new(storage.clone(), options);
+        prepare_journal(&mut journal)?;
+        let mut recovered = Recovered::new(vec![0; settings.window()]).map_err(unusable)?;
+        let (mut index, mut replayed, mut last) = (Index::default(), Ok(()), None);
+        journal.recover(|position, record| {
+            let number = last
+                .filter(|(at, _)| *at == position)
+                .map_or(0, |(_, it)| it + 1);
+            last = Some((position, number));
+            replayed = replayed.and_then(|()| recovered.replay(record.bytes));
+            if let (Ok(()), Some(decoded)) = (replayed, Record::decode(record.bytes)) {
+                let len = record.bytes.len();
+                let bytes = if number == 0 {
+                    stored_bytes(len)
+                } else {
+                    len as u64
+                };
+                index.push(position, number, bytes, Summary::of(&decoded));
+            }
+        })?;
+        replayed.map_err(unusable)?;
+        Ok(Found {
+            journal,
+            index,
+            recovered,
+        })
+    }
+
+    pub(crate) fn is_blank(&self) -> bool {
+        self.index.cuts().next().is_none()
+    }
+
+    pub(crate) fn close(mut self) -> io::Result<()> {
+        Ok(self.journal.close()?)
+    }
+}
+
+/// The state as it is rebuilt.
+struct Rebuilt {
+    app: Box<dyn App>,
+    format: Format,
+    storage: Storage,
+    roster: Roster,
+    snapshot: Option<Kept>,
+}
+
+impl Rebuilt {
+    /// Restores the newest snapshot, and returns the index that the state then has.
+    fn load(&mut self, index: &Index) -> io::Result<LogIndex> {
+        let files: Vec<_> = self
+            .storage
+            .names()?
+            .iter()
+            .filter_map(|it| name_of(it))
+            .collect();
+        for name in index.cuts().rev().map(|cut| cut.name) {
+            let file = files.iter().find(|(last, _)| *last == name.last);
+            match file {
+                // A snapshot without bytes is the initial state.
+                None if name.size == 0 => return Ok(name.last.index),
+                None => {}
+                Some(&(last, checksum)) => {
+                    let file = file_of(&Snapshot { checksum, ..name });
+                    self.restore(last, checksum, self.app.applied_index())
+                        .map_err(|error| {
+                            let cure = match error.kind() {
+                                ErrorKind::Unsupported => String::new(),
+                                _ => format!("; if the program is the one that wrote it, {REJOIN}"),
+                            };
+                            io::Error::new(
+                                error.kind(),
+                                format!("the snapshot {file} cannot be used: {error}{cure}"),
+                            )
+                        })?;
+                    return Ok(last.index);
+                }
+            }
+        }
+        let index = index.start().index;
+        Err(invalid(format!(
+            "the snapshot for the log after index {index} is missing; {REJOIN}"
+        )))
+    }
+
+    fn restore(&mut self, last: EntryId, checksum: u32, applied: Option<u64>) -> io::Result<()> {
+        let mut name = Snapshot {
+            last,
+            size: CUT_SIZE,
+            checksum,
+        };
+        let (reader, size) = self.storage.open_snapshot(&file_of(&name))?;
+        let loaded = (self.format.load)(reader, Some(checksum), applied)?;
+        if loaded.content == Content::Checkpoint && applied.is_none() {
+            let why = "it is for a state on disk, and this state has no `applied_index`";
+            return Err(invalid(why.into()));
+        }
+        self.app.restore(loaded.value)?;
+        name.size = size;
+        let content = loaded.content;
+        (self.roster, self.snapshot) = (loaded.roster, Some(Kept { name, content }));
+        Ok(())
+    }
+
+    /// Applies the entries after `applied` that are not in the window.
+    fn replay(&mut self, found: &Found, mut applied: LogIndex) -> io::Result<()> {
+        let (base, mut fetcher) = (
+            found.recovered.snapshot().last.index,
+            Fetcher::new(found.journal.clone()),
+        );
+        while applied < base {
+            fetcher.read_entries(&found.index.plan(applied, base, 4 << 20))?;
+            for entry in Entries::from_bytes(&fetcher.bytes).iter(applied.next()) {
+                applied = entry.id.index;
+                if entry.kind != EntryKind::Command {
+                    continue;
+                }
+                if self.format.has_envelopes
+                    && let Some(Body::Change {
+                        group,
+                        is_refused,
+                        change,
+                    }) = Envelope::read(entry.payload).map(|it| it.body)
+                {
+                    self.roster.apply(group, is_refused, &change);
+                }
+                self.app.apply(&entry, None)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies a backup into the directory, and restores the state from the copy.
+    fn import(&mut self, path: &Path) -> io::Result<Snapshot> {
+        let (folder, file) = saver::split(path)?;
+        if !path.exists() {
+            return Err(io::Error::new(ErrorKind::NotFound, "there is no such file"));
+        }
+        let source = Storage::new(folder);
+        // A state that has applied everything needs only the header.
+        let header = (self.format.load)(source.open_snapshot(file)?.0, None, Some(u64::MAX))?;
+        if header.content != Content::Full {
+            return Err(invalid("it is a checkpoint, and holds no state".into()));
+        }
+        let (mut reader, size) = source.open_snapshot(file)?;
+        let (mut writer, mut checksum, mut block) = (Writer::new(RECEIVED), None, vec![0; 1 << 20]);
+        while let len @ 1.. = reader.read(&mut block)? {
+            let bytes = block.get(..len).unwrap_or_default();
+            checksum = Some((self.format.checksum)(checksum, bytes));
+            writer.write(&mut self.storage, bytes)?;
+        }
+        let name = Snapshot {
+            last: header.last,
+            size,
+            checksum: low_half(checksum.unwrap_or(0)),
+        };
+        writer.finish(&mut self.storage, &file_of(&name))?;
+        self.restore(name.last, name.checksum, None)?;
+        Ok(name)
+    }
+}
+
+impl Replica {
+    /// `seed` differs at every start. The replica's clock begins at zero. A new cluster's first
+    /// record is durable when this returns.
+    pub(crate) fn open(
+        parts: Parts,
+        storage: &Storage,
+        found: Found,
+        seed: u64,
+    ) -> io::Result<Self> {
+        // After a panic in the state machine nothing of it is looked at again.
+        let build = AssertUnwindSafe(|| Self::build(parts, storage, found, seed));
+        catch_unwind(build).unwrap_or_else(|panic| Err(Stop::panicked(&*panic).into()))
+    }
+
+    fn build(parts: Parts, storage: &Storage, found: Found, seed: u64) -> io::Result<Self> {
+        let (settings, format, now) = (parts.settings, parts.format, Instant::ZERO);
+        let mut config = settings.raft(parts.id).frame_bytes_max(parts.frame_bytes);
+        if format.has_envelopes {
+            config = config.commands_version(format.version).members_alike();
+        }
+        let config = config
+            .build()
+            .map_err(|error| io::Error::new(ErrorKind::InvalidInput, error))?;
+        let mut state = Rebuilt {
+            app: parts.app,
+            format,
+            storage: storage.detach(),
+            roster: Roster::default(),
+            snapshot: None,
+        };
+        remove_leftovers(&mut state.storage);
+        if !found.is_blank() {
+            let applied = state.load(&found.index)?;
+            state.replay(&found, applied)?;
+        }
+        let (is_blank, base) = (found.is_blank(), found.recovered.snapshot().last.index);
+        let (recovered, mut is_new) = (found.recovered, true);
+        let machine = match &parts.begin {
+            Begin::Restore(path) if is_blank => {
+                let within = |error: io::Error| {
+                    io::Error::new(
+                        error.kind(),
+                        format!("the backup {path:?} cannot be restored: {error}"),
+                    )
+                };
+                let name = state.import(path).map_err(within)?;
+                Machine::Member(
+                    Raft::found_after(config, recovered.into_memory(), name, seed, now)
+                        .map_err(unusable)?,
+                )
+            }
+            Begin::Recover(group) if recovered.survivor().is_ok_and(|it| it.group == *group) => {
+                Machine::Member(
+                    Raft::recover(config, recovered, base, seed, now).map_err(io::Error::other)?,
+                )
+            }
+            Begin::Seeds | Begin::Restore(_) | Begin::Recover(_) => {
+                is_new = false;
+                match is_blank {
+                    true => Machine::blank(config, recovered.into_memory()),
+                    false => Machine::Member(
+                        Raft::restore(config, recovered, base, seed, now).map_err(unusable)?,
+                    ),
+                }
+            }
+        };
+        let contained = state.app.applied_index().map(LogIndex::new);
+        let (applied, last) = machine
+            .raft()
+            .map_or_else(Default::default, |it| (it.delivered(), it.last().index));
+        if let Some(contained) = contained.filter(|contained| *contained > last) {
+            return Err(invalid(format!(
+                "the state has applied index {contained}, and the log ends at {last}, so they do not \
+                 belong together; put the right directory back, or remove both, and let the node \
+                 join again"
+            )));
+        }
+        let seeds: Vec<NodeId> = parts.listed.keys().copied().collect();
+        let files = &state.storage;
+        let mut replica = Replica {
+            admission: Admission::new(parts.id, seed, Origin::Seeds(&seeds), &machine),
+            machine,
+            env: Env {
+                now,
+                wall_offset: 0,
+                leader_heard: now,
+                heartbeat: settings.heartbeat_interval.into(),
+                election_min: settings.election_timeout_min.into(),
+                election_max: settings.election_timeout_max.into(),
+                format,
+                shared: Arc::new(Shared::new(parts.id, settings.queue_bytes_max)),
+                counters: Default::default(),
+                jobs: VecDeque::new(),
+                frame: vec![0; parts.frame_bytes],
+                letter: Vec::new(),
+            },
+            deadlines: Deadlines::new(),
+            proposals: Proposals::new(seed.rotate_left(32)),
+            reads: Default::default(),
+            applying: Applying::new(state.app, applied),
+            incoming: Incoming::new(Receiver::new(files.clone(), format)),
+            outgoing: Outgoing::new(Fetcher::new(found.journal.clone())),
+            store: Store::new(
+                (Log::new(found.journal), found.index),
+                (files.clone(), Saver::new(files.clone(), format)),
+                state.snapshot,
+                settings.snapshot_log_bytes_min,
+                contained,
+            ),
+            membership: Membership::new(state.roster, parts.listed),
+            report: Report::new(seeds.into_iter().filter(|seed| *seed != parts.id)),
+            pacing: Pacing::default(),
+            closing: None,
+        };
+        if let Some(raft) = replica.machine.raft_mut().filter(|_| is_new) {
+            replica.store.start(&mut replica.env, raft);
+            while let Some(mut job) = replica.poll_job() {
+                job.run();
+                replica.handle_mail(now, Mail::Done(job))?;
+            }
+        }
+        replica.publish();
+        replica.report.next_review = now;
+        Ok(replica)
+    }
+
+    pub(crate) fn shared(&self) -> Arc<Shared> {
+        Arc::clone(&self.env.shared)
+    }
+}

@@ -1,0 +1,449 @@
+//! Commands on their way into the log: proposed here, or forwarded to the leader.
+//!
+//! The leader has one queue for its own and for forwarded commands, so overload hits all members
+//! alike. A command is sent again only when it is certain that its last attempt will never be
+//! applied: the leader has refused it, another entry was committed at its index, or an entry of a
+//! later term was committed and it was not before that. The last rule needs the tag by which a node
+//! knows its own entries. Bare commands have none, and end as unknown instead.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::mem;
+
+use clocks::{Duration, Instant};
+use quorum::NodeId;
+use raft_core::error::ProposeError;
+use raft_core::{Entry, EntryId, LogIndex, Term};
+
+use super::env::Env;
+use super::forwarded::{FORGOTTEN, Fate, Forwarded, REFUSED, SPAN};
+use super::membership;
+use crate::Machine;
+use crate::disk::low_half;
+use crate::letter::{COMMAND_HEADER_BYTES, Letter, Number};
+use crate::network::Link;
+use crate::server::Error;
+use crate::server::call::{Phase, Reply};
+use crate::server::envelope::{self, Envelope};
+use crate::server::prelude::*;
+
+/// How long a follower forwards nothing after the leader has refused a command.
+const PAUSE: Duration = Duration::from_millis(20);
+/// What a forwarded command is taken to cost beside its bytes.
+const OVERHEAD_BYTES: usize = 256;
+/// Forwarded commands without an answer take at most this much, and at most 32 frames.
+const SENT_BYTES_MAX: usize = 1 << 20;
+/// A leader drops forwarded commands while this much of them waits. They are sent again.
+const QUEUED_BYTES_MAX: usize = 64 << 20;
+
+pub(super) struct Proposal {
+    bytes: Vec<u8>,
+    pub(super) reply: Reply,
+}
+
+enum Queued {
+    Local(Proposal),
+    Forwarded(NodeId, Number, Vec<u8>),
+}
+
+#[derive(Default)]
+pub(super) struct Proposals {
+    queue: VecDeque<Queued>,
+    /// Of the forwarded commands in the queue.
+    queued_bytes: usize,
+    /// To be put back at the front of the queue, in this order.
+    retries: Vec<Proposal>,
+    /// Forwarded to the leader of a term and not answered, by their number.
+    sent: BTreeMap<u64, (Term, Proposal)>,
+    sent_bytes: usize,
+    /// In the log, by index.
+    proposed: VecDeque<(EntryId, Proposal)>,
+    /// Random. Its low half names this start, and a tag is this plus the command's number.
+    nonce: u64,
+    next: u64,
+    /// The term of the last delivered entry.
+    delivered_term: Term,
+    paused_until: Option<Instant>,
+    /// When the unanswered commands are sent again, and how often that has happened in a row.
+    repeat: Option<(Instant, u32)>,
+    forwarded: Forwarded,
+    /// The index of the last forwarded command that this node has proposed.
+    pub(super) last_forwarded: LogIndex,
+}
+
+const fn cost(bytes: &[u8]) -> usize {
+    bytes.len() + OVERHEAD_BYTES
+}
+
+impl Proposals {
+    pub(super) fn new(nonce: u64) -> Self {
+        Proposals {
+            nonce,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn push(&mut self, bytes: Vec<u8>, reply: Reply) {
+        (self.queue).push_back(Queued::Local(Proposal { bytes, reply }));
+    }
+
+    /// Its last attempt will never be applied.
+    pub(super) fn retry(&mut self, proposal: Option<Proposal>) {
+        let open = proposal.filter(|it| it.reply.enter(Phase::Queued));
+        self.retries.extend(open);
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.paused_until.or(self.repeat.map(|(at, _)| at))
+    }
+
+    /// Proposes or forwards what waits. Says whether the window has no room for it.
+    pub(super) fn dispatch(
+        &mut self,
+        env: &mut Env,
+        raft: &mut Machine,
+        link: &mut dyn Link,
+        is_open: bool,
+    ) -> bool {
+        while let Some(proposal) = self.retries.pop() {
+            self.queue.push_front(Queued::Local(proposal));
+        }
+        self.paused_until.take_if(|until| *until <= env.now);
+        if self.repeat.is_some_and(|(at, _)| at <= env.now) {
+            self.send_again(env, raft, link);
+        }
+        if self.queue.is_empty() {
+            return false;
+        }
+        let may_propose = is_open && raft.is_leader() && raft.transferring_to().is_none();
+        if self.queued_bytes > 0 && !(may_propose && raft.term() == self.forwarded.term) {
+            for queued in mem::take(&mut self.queue) {
+                match queued {
+                    Queued::Forwarded(from, number, _) => {
+                        self.answer(env, link, from, number, REFUSED)
+                    }
+                    local @ Queued::Local(_) => self.queue.push_back(local),
+                }
+            }
+            self.queued_bytes = 0;
+        }
+        if may_propose {
+            return self.propose(env, raft, link);
+        }
+        let is_seated = raft.members().any(|seat| seat.identity == raft.identity());
+        if let Some(leader) = env.live_leader(raft)
+            && is_open
+            && is_seated
+            && !raft.is_leader()
+            && self.paused_until.is_none()
+        {
+            self.forward(env, raft, link, leader);
+        }
+        false
+    }
+
+    fn propose(&mut self, env: &mut Env, raft: &mut Machine, link: &mut dyn Link) -> bool {
+        while let Some(mut queued) = self.queue.pop_front() {
+            let bytes = match &mut queued {
+                Queued::Local(proposal) if !proposal.reply.enter(Phase::Sent) => continue,
+                Queued::Local(Proposal { bytes, .. }) | Queued::Forwarded(_, _, bytes) => bytes,
+            };
+            if env.format.has_envelopes {
+                let now = env.now.as_micros();
+                envelope::set_clocks(bytes, now.saturating_add(env.wall_offset), now);
+                if envelope::is_change(bytes) {
+                    let is_refused = membership::would_stall(env, raft, bytes);
+                    envelope::set_verdict(bytes, raft.group(), is_refused);
+                }
+            }
+            let result = match bytes.len() > bytes_max(env, raft) {
+                true => None,
+                false => Some(raft.propose(bytes)),
+            };
+            match (result, queued) {
+                (Some(Ok(id)), Queued::Local(proposal)) => self.wait_for(id, proposal),
+                (Some(Err(error)), queued) => {
+                    if let Queued::Local(proposal) = &queued {
+                        proposal.reply.enter(Phase::Queued);
+                    }
+                    self.queue.push_front(queued);
+                    return error == ProposeError::Full;
+                }
+                (None, Queued::Local(proposal)) => too_large(env, raft, &proposal),
+                (result, Queued::Forwarded(from, number, bytes)) => {
+                    let index = result.and_then(Result::ok).map_or(REFUSED, |id| id.index);
+                    self.queued_bytes -= cost(&bytes);
+                    self.last_forwarded = self.last_forwarded.max(index);
+                    self.answer(env, link, from, number, index);
+                }
+            }
+        }
+        false
+    }
+
+    fn forward(&mut self, env: &mut Env, raft: &Machine, link: &mut dyn Link, leader: NodeId) {
+        let sent_bytes_max = SENT_BYTES_MAX.min(32 * env.frame.len());
+        // The leader must still know each number that may be sent again.
+        let oldest = self.sent.keys().next().map_or(self.next, |number| *number);
+        while self.sent_bytes < sent_bytes_max
+            && self.next - oldest < u64::from(SPAN)
+            && !link.is_busy(leader)
+            && let Some(Queued::Local(mut proposal)) = self.queue.pop_front()
+        {
+            if proposal.bytes.len() > bytes_max(env, raft) {
+                too_large(env, raft, &proposal);
+            } else if proposal.reply.enter(Phase::Sent) {
+                if env.format.has_envelopes {
+                    envelope::set_tag(&mut proposal.bytes, self.nonce.wrapping_add(self.next));
+                }
+                env.send(link, leader, self.letter(env, raft, self.next, &proposal));
+                env.counters.commands_forwarded += 1;
+                self.sent_bytes += cost(&proposal.bytes);
+                self.sent.insert(self.next, (raft.term(), proposal));
+                self.next += 1;
+                self.repeat.get_or_insert((repeat_time(env, 0), 0));
+            }
+        }
+    }
+
+    fn letter<'a>(&self, env: &Env, raft: &Machine, count: u64, of: &'a Proposal) -> Letter<'a> {
+        Letter::Command {
+            // Commit a278bbd8 cannot read the group.
+            group: env.format.has_envelopes.then(|| raft.group()),
+            term: raft.term(),
+            number: Number {
+                start: low_half(self.nonce),
+                count: low_half(count),
+            },
+            command: &of.bytes,
+        }
+    }
+
+    /// The leader has answered nothing for a while.
+    fn send_again(&mut self, env: &mut Env, raft: &Machine, link: &mut dyn Link) {
+        let times = self.repeat.map_or(0, |(_, times)| times + 1).min(3);
+        self.repeat = (!self.sent.is_empty()).then(|| (repeat_time(env, times), times));
+        let Some(leader) = raft.leader() else {
+            return;
+        };
+        for (count, (term, proposal)) in &self.sent {
+            if *term == raft.term() && !link.is_busy(leader) {
+                env.send(link, leader, self.letter(env, raft, *count, proposal));
+            }
+        }
+    }
+
+    fn take_sent(&mut self, count: u64) -> Option<Proposal> {
+        let (_, proposal) = self.sent.remove(&count)?;
+        self.sent_bytes -= cost(&proposal.bytes);
+        if self.sent.is_empty() {
+            self.repeat = None;
+        }
+        Some(proposal)
+    }
+
+    fn take_all_sent(&mut self, is_meant: impl Fn(Term, &Proposal) -> bool) -> Vec<Proposal> {
+        let meant = self
+            .sent
+            .iter()
+            .filter(|(_, (term, it))| is_meant(*term, it));
+        let counts: Vec<u64> = meant.map(|(count, _)| *count).collect();
+        counts
+            .into_iter()
+            .filter_map(|it| self.take_sent(it))
+            .collect()
+    }
+
+    fn wait_for(&mut self, id: EntryId, proposal: Proposal) {
+        match self.proposed.back() {
+            Some((last, _)) if last.index > id.index => {
+                let position = self
+                    .proposed
+                    .partition_point(|(it, _)| it.index <= id.index);
+                self.proposed.insert(position, (id, proposal));
+            }
+            Some(_) | None => self.proposed.push_back((id, proposal)),
+        }
+    }
+
+    /// A member wants a command proposed.
+    pub(super) fn handle_command(
+        &mut self,
+        env: &mut Env,
+        raft: &Machine,
+        link: &mut dyn Link,
+        from: NodeId,
+        letter: Letter<'_>,
+    ) {
+        let Letter::Command {
+            group,
+            term,
+            number,
+            command,
+        } = letter
+        else {
+            return;
+        };
+        let is_ours = group.map_or(!env.format.has_envelopes, |group| group == raft.group());
+        if !is_ours || !raft.members().any(|seat| seat.identity.node == from) {
+            return;
+        }
+        if raft.is_leader() && raft.term() != self.forwarded.term {
+            // Their senders learn from the log that they were not proposed.
+            self.queue
+                .retain(|queued| matches!(queued, Queued::Local(_)));
+            self.queued_bytes = 0;
+            self.forwarded.lead(raft.term());
+        }
+        if term != self.forwarded.term || term == Term::ZERO {
+            return;
+        }
+        let is_sound = !env.format.has_envelopes || Envelope::read(command).is_some();
+        let index = match self.forwarded.fate(from, number) {
+            None => FORGOTTEN,
+            Some(Fate::Answered(index)) => *index,
+            Some(Fate::Absent) if !is_sound => REFUSED,
+            Some(fate @ Fate::Absent) if self.queued_bytes < QUEUED_BYTES_MAX => {
+                *fate = Fate::Queued;
+                self.queued_bytes += cost(command);
+                return (self.queue).push_back(Queued::Forwarded(from, number, command.to_vec()));
+            }
+            Some(Fate::Absent | Fate::Queued) => return,
+        };
+        self.answer(env, link, from, number, index);
+    }
+
+    fn answer(
+        &mut self,
+        env: &mut Env,
+        link: &mut dyn Link,
+        to: NodeId,
+        number: Number,
+        index: LogIndex,
+    ) {
+        if let Some(fate) = self.forwarded.fate(to, number) {
+            *fate = Fate::Answered(index);
+        }
+        let id = EntryId::new(index, self.forwarded.term);
+        env.send(link, to, Letter::Taken { number, id });
+    }
+
+    /// The leader has said where a command stands. Entries up to `delivered` have passed.
+    pub(super) fn handle_taken(
+        &mut self,
+        env: &Env,
+        delivered: LogIndex,
+        number: Number,
+        id: EntryId,
+    ) {
+        let back = low_half(self.next).wrapping_sub(number.count);
+        let count = self.next.wrapping_sub(back.into());
+        let is_open = self
+            .sent
+            .get(&count)
+            .is_some_and(|(term, _)| *term == id.term);
+        if number.start != low_half(self.nonce) || !is_open {
+            return;
+        }
+        self.repeat = Some((repeat_time(env, 0), 0));
+        if id.index == REFUSED {
+            self.paused_until = Some(env.now.saturating_add(PAUSE));
+            let proposal = self.take_sent(count);
+            self.retry(proposal);
+        } else if id.index > delivered && id.index != FORGOTTEN {
+            if let Some(proposal) = self.take_sent(count) {
+                self.wait_for(id, proposal);
+            }
+        } else if !env.format.has_envelopes
+            && let Some(proposal) = self.take_sent(count)
+        {
+            proposal.reply.fail(Error::Unknown);
+        }
+    }
+
+    /// A command is committed. Returns its proposal, if that was made here.
+    pub(super) fn decide(&mut self, env: &Env, entry: &Entry<'_>) -> Option<Proposal> {
+        let mut own = None;
+        let is_decided = |(id, _): &mut (EntryId, _)| id.index <= entry.id.index;
+        while let Some((id, proposal)) = self.proposed.pop_front_if(is_decided) {
+            match id == entry.id {
+                true => own = Some(proposal),
+                false => self.retry(Some(proposal)),
+            }
+        }
+        if own.is_none() && env.format.has_envelopes && !self.sent.is_empty() {
+            own = self.take_sent(Envelope::read(entry.payload)?.tag.wrapping_sub(self.nonce));
+        }
+        own
+    }
+
+    /// All commands that were delivered have been [decided](Self::decide).
+    pub(super) fn settle(&mut self, env: &Env, raft: &Machine) {
+        let delivered = raft.delivered();
+        while let Some((_, it)) = self.proposed.pop_front_if(|(id, _)| id.index <= delivered) {
+            self.retry(Some(it));
+        }
+        if self.delivered_term == raft.term() {
+            return;
+        }
+        let term = raft.entry(delivered).map_or(raft.base(), |it| it.id).term;
+        self.delivered_term = term;
+        for (id, proposal) in mem::take(&mut self.proposed) {
+            match id.term < term {
+                true => self.retry(Some(proposal)),
+                false => self.proposed.push_back((id, proposal)),
+            }
+        }
+        for proposal in self.take_all_sent(|sent, _| sent < term) {
+            match env.format.has_envelopes {
+                true => self.retry(Some(proposal)),
+                false => proposal.reply.fail(Error::Unknown),
+            }
+        }
+    }
+
+    /// A snapshot stands for the log up to here, and does not say which commands it contains.
+    pub(super) fn skip_to(&mut self, last: EntryId) {
+        while let Some((_, it)) = self.proposed.pop_front_if(|(id, _)| id.index <= last.index) {
+            it.reply.fail(Error::Unknown);
+        }
+        for proposal in self.take_all_sent(|sent, _| sent <= last.term) {
+            proposal.reply.fail(Error::Unknown);
+        }
+    }
+
+    /// Frees the commands whose calls have ended.
+    pub(super) fn purge(&mut self) {
+        let is_over = |it: &Queued| matches!(it, Queued::Local(it) if it.reply.is_done());
+        self.queue.retain(|queued| !is_over(queued));
+        self.proposed.retain(|(_, it)| !it.reply.is_done());
+        self.take_all_sent(|_, it| it.reply.is_done());
+    }
+}
+
+fn repeat_time(env: &Env, times: u32) -> Instant {
+    let pause = env
+        .election_min
+        .saturating_div(4)
+        .saturating_mul(1 << times);
+    env.now.saturating_add(pause)
+}
+
+/// The longest payload, which is the same at the leader and at a follower.
+fn bytes_max(env: &Env, raft: &Machine) -> usize {
+    // A witness holds no commands, so its own window says nothing about the group's limit.
+    let of_group = if raft.is_witness() {
+        usize::MAX
+    } else {
+        raft.payload_bytes_max()
+    };
+    of_group.min(
+        env.frame
+            .len()
+            .saturating_sub(COMMAND_HEADER_BYTES + size_of::<u64>()),
+    )
+}
+
+fn too_large(env: &Env, raft: &Machine, proposal: &Proposal) {
+    let bytes_max = bytes_max(env, raft);
+    proposal.reply.fail(Error::TooLarge { bytes_max });
+}

@@ -1,0 +1,207 @@
+//! Works out the node's status and why it waits, and turns changes of it into events.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+use std::sync::atomic::Ordering;
+
+use clocks::{Duration, Instant};
+use quorum::NodeId;
+use raft_core::{Identity, LogIndex, Role};
+
+use super::Replica;
+use super::env::Env;
+use super::membership::voters;
+use crate::Machine;
+use crate::server::prelude::*;
+use crate::server::{Event, MemberStatus, Status, Waiting};
+
+/// Newcomers ask in the review, so it is at least this frequent.
+const REVIEW_INTERVAL_MAX: Duration = Duration::from_millis(100);
+/// A seed that has sent nothing for this long is called silent.
+const SEED_SILENCE: Duration = Duration::from_secs(2);
+
+/// The index of the configuration, whether it is committed, and whether this node is established
+/// as the leader. Raft has no event for the last two.
+type View = Option<(LogIndex, bool, bool)>;
+
+fn view(raft: Option<&Machine>) -> View {
+    let (raft, index) = (raft?, raft?.configuration_index());
+    Some((index, index <= raft.commit(), raft.is_established()))
+}
+
+#[derive(Default)]
+pub(super) struct Report {
+    pub(super) next_review: Instant,
+    view: View,
+    /// When each other seed was heard last.
+    seeds: BTreeMap<NodeId, Option<Instant>>,
+    leader: Option<(NodeId, u64)>,
+    /// The voters and the learners.
+    members: (Vec<NodeId>, Vec<NodeId>),
+    unreachable: BTreeSet<NodeId>,
+    /// Since when the node has waited, and the reason that was reported.
+    waiting: Option<(Instant, Option<Waiting>)>,
+}
+
+impl Report {
+    pub(super) fn new(other_seeds: impl Iterator<Item = NodeId>) -> Self {
+        Report {
+            seeds: other_seeds.map(|seed| (seed, None)).collect(),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn is_stale(&self, raft: Option<&Machine>) -> bool {
+        view(raft) != self.view
+    }
+
+    pub(super) fn note_peer(&mut self, now: Instant, peer: NodeId) {
+        self.seeds.entry(peer).and_modify(|at| *at = Some(now));
+    }
+
+    fn note_changes(&mut self, env: &mut Env, status: &Status) {
+        let (leader, term) = (status.leader, status.term);
+        if mem::replace(&mut self.leader, leader.map(|it| (it, term))) != self.leader {
+            env.counters.leader_changes += u64::from(leader.is_some());
+            env.report(Event::LeaderChanged { leader, term });
+        }
+        let joined = |is_voter| {
+            let members = status
+                .members
+                .iter()
+                .filter(|it| it.has_joined && it.is_voter == is_voter);
+            members.map(|member| member.id).collect::<Vec<_>>()
+        };
+        let (voters, learners) = (joined(true), joined(false));
+        if (&voters, &learners) != (&self.members.0, &self.members.1) {
+            self.members = (voters.clone(), learners.clone());
+            env.report(Event::MembersChanged { voters, learners });
+        }
+        let answers = |it: &MemberStatus| Some((it.id, it.silence? < env.election_max.into()));
+        (self.unreachable).retain(|id| {
+            status
+                .members
+                .iter()
+                .filter_map(answers)
+                .any(|it| it.0 == *id)
+        });
+        for (id, is_heard) in status.members.iter().filter_map(answers) {
+            if is_heard && self.unreachable.remove(&id) {
+                env.report(Event::MemberReachable(id));
+            } else if !is_heard && self.unreachable.insert(id) {
+                env.report(Event::MemberUnreachable(id));
+            }
+        }
+        let Some(waiting) = &status.waiting else {
+            self.waiting = None;
+            return;
+        };
+        // A reason is reported once it has lasted, and changes of it no more often than that.
+        let (since, reported) = self.waiting.get_or_insert((env.now, None));
+        if env.since(*since) > env.election_max.saturating_mul(2)
+            && reported.as_ref() != Some(waiting)
+        {
+            (*since, *reported) = (env.now, Some(waiting.clone()));
+            env.report(Event::Waiting(waiting.clone()));
+        }
+    }
+}
+
+impl Replica {
+    pub(super) fn waiting(&self) -> Option<Waiting> {
+        let env = &self.env;
+        let Some(raft) = self.raft() else {
+            let is_silent = |at: Option<Instant>| at.is_none_or(|at| env.since(at) > SEED_SILENCE);
+            let seeds = self.report.seeds.iter().filter(|(_, at)| is_silent(**at));
+            let silent = seeds.map(|(seed, _)| *seed).collect();
+            return Some(Waiting::Discovery { silent });
+        };
+        let is_seated = raft.members().any(|seat| seat.identity == raft.identity());
+        let has_leader = env.live_leader(raft).is_some();
+        let silent = || voters(raft).filter(|node| !env.is_heard(raft, *node));
+        Some(match raft.role() {
+            _ if self.membership.is_removed => Waiting::Removed,
+            _ if self.store.is_stalled(env) => Waiting::Storage,
+            _ if let Some(why) = self.incoming.refusal(raft) => {
+                Waiting::SnapshotRefused(why.into())
+            }
+            _ if self.applying.is_restoring() || (has_leader && self.incoming.is_active(raft)) => {
+                Waiting::CatchingUp
+            }
+            Role::Follower if !is_seated && has_leader => Waiting::CatchingUp,
+            Role::Follower if !has_leader && let Some(refusal) = self.membership.refusal(env) => {
+                refusal
+            }
+            Role::Follower if !is_seated => Waiting::Admission,
+            _ if self.admission.is_alone() => Waiting::Bootstrap,
+            Role::PreCandidate | Role::Candidate => {
+                let node = |identity: Identity| identity.node;
+                let granted: Vec<NodeId> = raft.grants().map(node).collect();
+                let refused: Vec<NodeId> = raft.refusals().map(node).collect();
+                let is_silent = |it: &NodeId| !granted.contains(it) && !refused.contains(it);
+                Waiting::Election {
+                    silent: voters(raft).filter(is_silent).collect(),
+                    granted,
+                    refused,
+                }
+            }
+            Role::Follower if !has_leader => Waiting::Leader,
+            Role::Leader if 2 * silent().count() >= voters(raft).count() => Waiting::Quorum {
+                silent: silent().collect(),
+            },
+            _ if self.applying.is_full() => Waiting::Backlog,
+            Role::Follower | Role::Leader => return None,
+        })
+    }
+
+    fn members(&self, raft: &Machine) -> Vec<MemberStatus> {
+        let list = self.membership.list(raft);
+        let listed = list
+            .iter()
+            .flat_map(|list| list.iter().map(|(node, _)| node));
+        let nodes: BTreeSet<_> = raft
+            .members()
+            .map(|it| it.identity.node)
+            .chain(listed)
+            .collect();
+        let member = |id: NodeId| {
+            let progress = raft.progress(id).filter(|_| id != raft.identity().node);
+            MemberStatus {
+                id,
+                address: list.and_then(|it| it.get(id)).map(|it| it.address.clone()),
+                has_joined: raft.members().any(|seat| seat.identity.node == id),
+                is_voter: voters(raft).any(|voter| voter == id),
+                lag: progress.map(|it| raft.last().index.since(it.matched)),
+                silence: progress.map(|it| self.env.since(it.contact).into()),
+                snapshot_transfer: self.outgoing.progress(id),
+            }
+        };
+        nodes.into_iter().map(member).collect()
+    }
+
+    pub(super) fn publish(&mut self) {
+        let mut status = Status::new(self.env.shared.id);
+        status.waiting = self.waiting();
+        status.applied_index = self.applying.applied.value();
+        status.snapshot_index = self.store.snapshot_index().value();
+        status.snapshot_bytes = self.store.snapshot.map_or(0, |kept| kept.name.size);
+        status.log_bytes = self.store.index.bytes_since(LogIndex::ZERO);
+        if let Some(raft) = self.raft() {
+            (status.cluster, status.role) = (Some(raft.group()), raft.role());
+            (status.term, status.leader) = (raft.term().value().into(), self.env.live_leader(raft));
+            status.members = self.members(raft);
+            status.last_index = raft.last().index.value();
+            status.commit_index = raft.commit().value();
+            status.common_version = raft.common_capacity().commands_version;
+        }
+        let env = &mut self.env;
+        self.report.view = view(self.machine.raft());
+        self.report.next_review = env
+            .now
+            .saturating_add(env.heartbeat.min(REVIEW_INTERVAL_MAX));
+        self.report.note_changes(env, &status);
+        env.counters.calls_refused = env.shared.refused.load(Ordering::Relaxed);
+        status.counters = env.counters;
+        env.shared.publish(status);
+    }
+}

@@ -1,0 +1,322 @@
+//! The log on disk and the snapshots: when to cut the window, to save the state, and to drop the log.
+//!
+//! The log before a snapshot is dropped only when the snapshot's file is checked and durable, and the
+//! record of its [cut](crate::server::storage::index) is durable too.
+
+use std::collections::VecDeque;
+use std::io::ErrorKind;
+use std::mem;
+
+use clocks::Instant;
+use raft_core::error::{CompactError, HandleError};
+use raft_core::{EntryId, LogIndex, Snapshot};
+
+use super::env::{Backoff, Env};
+use crate::Machine;
+use crate::files::snapshots::CUT_SIZE;
+use crate::server::applier::{Batch, Content, Item, Output};
+use crate::server::job::Work;
+use crate::server::prelude::*;
+use crate::server::roster::Roster;
+use crate::server::storage::Storage;
+use crate::server::storage::index::Index;
+use crate::server::storage::log::{Chores, Log};
+use crate::server::storage::saver::{Saver, Task};
+use crate::server::{Event, Stop};
+
+/// The log before a snapshot is kept for members that lag, up to four snapshots or this much.
+const RETAINED_BYTES_MIN: u64 = 1 << 30;
+
+/// A snapshot whose file exists.
+#[derive(Clone, Copy)]
+pub(super) struct Kept {
+    pub(super) name: Snapshot,
+    /// A damaged file counts as a checkpoint, because it cannot be sent.
+    pub(super) content: Content,
+}
+
+enum Saving {
+    Idle,
+    Freezing(EntryId, Content, Roster),
+    Writing(Content),
+    /// It waits for the record of its cut.
+    Saved(Kept),
+}
+
+pub(super) struct Store {
+    pub(super) log: Option<Box<Log>>,
+    /// When the journal's job has left.
+    log_left: Instant,
+    chores: Chores,
+    pub(super) index: Index,
+    /// The clone that all jobs but the journal's are cancelled by.
+    storage: Storage,
+    saver: Option<Box<Saver>>,
+    tasks: VecDeque<Task>,
+    pub(super) snapshot: Option<Kept>,
+    saving: Saving,
+    backoff: Backoff,
+    /// The next cut, and when it stops waiting for followers.
+    planned: Option<(LogIndex, Instant)>,
+    /// The files that the last pruning has left.
+    pruned: Vec<Snapshot>,
+    log_bytes_min: u64,
+    /// For a state on disk: what it contained at the start. No earlier entry describes it.
+    contained: Option<LogIndex>,
+    /// A member needs a snapshot, and none that exists will do.
+    pub(super) is_wanted: bool,
+    /// An entry has found no room in the window.
+    pub(super) is_cramped: bool,
+    is_disk_full: bool,
+}
+
+impl Store {
+    pub(super) fn new(
+        (log, index): (Log, Index),
+        (storage, saver): (Storage, Saver),
+        snapshot: Option<Kept>,
+        log_bytes_min: u64,
+        contained: Option<LogIndex>,
+    ) -> Self {
+        Store {
+            log: Some(Box::new(log)),
+            log_left: Instant::ZERO,
+            chores: Chores::default(),
+            index,
+            storage,
+            saver: Some(Box::new(saver)),
+            tasks: VecDeque::new(),
+            snapshot,
+            saving: Saving::Idle,
+            backoff: Backoff::default(),
+            planned: None,
+            pruned: Vec::new(),
+            log_bytes_min,
+            contained,
+            is_wanted: false,
+            is_cramped: false,
+            is_disk_full: false,
+        }
+    }
+
+    pub(super) fn cancel(&self) {
+        self.storage.cancel();
+    }
+
+    pub(super) fn is_stalled(&self, env: &Env) -> bool {
+        self.log.is_none() && env.since(self.log_left) > env.election_min
+    }
+
+    pub(super) fn snapshot_index(&self) -> LogIndex {
+        (self.snapshot).map_or(LogIndex::ZERO, |kept| kept.name.last.index)
+    }
+
+    /// The snapshot, if it can be sent and reaches at least this far.
+    pub(super) fn sendable(&self, index: LogIndex) -> Option<Snapshot> {
+        let kept = self.snapshot.filter(|kept| kept.content == Content::Full)?;
+        Some(kept.name).filter(|name| name.last.index >= index)
+    }
+
+    /// Gives out the jobs that have work.
+    pub(super) fn start(&mut self, env: &mut Env, raft: &mut Machine) {
+        if let Some(log) = &mut self.log {
+            if let Some(write) = raft.poll_persist() {
+                log.take(write);
+            }
+            log.chores = mem::take(&mut self.chores);
+        }
+        let has_work = |log: &mut Box<Log>| log.append.is_some() || log.chores != Chores::default();
+        if let Some(log) = self.log.take_if(has_work) {
+            self.log_left = env.now;
+            env.start(Work::Journal(log));
+        }
+        if let Some(mut saver) = self.saver.take_if(|_| !self.tasks.is_empty()) {
+            saver.task = self.tasks.pop_front();
+            env.start(Work::Save(saver));
+        }
+    }
+
+    pub(super) fn handle_written(
+        &mut self,
+        env: &mut Env,
+        raft: &mut Machine,
+        mut log: Box<Log>,
+    ) -> Result<(), Stop> {
+        let append = log.append.take();
+        if log.was_full && !mem::replace(&mut self.is_disk_full, true) {
+            env.report(Event::StorageFull);
+        }
+        self.log = Some(log);
+        let Some((Some(position), append)) = append.map(|it| (it.position, it)) else {
+            return Ok(());
+        };
+        env.counters.journal_writes += 1;
+        env.counters.journal_bytes += append.bytes;
+        let is_full = append.summary.full.is_some();
+        if let Some(name) = append.summary.replaces() {
+            self.chores.drop_before = None;
+            if self.snapshot.is_none_or(|kept| kept.name.last != name.last) {
+                // A snapshot without bytes is the initial state, and need not have a file.
+                let content = Content::Full;
+                self.snapshot = (name.size > 0).then_some(Kept { name, content });
+            }
+        }
+        self.index.push(position, 0, append.bytes, append.summary);
+        if is_full {
+            self.adopt(env);
+        }
+        Ok(raft.handle_persisted(env.now, append.ticket)?)
+    }
+
+    fn due(&self, env: &Env, delivered: LogIndex) -> Option<Content> {
+        let (last, size) = (self.snapshot).map_or((LogIndex::ZERO, 0), |kept| {
+            let counts = self.contained.is_none() || kept.content == Content::Checkpoint;
+            (
+                kept.name.last.index,
+                if counts { kept.name.size } else { 0 },
+            )
+        });
+        let is_long = self.index.bytes_since(last) >= size.max(self.log_bytes_min);
+        let content = match self.contained {
+            _ if self.is_wanted => Content::Full,
+            _ if !(is_long || self.is_disk_full) || delivered <= last => return None,
+            Some(_) => Content::Checkpoint,
+            None => Content::Full,
+        };
+        let is_described = self.contained.unwrap_or_default() <= delivered;
+        let is_idle = matches!(self.saving, Saving::Idle) && self.backoff.is_over(env);
+        (is_idle && is_described && delivered > LogIndex::ZERO).then_some(content)
+    }
+
+    /// Makes room in the window, and freezes the state if a snapshot is due.
+    pub(super) fn compact(
+        &mut self,
+        env: &mut Env,
+        raft: &mut Machine,
+        roster: &Roster,
+        batch: &mut Batch,
+    ) -> Result<(), Stop> {
+        let (base, delivered) = (raft.base(), raft.delivered());
+        if self.planned.is_none() && delivered >= base.index {
+            let due = self.due(env, delivered);
+            if let Some(content) = due.filter(|_| !raft.is_witness()) {
+                let last = raft.entry(delivered).map_or(base, |entry| entry.id);
+                self.saving = Saving::Freezing(last, content, roster.clone());
+                batch.push(Item::Freeze(content));
+            }
+            // A cut writes the entries after it again, so it waits while most of them could follow.
+            let is_worthwhile = || {
+                let left = raft.commit().min(raft.durable()).since(delivered);
+                left <= delivered.since(base.index)
+            };
+            let is_filled = || self.is_cramped || raft.is_log_filled(50);
+            if delivered > base.index && (due.is_some() || (is_filled() && is_worthwhile())) {
+                self.planned = Some((delivered, env.now.saturating_add(env.heartbeat)));
+            }
+        }
+        let Some((index, until)) = self.planned else {
+            return Ok(());
+        };
+        // A follower that is just behind would have to be served from the disk.
+        let is_behind = |matched| (base.index..index).contains(&matched);
+        let waits =
+            Env::followers(raft).any(|(it, at)| is_behind(at.matched) && env.is_heard(raft, it));
+        if waits && env.now < until && !self.is_cramped && !raft.is_log_filled(75) {
+            return Ok(());
+        }
+        (self.planned, self.is_cramped) = (None, false);
+        match raft.compact(index, CUT_SIZE, 0) {
+            Err(CompactError::Faulted(fault)) => Err(HandleError::Faulted(fault).into()),
+            // A leader's snapshot has replaced the log meanwhile.
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
+    pub(super) fn handle_frozen(&mut self, output: Output) {
+        match (output, mem::replace(&mut self.saving, Saving::Idle)) {
+            (Output::Snapshot(export), Saving::Freezing(last, content, roster)) => {
+                self.tasks.push_back(Task::Snapshot(export, roster, last));
+                self.saving = Saving::Writing(content);
+            }
+            (Output::Backup(export, path, reply), saving) => {
+                self.tasks.push_back(Task::Backup(export, path, reply));
+                self.saving = saving;
+            }
+            (Output::Snapshot(_), saving) => self.saving = saving,
+        }
+    }
+
+    pub(super) fn handle_saved(&mut self, env: &mut Env, mut saver: Box<Saver>) {
+        let saved = saver.saved.take();
+        self.saver = Some(saver);
+        match (saved, &self.saving) {
+            (Some(Ok(name)), &Saving::Writing(content)) => {
+                self.saving = Saving::Saved(Kept { name, content });
+                self.adopt(env);
+            }
+            (Some(Err(error)), _) => {
+                self.saving = Saving::Idle;
+                self.chores.release_space |= error.kind() == ErrorKind::StorageFull;
+                self.backoff.fail(env);
+                env.counters.snapshots_failed += 1;
+                env.report(Event::SnapshotFailed(error.to_string()));
+            }
+            (Some(Ok(_)) | None, _) => {}
+        }
+    }
+
+    /// Makes a saved snapshot the node's own, once its cut is durable.
+    fn adopt(&mut self, env: &mut Env) {
+        let Saving::Saved(kept) = self.saving else {
+            return;
+        };
+        let index = kept.name.last.index;
+        if self.index.cut(index).is_none() {
+            // If a later cut is there, this one was never written.
+            if self.index.cuts().any(|cut| cut.name.last.index > index) {
+                self.saving = Saving::Idle;
+                self.pruned.clear();
+            }
+            return;
+        }
+        (self.snapshot, self.saving) = (Some(kept), Saving::Idle);
+        self.backoff = Backoff::default();
+        self.is_wanted &= kept.content != Content::Full;
+        if mem::take(&mut self.is_disk_full) {
+            self.drop_until(index);
+        }
+        env.counters.snapshots_saved += 1;
+        env.report(Event::SnapshotSaved {
+            index: index.value(),
+            bytes: kept.name.size,
+        });
+    }
+
+    fn drop_until(&mut self, index: LogIndex) {
+        let position = self.index.drop_until(index);
+        self.chores.drop_before = position.or(self.chores.drop_before);
+    }
+
+    /// Drops what neither this node nor a member needs: the log up to `needed`, and all snapshots
+    /// but those that are being `sent`.
+    pub(super) fn review(&mut self, needed: LogIndex, sent: impl Iterator<Item = Snapshot>) {
+        let Some(Kept { name, .. }) = self.snapshot else {
+            return;
+        };
+        let (index, last) = (&self.index, name.last.index);
+        let retained = |first| {
+            index
+                .bytes_since(first)
+                .saturating_sub(index.bytes_since(last))
+        };
+        let retained_max = name.size.saturating_mul(4).max(RETAINED_BYTES_MIN);
+        let needed = Some(needed.min(last)).filter(|it| retained(*it) <= retained_max);
+        self.drop_until(needed.unwrap_or(last));
+        let kept: Vec<Snapshot> = sent.chain([name]).collect();
+        // A file that is being saved may have the index of the current one.
+        if kept != self.pruned && matches!(self.saving, Saving::Idle) {
+            self.tasks.push_back(Task::Prune(last, kept.clone()));
+            self.pruned = kept;
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! The replicated list of members: who belongs to the cluster, at which address, and with a vote.
+//!
+//! A call such as `add` is a command that changes this list, so it works at any member and survives
+//! a change of leader. The leader then brings Raft's configuration in line with the list. A node with
+//! an empty directory is let in only if it is on the list.
+
+use std::collections::BTreeMap;
+
+use quorum::NodeId;
+use raft_core::GroupId;
+use serde::{Deserialize, Serialize};
+
+use super::Refusal;
+use super::prelude::*;
+use crate::member::MEMBERS_MAX;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Listing {
+    pub(super) address: String,
+    pub(super) is_voter: bool,
+}
+
+/// The order of the variants is stored.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) enum Change {
+    /// The first list of a cluster that was bootstrapped, restored or recovered.
+    Begin(BTreeMap<u64, Listing>),
+    /// It also changes a member's address, and takes no vote away.
+    Add(u64, Listing),
+    Promote(u64),
+    Demote(u64),
+    Remove(u64),
+    Transfer(Option<u64>),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Roster {
+    /// The cluster that it is for. A restored or recovered cluster inherits another one's list.
+    group: Option<u64>,
+    members: BTreeMap<u64, Listing>,
+}
+
+impl Roster {
+    pub(super) fn is_of(&self, group: GroupId) -> bool {
+        self.group == Some(group.value())
+    }
+
+    pub(super) fn get(&self, node: NodeId) -> Option<&Listing> {
+        self.members.get(&node.value())
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (NodeId, &Listing)> {
+        self.members.iter().map(|(id, it)| (NodeId::new(*id), it))
+    }
+
+    /// Applies a committed change. Returns `None` if it came before the cluster's first list.
+    pub(super) fn apply(
+        &mut self,
+        group: GroupId,
+        is_refused: bool,
+        change: &Change,
+    ) -> Option<Result<(), Refusal>> {
+        if self.is_of(group) {
+            return Some(self.change(is_refused, change));
+        }
+        let Change::Begin(members) = change else {
+            return None;
+        };
+        (self.group, self.members) = (Some(group.value()), members.clone());
+        Some(Ok(()))
+    }
+
+    fn change(&mut self, is_refused: bool, change: &Change) -> Result<(), Refusal> {
+        let voters = self.members.values().filter(|it| it.is_voter).count();
+        let is_full = self.members.len() >= MEMBERS_MAX;
+        let stranger = |id: &u64| Refusal::NotAMember(NodeId::new(*id));
+        match change {
+            Change::Begin(_) => {}
+            Change::Add(id, listing) => match self.members.get_mut(id) {
+                Some(known) => {
+                    known.address.clone_from(&listing.address);
+                    known.is_voter |= listing.is_voter;
+                }
+                None if is_full => return Err(Refusal::TooManyMembers),
+                None => drop(self.members.insert(*id, listing.clone())),
+            },
+            Change::Promote(id) => self.members.get_mut(id).ok_or(stranger(id))?.is_voter = true,
+            Change::Demote(id) | Change::Remove(id) => {
+                let known = self.members.get_mut(id).ok_or(stranger(id))?;
+                if known.is_voter && voters == 1 {
+                    return Err(Refusal::LastVoter);
+                }
+                if is_refused {
+                    return Err(Refusal::NoQuorum);
+                }
+                known.is_voter = false;
+                if let Change::Remove(_) = change {
+                    self.members.remove(id);
+                }
+            }
+            Change::Transfer(Some(id)) => {
+                if !self.members.get(id).ok_or(stranger(id))?.is_voter {
+                    return Err(Refusal::NotAVoter(NodeId::new(*id)));
+                }
+            }
+            Change::Transfer(None) if voters == 1 => return Err(Refusal::LastVoter),
+            Change::Transfer(None) => {}
+        }
+        Ok(())
+    }
+}

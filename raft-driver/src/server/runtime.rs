@@ -1,0 +1,407 @@
+//! Runs a replica on threads, with a directory and a network.
+//!
+//! One thread runs the event loop, and also the journal writes and commands that have been quick
+//! lately, because waking another thread would take as long. Other jobs go to one thread for each
+//! kind. If a quick job turns out slow, a standby thread takes the loop over until it has ended. So
+//! neither `apply` nor the disk delays a heartbeat by more than a quarter of its interval.
+
+use std::collections::VecDeque;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::{Sender, channel};
+use std::sync::{Arc, Mutex, TryLockError};
+use std::thread::{self, JoinHandle};
+use std::time::{self, Duration, SystemTime};
+
+use clocks::Instant;
+
+use super::Stop;
+use super::job::Job;
+use super::prelude::*;
+use super::replica::Replica;
+use super::replica::open::{Found, Parts};
+use super::shared::{Mail, Shared};
+use super::storage::Storage;
+use crate::book::is_address;
+use crate::data::Data;
+use crate::network::{Inbound, Network, Protocol, Setup, lock};
+
+/// Jobs of a kind run on the loop's thread while they take less than this on average.
+const QUICK: Duration = Duration::from_millis(2);
+/// Serde recurses, and so may a state.
+const STACK_BYTES: usize = 8 << 20;
+
+std::thread_local! {
+    /// A node's thread must not wait for a node to stop, since that may be its own.
+    static IS_NODE_THREAD: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
+fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
+    // The node logs to the subscriber of the thread that has started it.
+    let dispatch = tracing::dispatcher::get_default(Clone::clone);
+    let is_global = dispatch.is::<tracing::subscriber::NoSubscriber>();
+    let builder = thread::Builder::new().name(format!("raft-{name}"));
+    builder.stack_size(STACK_BYTES).spawn(move || {
+        IS_NODE_THREAD.set(true);
+        let _guard = (!is_global).then(|| tracing::dispatcher::set_default(&dispatch));
+        run();
+    })
+}
+
+/// A node as its handles see it. Dropping it shuts the node down.
+pub(crate) struct Running {
+    pub(crate) shared: Arc<Shared>,
+    /// Whether a text can be the address of a member.
+    pub(crate) is_address: fn(&str) -> bool,
+    pub(crate) thread: Option<JoinHandle<()>>,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.shared.post(Mail::Shutdown);
+        if let Some(thread) = self.thread.take().filter(|_| !IS_NODE_THREAD.get()) {
+            // It catches the panics of the node.
+            let _ = thread.join();
+        }
+    }
+}
+
+/// Starts a node whose directory is locked and whose journal has been read.
+pub(crate) fn start(
+    mut data: Data,
+    found: Found,
+    parts: Parts,
+    setup: Setup,
+) -> io::Result<Running> {
+    let tick = parts.settings.heartbeat_interval / 8;
+    let (storage, seed) = (Storage::new(data.folder.clone()), node_io::random()?);
+    let replica = Replica::open(parts, &storage, found, seed).map_err(|it| data.within(it))?;
+    data.note_group(replica.stored_group())?;
+    let is_address = match setup.protocol {
+        Protocol::Tcp | Protocol::Udp => is_address,
+        Protocol::Custom(_) => |_: &str| true,
+    };
+    let (network, shared) = (Network::open(setup, &data)?, replica.shared());
+    let wake = network.waker();
+    shared.set_waker(Arc::clone(&wake));
+    let event_loop = Loop {
+        shared: Arc::clone(&shared),
+        replica,
+        network,
+        data,
+        began: time::Instant::now(),
+        inbound: Inbound::default(),
+        mail: Vec::new(),
+        quick: VecDeque::new(),
+        lanes: Default::default(),
+        stop: None,
+    };
+    let thread = Some(spawn("loop", move || run(event_loop, &*wake, tick))?);
+    Ok(Running {
+        shared,
+        is_address,
+        thread,
+    })
+}
+
+/// The thread for one kind of job, once it has been needed.
+#[derive(Default)]
+struct Lane {
+    thread: Option<(Sender<Job>, JoinHandle<()>)>,
+    /// A moving average of the jobs that were not known to be long.
+    usual: Duration,
+    is_measured: bool,
+}
+
+fn timed(job: &mut Job) {
+    let began = time::Instant::now();
+    job.run();
+    job.took = began.elapsed();
+}
+
+struct Loop {
+    shared: Arc<Shared>,
+    replica: Replica,
+    network: Network,
+    data: Data,
+    began: time::Instant,
+    inbound: Inbound,
+    mail: Vec<Mail>,
+    /// Jobs for the loop's own thread.
+    quick: VecDeque<Job>,
+    lanes: [Lane; Job::KINDS.len()],
+    stop: Option<Stop>,
+}
+
+fn network_error(error: io::Error) -> Stop {
+    Stop::Network(error.to_string())
+}
+
+impl Loop {
+    fn now(&self) -> Instant {
+        Instant::ZERO.saturating_add(self.began.elapsed().into())
+    }
+
+    /// Does one step, unless the node has stopped. After an error or a panic it halts the node.
+    fn attempt(&mut self, step: impl FnOnce(&mut Self) -> Result<(), Stop>) {
+        if self.stop.is_some() {
+            return;
+        }
+        // After a panic the replica is only halted.
+        let result = catch_unwind(AssertUnwindSafe(|| step(self)));
+        let stop = match result.unwrap_or_else(|panic| Err(Stop::panicked(&*panic))) {
+            Ok(()) => return,
+            Err(Stop::Storage(kind, why)) => {
+                Stop::Storage(kind, self.data.within(io::Error::other(why)).to_string())
+            }
+            Err(stop) => stop,
+        };
+        if stop == Stop::Amnesia {
+            self.data.note_amnesia();
+        }
+        self.replica.halt(&stop);
+        self.stop = Some(stop);
+    }
+
+    fn check_peers(&mut self) -> Result<(), Stop> {
+        let stop = self.network.stop();
+        stop.map_or(Ok(()), |stop| Err(network_error(self.data.note_stop(stop))))
+    }
+
+    /// Before a node creates a cluster, or goes on with one that it should not have created, the
+    /// members of its real cluster get the time to dial it. Calls wait meanwhile.
+    fn listen_for_members(&mut self) -> Result<(), Stop> {
+        const STEP: Duration = Duration::from_millis(20);
+        let was_displaced = self.data.was_displaced().map_err(Stop::storage)?;
+        let mut left = self.network.dial_time_max();
+        while (was_displaced || self.network.may_bootstrap()) && !left.is_zero() {
+            if self.shared.is_closed() {
+                return Err(Stop::Shutdown);
+            }
+            let began = time::Instant::now();
+            self.network
+                .wait(STEP, &mut self.inbound)
+                .map_err(network_error)?;
+            if self.inbound.bytes() > 16 << 20 {
+                self.inbound.clear();
+            }
+            // A stall of the process does not use up the time.
+            left = left.saturating_sub(began.elapsed().min(STEP));
+            self.check_peers()?;
+        }
+        if was_displaced {
+            self.data.forget_displaced().map_err(Stop::storage)?;
+        }
+        Ok(())
+    }
+
+    /// Serves the replica, and waits for input unless there is a quick job.
+    fn turn(&mut self) -> Result<(), Stop> {
+        let now = self.now();
+        self.replica.set_wall_clock(now, SystemTime::now());
+        self.network
+            .follow(now, self.replica.raft())
+            .map_err(network_error)?;
+        let served = self.replica.serve(now, &mut self.network);
+        if let Some(addresses) = self.replica.poll_addresses() {
+            self.network.set_addresses(&addresses);
+        }
+        if let Some(raft) = self.replica.raft() {
+            // It may have created the cluster just now.
+            self.network
+                .follow(now, Some(raft))
+                .map_err(network_error)?;
+        }
+        self.network.flush();
+        served?;
+        let noted = self.data.note_group(self.replica.stored_group());
+        noted.map_err(|error| Stop::Network(error.to_string()))?;
+        while let Some(job) = self.replica.poll_job() {
+            let is_long = job.is_long();
+            let Some(lane) = self.lanes.get_mut(job.kind()) else {
+                continue;
+            };
+            lane.is_measured = !is_long;
+            match is_long || lane.usual >= QUICK {
+                true => self.send(job)?,
+                false => self.quick.push_back(job),
+            }
+        }
+        match self.quick.is_empty() {
+            true => self.wait(),
+            false => Ok(()),
+        }
+    }
+
+    fn wait(&mut self) -> Result<(), Stop> {
+        let timeout = match self.inbound.is_empty() && self.shared.fall_asleep() {
+            true => self
+                .replica
+                .poll_timeout()
+                .saturating_since(self.now())
+                .into(),
+            false => Duration::ZERO,
+        };
+        self.network
+            .wait(timeout, &mut self.inbound)
+            .map_err(network_error)?;
+        self.check_peers()?;
+        let now = self.now();
+        for (from, frame) in self.inbound.iter() {
+            self.replica
+                .handle_frame(now, from, frame, &mut self.network)?;
+        }
+        self.inbound.clear();
+        let mut mail = std::mem::take(&mut self.mail);
+        self.shared.collect(&mut mail);
+        // Every call has to reach the replica, which ends it, even after a job has failed.
+        let handled = mail.drain(..).map(|mail| self.handle(now, mail));
+        let result = handled.fold(Ok(()), Result::and);
+        self.mail = mail;
+        result
+    }
+
+    fn handle(&mut self, now: Instant, mail: Mail) -> Result<(), Stop> {
+        if let Mail::Done(job) = &mail
+            && let Some(lane) = self.lanes.get_mut(job.kind()).filter(|it| it.is_measured)
+        {
+            // One very slow job should not keep later ones away from the loop for long.
+            lane.usual = (lane.usual * 7 + job.took.min(QUICK * 16)) / 8;
+        }
+        let handled = catch_unwind(AssertUnwindSafe(|| self.replica.handle_mail(now, mail)));
+        handled.unwrap_or_else(|panic| Err(Stop::panicked(&*panic)))
+    }
+
+    fn send(&mut self, job: Job) -> Result<(), Stop> {
+        let (Some(lane), Some(name)) = (self.lanes.get_mut(job.kind()), Job::KINDS.get(job.kind()))
+        else {
+            return Ok(());
+        };
+        let (sender, _) = match &mut lane.thread {
+            Some(thread) => thread,
+            none => {
+                let ((sender, jobs), shared) = (channel::<Job>(), Arc::clone(&self.shared));
+                let thread = spawn(name, move || {
+                    for mut job in jobs {
+                        timed(&mut job);
+                        shared.post(Mail::Done(job));
+                    }
+                });
+                let failed = |error| Stop::Internal(format!("a thread cannot be started: {error}"));
+                none.insert((sender, thread.map_err(failed)?))
+            }
+        };
+        (sender.send(job)).map_err(|_| Stop::Internal(format!("the thread for `{name}` has ended")))
+    }
+
+    /// Frees the port, waits for the jobs, closes the journal, and drops the state.
+    fn finish(mut self) {
+        drop(self.network);
+        for (sender, thread) in self.lanes.into_iter().filter_map(|lane| lane.thread) {
+            drop(sender);
+            // Jobs catch their panics.
+            let _ = thread.join();
+        }
+        self.shared.collect(&mut self.mail);
+        let done = self.mail.into_iter().filter_map(|mail| match mail {
+            Mail::Done(job) => Some(job),
+            Mail::Call(..) | Mail::Shutdown => None,
+        });
+        if matches!(self.stop, Some(Stop::Shutdown | Stop::Removed))
+            && let Err(error) = self.replica.close_journal(done.chain(self.quick))
+        {
+            tracing::warn!("the journal was not closed: {error}");
+        }
+    }
+}
+
+/// The loop, and what its thread tells the standby thread.
+struct Baton {
+    event_loop: Mutex<Loop>,
+    /// Counts up when a quick job begins and when it ends, so it is odd during one.
+    jobs: AtomicU64,
+    is_over: AtomicBool,
+}
+
+fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
+    let shared = Arc::clone(&event_loop.shared);
+    let baton = Arc::new(Baton {
+        event_loop: Mutex::new(event_loop),
+        jobs: AtomicU64::new(0),
+        is_over: AtomicBool::new(false),
+    });
+    let watched = Arc::clone(&baton);
+    let standby = spawn("standby", move || stand_by(&watched, tick));
+    let mut held = lock(&baton.event_loop);
+    if let Err(error) = &standby {
+        held.attempt(|_| {
+            Err(Stop::Internal(format!(
+                "a thread cannot be started: {error}"
+            )))
+        });
+    }
+    held.attempt(Loop::listen_for_members);
+    while held.stop.is_none() {
+        held.attempt(Loop::turn);
+        let Some(mut job) = held.quick.pop_front() else {
+            continue;
+        };
+        if held.stop.is_none() {
+            drop(held);
+            baton.jobs.fetch_add(1, Ordering::SeqCst);
+            timed(&mut job);
+            baton.jobs.fetch_add(1, Ordering::SeqCst);
+            held = baton.event_loop.try_lock().unwrap_or_else(|_| {
+                wake();
+                lock(&baton.event_loop)
+            });
+        }
+        match held.stop {
+            Some(_) => held.quick.push_back(job),
+            None => held.attempt(|it| it.handle(it.now(), Mail::Done(job))),
+        }
+    }
+    drop(held);
+    baton.is_over.store(true, Ordering::SeqCst);
+    if let Ok(standby) = standby {
+        standby.thread().unpark();
+        // It catches the panics of the node.
+        let _ = standby.join();
+    }
+    if let Some(baton) = Arc::into_inner(baton) {
+        let event_loop = baton
+            .event_loop
+            .into_inner()
+            .unwrap_or_else(|it| it.into_inner());
+        // A state that panics when it is dropped changes nothing any more.
+        let _ = catch_unwind(AssertUnwindSafe(|| event_loop.finish()));
+    }
+    shared.finish();
+}
+
+/// Runs the loop while its own thread has been in one job for a whole tick.
+fn stand_by(baton: &Baton, tick: Duration) {
+    let mut seen = 0;
+    while !baton.is_over.load(Ordering::SeqCst) {
+        thread::park_timeout(tick);
+        let before = std::mem::replace(&mut seen, baton.jobs.load(Ordering::SeqCst));
+        if seen % 2 == 0 || seen != before {
+            continue;
+        }
+        let mut held = match baton.event_loop.try_lock() {
+            Ok(held) => held,
+            Err(TryLockError::Poisoned(held)) => held.into_inner(),
+            Err(TryLockError::WouldBlock) => continue,
+        };
+        // The loop's thread counts up before it finds the lock taken and wakes this one.
+        while held.stop.is_none() && baton.jobs.load(Ordering::SeqCst) == seen {
+            held.attempt(|it| {
+                while let Some(job) = it.quick.pop_front() {
+                    it.send(job)?;
+                }
+                it.turn()
+            });
+        }
+    }
+}

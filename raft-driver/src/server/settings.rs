@@ -1,0 +1,162 @@
+//! The timeouts and limits of a node.
+
+use std::io;
+use std::time::Duration;
+
+use quorum::NodeId;
+use raft_core::{Config, ConfigBuilder};
+
+use super::prelude::*;
+
+/// What an entry and its frame take beside the encoded command.
+const OVERHEAD_BYTES: usize = 1024;
+const COMMAND_BYTES_LIMIT: usize = 32 << 20;
+/// A transport accepts frames of this length, whatever its own node's settings are.
+pub(super) const FRAME_BYTES_LIMIT: usize = COMMAND_BYTES_LIMIT + OVERHEAD_BYTES;
+
+/// Timeouts and limits. The defaults suit servers on one network. Give all members the same ones;
+/// they can be changed by a rolling restart.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// let distant = raft_driver::server::Settings::new()
+///     .election_timeout(Duration::from_secs(2), Duration::from_secs(4))
+///     .heartbeat_interval(Duration::from_millis(400));
+/// ```
+#[doc(alias("Config", "Limits"))]
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Settings {
+    pub(crate) election_timeout_min: Duration,
+    pub(crate) election_timeout_max: Duration,
+    pub(crate) heartbeat_interval: Duration,
+    pub(crate) call_timeout: Duration,
+    pub(crate) key_retention: Duration,
+    pub(crate) command_bytes_max: usize,
+    pub(crate) queue_bytes_max: usize,
+    pub(crate) window_bytes: Option<usize>,
+    pub(crate) snapshot_log_bytes_min: u64,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Settings {
+    /// The defaults.
+    pub const fn new() -> Self {
+        Settings {
+            election_timeout_min: Duration::from_millis(500),
+            election_timeout_max: Duration::from_millis(1000),
+            heartbeat_interval: Duration::from_millis(100),
+            call_timeout: Duration::from_secs(10),
+            key_retention: Duration::from_secs(300),
+            command_bytes_max: 4 << 20,
+            queue_bytes_max: 64 << 20,
+            window_bytes: None,
+            snapshot_log_bytes_min: 16 << 20,
+        }
+    }
+
+    /// How long a follower hears nothing before it campaigns, drawn from this range: 500 to 1,000 ms
+    /// by default. Choose `min` at least ten times a round trip with its disk writes.
+    pub const fn election_timeout(mut self, min: Duration, max: Duration) -> Self {
+        (self.election_timeout_min, self.election_timeout_max) = (min, max);
+        self
+    }
+
+    /// How often an idle leader contacts the others: 100 ms by default, at least 1 ms, and at most
+    /// half of the shortest election timeout.
+    pub const fn heartbeat_interval(mut self, interval: Duration) -> Self {
+        self.heartbeat_interval = interval;
+        self
+    }
+
+    /// The deadline of a call, 10 s by default. See also [`with_timeout`](super::Handle::with_timeout).
+    pub const fn call_timeout(mut self, timeout: Duration) -> Self {
+        self.call_timeout = timeout;
+        self
+    }
+
+    /// For at least how long the cluster remembers the key of an
+    /// [`execute_once`](super::Handle::execute_once) at this node: 5 minutes by default.
+    pub const fn key_retention(mut self, time: Duration) -> Self {
+        self.key_retention = time;
+        self
+    }
+
+    /// The longest encoded command: 4 MiB by default, and at most 32 MiB.
+    pub const fn command_bytes_max(mut self, bytes: usize) -> Self {
+        self.command_bytes_max = bytes;
+        self
+    }
+
+    /// The memory for calls in flight at this node, 64 MiB by default. Each call counts 256 bytes
+    /// and its command. Beyond that a call ends at once in [`Error::Busy`](super::Error::Busy).
+    pub const fn queue_bytes_max(mut self, bytes: usize) -> Self {
+        self.queue_bytes_max = bytes;
+        self
+    }
+
+    /// The memory for the newest part of the log; older entries are read from disk. It is at least
+    /// eight times the longest command, and at most 1 GiB. By default it is that minimum, or 32 MiB.
+    pub const fn window_bytes(mut self, bytes: usize) -> Self {
+        self.window_bytes = Some(bytes);
+        self
+    }
+
+    /// A snapshot is due when the journal since the last one is as large as that snapshot, and at
+    /// least this large: 16 MiB by default.
+    #[doc(alias = "snapshot_policy")]
+    pub const fn snapshot_log_bytes_min(mut self, bytes: u64) -> Self {
+        self.snapshot_log_bytes_min = bytes;
+        self
+    }
+
+    pub(super) fn window(&self) -> usize {
+        let usual = self.command_bytes_max.saturating_mul(8).max(32 << 20);
+        self.window_bytes.unwrap_or(usual)
+    }
+
+    pub(super) const fn frame_bytes(&self) -> usize {
+        self.command_bytes_max.saturating_add(OVERHEAD_BYTES)
+    }
+
+    pub(super) fn raft(&self, id: NodeId) -> ConfigBuilder {
+        let (min, max) = (self.election_timeout_min, self.election_timeout_max);
+        // What is not committed cannot leave the window, and is written again when the rest does.
+        let uncommitted = u32::try_from(self.window() / 4).unwrap_or(u32::MAX);
+        Config::builder(id)
+            .election_timeout(min.into(), max.into())
+            .heartbeat_interval(self.heartbeat_interval.into())
+            .uncommitted_bytes_max(uncommitted)
+            .lending()
+    }
+
+    pub(super) fn check(&self) -> io::Result<()> {
+        let window_min = self.command_bytes_max.saturating_mul(8).max(16 << 10);
+        let rule = if !(1..=COMMAND_BYTES_LIMIT).contains(&self.command_bytes_max) {
+            format!("command_bytes_max must be from 1 to {COMMAND_BYTES_LIMIT}")
+        } else if !(window_min..=1 << 30).contains(&self.window()) {
+            format!(
+                "window_bytes must be from {window_min} (eight commands, and 16 KiB) to 1 GiB; \
+                 raise it, or lower command_bytes_max"
+            )
+        } else if self.heartbeat_interval < Duration::from_millis(1) {
+            "heartbeat_interval must be at least 1 ms".into()
+        } else if self.call_timeout.is_zero() || self.key_retention.is_zero() {
+            "call_timeout and key_retention must not be zero".into()
+        } else if self.queue_bytes_max == 0 {
+            "queue_bytes_max must not be zero".into()
+        } else if let Err(error) = self.raft(NodeId::new(1)).build() {
+            error.to_string()
+        } else {
+            return Ok(());
+        };
+        let why = format!("the settings are wrong: {rule}");
+        Err(io::Error::new(io::ErrorKind::InvalidInput, why))
+    }
+}

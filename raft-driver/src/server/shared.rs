@@ -1,0 +1,303 @@
+//! What a node shares with other threads: a mailbox for requests, and a board with its status.
+
+use std::collections::VecDeque;
+use std::mem;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::time::Duration;
+
+use clocks::Instant;
+use quorum::NodeId;
+
+use super::applier::Look;
+use super::call::{Charge, Reply, Slot};
+use super::job::Job;
+use super::prelude::*;
+use super::{Call, Error, Event, Status, Stop};
+use crate::Machine;
+use crate::network::lock;
+
+/// What a call is taken to cost beside its command.
+const OVERHEAD_BYTES: usize = 256;
+const EVENTS_MAX: usize = 256;
+
+pub(crate) type Operation = Box<dyn FnOnce(&mut Machine, Instant) + Send>;
+
+/// What a caller wants.
+pub(crate) enum Request {
+    /// The payload of an entry.
+    Command(Vec<u8>),
+    Read(Look),
+    LocalRead(Look),
+    Operate(Operation),
+}
+
+pub(crate) enum Mail {
+    Call(Request, Reply, Duration),
+    /// A job has run on another thread.
+    Done(Job),
+    Shutdown,
+}
+
+#[derive(Default)]
+struct Mailbox {
+    mail: Vec<Mail>,
+    /// The loop waits, and has not been woken.
+    is_asleep: bool,
+    /// Why no call is taken any more.
+    closed: Option<Stop>,
+}
+
+/// Calls without a deadline that wait for one thing. Those that were dropped take no memory.
+struct Watchers<T>(Vec<Weak<Slot<T>>>);
+
+impl<T: Clone> Watchers<T> {
+    /// A call that waits, unless its result is there.
+    fn add(&mut self, result: Option<Result<T, Error>>) -> Call<T> {
+        let slot = Slot::new(None);
+        match result {
+            Some(result) => slot.finish(result),
+            None => {
+                if self.0.len() == self.0.capacity() {
+                    self.0.retain(|slot| slot.strong_count() > 0);
+                }
+                self.0.push(Arc::downgrade(&slot));
+            }
+        }
+        Call(slot)
+    }
+
+    fn take(&mut self) -> Self {
+        Watchers(mem::take(&mut self.0))
+    }
+
+    /// Wakers run here, so the board must not be locked.
+    fn finish(self, result: &Result<T, Error>) {
+        let slots = self.0.iter().filter_map(Weak::upgrade);
+        slots.for_each(|slot| slot.finish(result.clone()));
+    }
+}
+
+struct Board {
+    status: Status,
+    events: VecDeque<Event>,
+    /// The number of the first of them.
+    first_event: u64,
+    /// The port, the directory and the state are released.
+    is_finished: bool,
+    of_status: Watchers<Status>,
+    of_events: Watchers<()>,
+    of_finish: Watchers<Stop>,
+    of_shutdown: Watchers<()>,
+}
+
+impl Board {
+    fn stopped<T>(&self) -> Option<Result<T, Error>> {
+        self.status.stop.clone().map(Error::Stopped).map(Err)
+    }
+
+    fn finished(&self) -> Option<Stop> {
+        self.status.stop.clone().filter(|_| self.is_finished)
+    }
+
+    fn push(&mut self, event: Event) -> Watchers<()> {
+        if self.events.len() == EVENTS_MAX {
+            self.events.pop_front();
+            self.first_event += 1;
+        }
+        self.events.push_back(event);
+        self.of_events.take()
+    }
+}
+
+fn shutdown_result(stop: Stop) -> Result<(), Error> {
+    match stop {
+        Stop::Shutdown | Stop::Removed => Ok(()),
+        stop => Err(Error::Stopped(stop)),
+    }
+}
+
+pub(crate) struct Shared {
+    pub(super) id: NodeId,
+    mailbox: Mutex<Mailbox>,
+    board: Mutex<Board>,
+    waker: OnceLock<Arc<dyn Fn() + Send + Sync>>,
+    queued_bytes: Arc<AtomicUsize>,
+    queue_bytes_max: usize,
+    pub(super) refused: AtomicU64,
+}
+
+impl Shared {
+    pub(super) fn new(id: NodeId, queue_bytes_max: usize) -> Self {
+        Shared {
+            id,
+            mailbox: Mutex::default(),
+            board: Mutex::new(Board {
+                status: Status::new(id),
+                events: VecDeque::new(),
+                first_event: 0,
+                is_finished: false,
+                of_status: Watchers(Vec::new()),
+                of_events: Watchers(Vec::new()),
+                of_finish: Watchers(Vec::new()),
+                of_shutdown: Watchers(Vec::new()),
+            }),
+            waker: OnceLock::new(),
+            queued_bytes: Arc::default(),
+            queue_bytes_max,
+            refused: AtomicU64::new(0),
+        }
+    }
+
+    pub(super) fn set_waker(&self, waker: Arc<dyn Fn() + Send + Sync>) {
+        self.waker.get_or_init(|| waker);
+    }
+
+    /// Reserves room for a call, unless the queue is full. The last call may exceed the bound, so
+    /// that a command of any size can be made.
+    pub(crate) fn charge(&self, command_bytes: usize) -> Option<Charge> {
+        let (bytes, order) = (
+            command_bytes.saturating_add(OVERHEAD_BYTES),
+            Ordering::Relaxed,
+        );
+        let add = |used: usize| (used < self.queue_bytes_max).then(|| used.saturating_add(bytes));
+        if self.queued_bytes.fetch_update(order, order, add).is_err() {
+            self.refused.fetch_add(1, order);
+            return None;
+        }
+        let used = Arc::clone(&self.queued_bytes);
+        Some(Charge { used, bytes })
+    }
+
+    /// Gives the node mail. A call to a node that takes none any more ends here.
+    pub(crate) fn post(&self, mail: Mail) {
+        let mut mailbox = lock(&self.mailbox);
+        match (&mail, &mailbox.closed) {
+            (Mail::Call(_, reply, _), Some(stop)) => {
+                let error = Error::Stopped(stop.clone());
+                drop(mailbox);
+                return reply.fail(error);
+            }
+            (Mail::Shutdown, Some(_)) => return,
+            (Mail::Shutdown, None) => mailbox.closed = Some(Stop::Shutdown),
+            (Mail::Call(..) | Mail::Done(_), _) => {}
+        }
+        mailbox.mail.push(mail);
+        let must_wake = mem::take(&mut mailbox.is_asleep);
+        drop(mailbox);
+        if must_wake && let Some(wake) = self.waker.get() {
+            wake();
+        }
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        lock(&self.mailbox).closed.is_some()
+    }
+
+    /// Says whether the loop may wait. If so, the next mail wakes it.
+    pub(super) fn fall_asleep(&self) -> bool {
+        let mut mailbox = lock(&self.mailbox);
+        mailbox.is_asleep = mailbox.mail.is_empty();
+        mailbox.is_asleep
+    }
+
+    /// Swaps the mail with an empty vector.
+    pub(super) fn collect(&self, into: &mut Vec<Mail>) {
+        let mut mailbox = lock(&self.mailbox);
+        mailbox.is_asleep = false;
+        mem::swap(&mut mailbox.mail, into);
+    }
+
+    pub(crate) fn status(&self) -> Status {
+        lock(&self.board).status.clone()
+    }
+
+    pub(crate) fn stop(&self) -> Option<Stop> {
+        lock(&self.board).status.stop.clone()
+    }
+
+    pub(super) fn publish(&self, mut status: Status) {
+        let mut board = lock(&self.board);
+        let is_news = !status.is_like(&board.status);
+        status.revision = board.status.revision + u64::from(is_news);
+        board.status = status;
+        if is_news {
+            let (watchers, status) = (board.of_status.take(), board.status.clone());
+            drop(board);
+            watchers.finish(&Ok(status));
+        }
+    }
+
+    pub(super) fn report(&self, event: Event) {
+        event.log(self.id);
+        let watchers = lock(&self.board).push(event);
+        watchers.finish(&Ok(()));
+    }
+
+    /// Takes no more calls, and says why to all that wait on the board.
+    pub(super) fn close(&self, stop: &Stop) {
+        let event = Event::Stopped(stop.clone());
+        event.log(self.id);
+        let mut board = lock(&self.board);
+        board.status.stop = Some(stop.clone());
+        board.status.revision += 1;
+        let (of_events, of_status) = (board.push(event), board.of_status.take());
+        let status = board.status.clone();
+        drop(board);
+        lock(&self.mailbox).closed = Some(stop.clone());
+        of_events.finish(&Ok(()));
+        of_status.finish(&Ok(status));
+    }
+
+    /// The node has released all that it held.
+    pub(super) fn finish(&self) {
+        let mut board = lock(&self.board);
+        board.is_finished = true;
+        let (of_finish, of_shutdown) = (board.of_finish.take(), board.of_shutdown.take());
+        let stop = board.finished().unwrap_or(Stop::Shutdown);
+        drop(board);
+        of_finish.finish(&Ok(stop.clone()));
+        of_shutdown.finish(&shutdown_result(stop));
+    }
+
+    pub(crate) fn changed(&self, seen: &Status) -> Call<Status> {
+        let mut board = lock(&self.board);
+        let is_news = board.status.revision != seen.revision;
+        let result = is_news.then(|| Ok(board.status.clone()));
+        let result = result.or_else(|| board.stopped());
+        board.of_status.add(result)
+    }
+
+    pub(super) fn stopped(&self) -> Call<Stop> {
+        let mut board = lock(&self.board);
+        let result = board.finished().map(Ok);
+        board.of_finish.add(result)
+    }
+
+    pub(super) fn shutdown(&self) -> Call<()> {
+        self.post(Mail::Shutdown);
+        let mut board = lock(&self.board);
+        let result = board.finished().map(shutdown_result);
+        board.of_shutdown.add(result)
+    }
+
+    /// Ends at the next event, and fails if there will be none.
+    pub(super) fn next_event(&self) -> Call<()> {
+        let mut board = lock(&self.board);
+        let result = board.stopped();
+        board.of_events.add(result)
+    }
+
+    /// The event with the number `next`, or the oldest one.
+    pub(super) fn event(&self, next: &mut Option<u64>) -> Option<Event> {
+        let board = lock(&self.board);
+        let next = next.get_or_insert(board.first_event);
+        let Some(position) = next.checked_sub(board.first_event) else {
+            let missed = board.first_event - mem::replace(next, board.first_event);
+            return Some(Event::Missed(missed));
+        };
+        let event = board.events.get(usize::try_from(position).ok()?)?;
+        *next += 1;
+        Some(event.clone())
+    }
+}

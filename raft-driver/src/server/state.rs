@@ -1,0 +1,307 @@
+//! What users write: a state that typed commands change, and its snapshots.
+
+use std::io::{self, BufRead, BufReader, Cursor, Read, Write};
+use std::time::{Duration, SystemTime};
+use std::{any, fmt};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::codec;
+use super::prelude::*;
+
+/// A replicated state that lives in memory, and that serde can save as a whole.
+///
+/// It is a [`StateMachine`] whose snapshot is a clone, and the rules of that trait hold for it.
+/// Commands wait while it is cloned, so give a large state a persistent map or shared parts.
+pub trait InMemory: Clone + Serialize + DeserializeOwned + Send + 'static {
+    /// See [`StateMachine::Command`].
+    type Command: Serialize + DeserializeOwned;
+    /// See [`StateMachine::Answer`].
+    type Answer: Serialize + DeserializeOwned + Send + 'static;
+    /// See [`StateMachine::VERSION`].
+    const VERSION: u8 = 0;
+
+    /// See [`StateMachine::apply`].
+    fn apply(&mut self, command: Self::Command, context: &Context) -> Self::Answer;
+
+    /// See [`StateMachine::upgrade`].
+    ///
+    /// # Errors
+    ///
+    /// The snapshot cannot be read.
+    fn upgrade(mut snapshot: SnapshotReader) -> io::Result<Self> {
+        snapshot.value()
+    }
+}
+
+/// A replicated state machine, in memory or on disk. It is a value, so it may hold a database
+/// handle or any other context. [`InMemory`] is the short way to write a simple one.
+///
+/// Every member applies the same commands in the same order, and all must reach the same state and
+/// the same answers. So `apply` reads no clock, draws no random number, and does not depend on the
+/// order of a `HashMap`. [`Context`] has a time on which all members agree.
+///
+/// Commands, answers and serde snapshots are stored as MessagePack with field names. As in JSON,
+/// fields with `#[serde(default)]` can be added later, and `Some(None)` is read back as `None`. Mark
+/// large byte strings with `serde_bytes`.
+#[doc(alias("RaftStateMachine", "FSM", "App"))]
+pub trait StateMachine: Send + 'static {
+    /// A change of the state. Later versions of the program must still read the commands in the log.
+    type Command: Serialize + DeserializeOwned;
+    /// What the caller of a command gets. An error of the application belongs in here.
+    type Answer: Serialize + DeserializeOwned + Send + 'static;
+    /// The state at one moment: any type that serde reads and writes, or [`Streamed`].
+    type Snapshot: Frozen;
+    /// The version of the commands and snapshots. A node refuses a snapshot of a later version, and
+    /// [`Status::common_version`](super::Status::common_version) says when all members read this one.
+    const VERSION: u8 = 0;
+
+    /// Applies a committed command. It may be slow, and delays no heartbeat. A panic stops the
+    /// node, which is the right reaction when the state's own storage fails.
+    fn apply(&mut self, command: Self::Command, context: &Context) -> Self::Answer;
+
+    /// Captures the state as it is now. Commands wait for this call, so make it cheap: clone a
+    /// persistent map, or begin a read transaction. The result is written on another thread.
+    fn freeze(&self) -> Self::Snapshot;
+
+    /// Replaces the whole state with a snapshot.
+    ///
+    /// # Errors
+    ///
+    /// An error stops the node. Its next start restores the snapshot again.
+    fn restore(&mut self, snapshot: Self::Snapshot) -> io::Result<()>;
+
+    /// Reads a snapshot of an earlier [version](SnapshotReader::version). By default it is read
+    /// like one of the current version.
+    ///
+    /// # Errors
+    ///
+    /// The snapshot cannot be read. The node does not start from it, and refuses it from a leader.
+    fn upgrade(snapshot: SnapshotReader) -> io::Result<Self::Snapshot> {
+        Frozen::read(snapshot)
+    }
+
+    /// For a state that is stored on its own: the [index](Context::index) of the last command that
+    /// it contains, and zero before the first. Store it in the same transaction as the command's
+    /// effect, and include it in snapshots. A start then applies only later commands, and the state
+    /// is frozen only for a backup or for a member that needs it.
+    #[doc(alias("last_applied", "on_disk"))]
+    fn applied_index(&self) -> Option<u64> {
+        None
+    }
+
+    /// For a state that is stored on its own: makes all applied commands durable. It is called
+    /// before the log is dropped, so `apply` itself need not sync.
+    ///
+    /// # Errors
+    ///
+    /// An error stops the node.
+    fn sync(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl<T: InMemory> StateMachine for T {
+    type Command = <T as InMemory>::Command;
+    type Answer = <T as InMemory>::Answer;
+    type Snapshot = T;
+    const VERSION: u8 = <T as InMemory>::VERSION;
+
+    fn apply(&mut self, command: Self::Command, context: &Context) -> Self::Answer {
+        InMemory::apply(self, command, context)
+    }
+
+    fn freeze(&self) -> T {
+        self.clone()
+    }
+
+    fn restore(&mut self, snapshot: T) -> io::Result<()> {
+        *self = snapshot;
+        Ok(())
+    }
+
+    fn upgrade(snapshot: SnapshotReader) -> io::Result<T> {
+        InMemory::upgrade(snapshot)
+    }
+}
+
+/// Where a command stands in the log, and when the leader accepted it. It is the same on all members.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Context {
+    /// The command's index in the log. It grows with each command, so it can be a fencing token.
+    pub index: u64,
+    /// The term of the leader that accepted it.
+    pub term: u64,
+    /// That leader's wall clock, for timestamps. It may jump in both directions.
+    pub time: SystemTime,
+    /// The cluster's own clock, for leases and expiry. It adds up what each leader's monotonic clock
+    /// has measured between its own commands. So it never runs back or faster than that clock, and
+    /// it stands still from a leader's last command to the next leader's first.
+    #[doc(alias("lease", "stamp", "now"))]
+    pub elapsed: Duration,
+}
+
+impl Context {
+    /// A context for a unit test of `apply`, in term 1, with a wall clock that began at the epoch.
+    #[must_use]
+    pub fn new(index: u64, elapsed: Duration) -> Self {
+        let time = SystemTime::UNIX_EPOCH.checked_add(elapsed);
+        Context {
+            index,
+            term: 1,
+            time: time.unwrap_or(SystemTime::UNIX_EPOCH),
+            elapsed,
+        }
+    }
+}
+
+/// A state at one moment, as it is written to a snapshot and read from one. Both happen beside
+/// `apply`, on another thread. Types that serde reads and writes have it already.
+pub trait Frozen: Sized + Send + 'static {
+    /// Writes all of it. `out` is buffered.
+    ///
+    /// # Errors
+    ///
+    /// The snapshot is given up and reported, and the log is kept.
+    fn write(self, out: &mut dyn Write) -> io::Result<()>;
+
+    /// Reads what [`write`](Self::write) wrote. A node also calls it to check its own snapshots
+    /// before it drops the log for them.
+    ///
+    /// # Errors
+    ///
+    /// These bytes are something else.
+    fn read(snapshot: SnapshotReader) -> io::Result<Self>;
+}
+
+impl<T: Serialize + DeserializeOwned + Send + 'static> Frozen for T {
+    fn write(self, out: &mut dyn Write) -> io::Result<()> {
+        codec::write(&self, out)
+    }
+
+    fn read(mut snapshot: SnapshotReader) -> io::Result<T> {
+        snapshot.value()
+    }
+}
+
+type Export = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
+
+/// A snapshot that is never in memory as a whole, for a state on disk. `freeze` gives it a function
+/// that writes the bytes, and `restore` reads them. Only their checksums are verified before that.
+pub struct Streamed(Stream);
+
+enum Stream {
+    Export(Export),
+    Import(SnapshotReader),
+}
+
+impl Streamed {
+    /// `write` runs on another thread while commands go on, so it needs a view that does not change.
+    pub fn new(write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static) -> Self {
+        Streamed(Stream::Export(Box::new(write)))
+    }
+
+    /// The bytes of the snapshot.
+    ///
+    /// # Errors
+    ///
+    /// It comes straight from [`new`](Self::new), as in a unit test, and that function has failed.
+    pub fn into_reader(self) -> io::Result<SnapshotReader> {
+        match self.0 {
+            Stream::Import(reader) => Ok(reader),
+            Stream::Export(write) => {
+                let mut bytes = Vec::new();
+                write(&mut bytes)?;
+                Ok(SnapshotReader::from_bytes(0, bytes))
+            }
+        }
+    }
+}
+
+impl Frozen for Streamed {
+    fn write(self, out: &mut dyn Write) -> io::Result<()> {
+        match self.0 {
+            Stream::Export(write) => write(out),
+            Stream::Import(mut reader) => io::copy(&mut reader, out).map(drop),
+        }
+    }
+
+    fn read(snapshot: SnapshotReader) -> io::Result<Self> {
+        Ok(Streamed(Stream::Import(snapshot)))
+    }
+}
+
+impl fmt::Debug for Streamed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Streamed").finish_non_exhaustive()
+    }
+}
+
+/// The bytes of a snapshot. It returns none whose checksum it has not verified.
+pub struct SnapshotReader {
+    pub(super) version: u8,
+    bytes: BufReader<Box<dyn Read + Send>>,
+}
+
+impl SnapshotReader {
+    pub(super) fn new(bytes: impl Read + Send + 'static) -> Self {
+        let bytes = BufReader::with_capacity(256 << 10, Box::new(bytes) as Box<dyn Read + Send>);
+        SnapshotReader { version: 0, bytes }
+    }
+
+    /// A snapshot in memory, for a unit test of [`StateMachine::upgrade`].
+    #[must_use]
+    pub fn from_bytes(version: u8, bytes: Vec<u8>) -> Self {
+        let reader = Self::new(Cursor::new(bytes));
+        SnapshotReader { version, ..reader }
+    }
+
+    /// The [`StateMachine::VERSION`] of the program that wrote it.
+    #[must_use]
+    pub const fn version(&self) -> u8 {
+        self.version
+    }
+
+    /// Reads the next value, as serde has written it.
+    ///
+    /// # Errors
+    ///
+    /// The file is damaged, or the bytes are not of this type.
+    pub fn value<T: DeserializeOwned>(&mut self) -> io::Result<T> {
+        codec::read(&mut self.bytes).map_err(|error| {
+            let why = format!("it is no {}: {error}", any::type_name::<T>());
+            io::Error::new(error.kind(), why)
+        })
+    }
+}
+
+impl Read for SnapshotReader {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        self.bytes.read(into)
+    }
+
+    fn read_exact(&mut self, into: &mut [u8]) -> io::Result<()> {
+        self.bytes.read_exact(into)
+    }
+}
+
+impl BufRead for SnapshotReader {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        self.bytes.fill_buf()
+    }
+
+    fn consume(&mut self, len: usize) {
+        self.bytes.consume(len);
+    }
+}
+
+impl fmt::Debug for SnapshotReader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("SnapshotReader");
+        fields
+            .field("version", &self.version)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,348 @@
+//! What a node says of itself: its role, its members, what it waits for, and its counters.
+
+use std::fmt::{self, Write as _};
+use std::time::Duration;
+
+use quorum::NodeId;
+use raft_core::{GroupId, Role};
+
+use super::Stop;
+use super::prelude::*;
+
+/// A node at one moment. The leader, the members and the reason for waiting are current; the
+/// numbers may be one heartbeat interval old.
+#[doc(alias("metrics", "RaftMetrics"))]
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Status {
+    /// This node.
+    pub id: NodeId,
+    /// The random id of its cluster, once it has created or joined one.
+    pub cluster: Option<GroupId>,
+    /// Whether it follows, campaigns or leads.
+    pub role: Role,
+    /// The latest term that it has seen.
+    pub term: u64,
+    /// The leader of that term, if it is known.
+    pub leader: Option<NodeId>,
+    /// Why it cannot serve calls now. This answers "why is there no leader?".
+    pub waiting: Option<Waiting>,
+    /// Why it has stopped, if it has.
+    pub stop: Option<Stop>,
+    /// The members by id, including those that were added and have not joined yet.
+    pub members: Vec<MemberStatus>,
+    /// The index of the last entry in its log.
+    pub last_index: u64,
+    /// The index up to which it knows the log to be committed.
+    pub commit_index: u64,
+    /// The index up to which its state contains the log.
+    pub applied_index: u64,
+    /// The index of its latest snapshot, or zero.
+    pub snapshot_index: u64,
+    /// The size of that snapshot.
+    pub snapshot_bytes: u64,
+    /// The size of the log on its disk.
+    pub log_bytes: u64,
+    /// The highest [`VERSION`](super::StateMachine::VERSION) that every member is known to read. Send
+    /// a new kind of command only when this has reached its version.
+    pub common_version: u8,
+    /// What it has done since its start.
+    pub counters: Counters,
+    /// Counts the changes that [`Handle::changed`](super::Handle::changed) waits for.
+    pub(super) revision: u64,
+}
+
+/// A member, as this node sees it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct MemberStatus {
+    /// Its id.
+    pub id: NodeId,
+    /// The address with which it was added.
+    pub address: Option<String>,
+    /// Whether it receives the log. An added node does so once it has asked to join.
+    pub has_joined: bool,
+    /// Whether it votes.
+    pub is_voter: bool,
+    /// At the leader: how many entries of the log it lacks.
+    pub lag: Option<u64>,
+    /// At the leader: how long ago the last heartbeat left that it has answered.
+    pub silence: Option<Duration>,
+    /// At the leader: how many bytes of a snapshot it has received, and their total.
+    pub snapshot_transfer: Option<(u64, u64)>,
+}
+
+/// Why a node cannot serve calls now. Its text says what to check.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Waiting {
+    /// Its directory is empty, and it has found no cluster yet.
+    Discovery {
+        /// The listed peers from which nothing has arrived lately.
+        silent: Vec<NodeId>,
+    },
+    /// The cluster was created, and not all initial members are voters yet.
+    Bootstrap,
+    /// It has found the cluster, and is not a member yet.
+    Admission,
+    /// The leader does not let it in, because nobody has added it or it was removed.
+    NotAdded,
+    /// The leader cannot let it in now: a voter is down, or the cluster is full.
+    AdmissionBlocked,
+    /// It was removed from the cluster.
+    Removed,
+    /// It campaigns, and lacks a majority.
+    Election {
+        /// The voters that support it, itself included.
+        granted: Vec<NodeId>,
+        /// The voters that have refused, because they have a newer log or still hear a leader.
+        refused: Vec<NodeId>,
+        /// The voters that have not answered.
+        silent: Vec<NodeId>,
+    },
+    /// It knows no leader, and does not campaign.
+    Leader,
+    /// It leads, and too few voters answer.
+    Quorum {
+        /// The voters that do not answer.
+        silent: Vec<NodeId>,
+    },
+    /// A write to its journal takes long.
+    Storage,
+    /// It is receiving a snapshot, or the log from before it joined.
+    CatchingUp,
+    /// It has refused the leader's snapshot for this reason.
+    SnapshotRefused(String),
+    /// The state machine or the cluster is slower than the calls arrive.
+    Backlog,
+}
+
+fn list(nodes: &[NodeId]) -> String {
+    let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
+    match names.is_empty() {
+        true => "none".into(),
+        false => names.join(", "),
+    }
+}
+
+impl fmt::Display for Waiting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const CHECK: &str =
+            "check that they run, and their addresses, cluster name and certificates";
+        match self {
+            Waiting::Discovery { silent } if silent.is_empty() => f.write_str(
+                "no peer knows a cluster yet; check that all initial members bootstrap with the \
+                 same list",
+            ),
+            Waiting::Discovery { silent } => {
+                write!(
+                    f,
+                    "no cluster yet, and no answer from nodes {}; {CHECK}",
+                    list(silent)
+                )
+            }
+            Waiting::Bootstrap => {
+                f.write_str("the new cluster waits until all its initial members have joined")
+            }
+            Waiting::Admission => f.write_str("it waits for the leader to let it in"),
+            Waiting::NotAdded => {
+                f.write_str("it is not on the cluster's list of members; add it at any member")
+            }
+            Waiting::AdmissionBlocked => f.write_str(
+                "the leader cannot let it in, because a voter is down or the cluster is full; \
+                 restart or remove a member",
+            ),
+            Waiting::Removed => Stop::Removed.fmt(f),
+            Waiting::Election {
+                granted,
+                refused,
+                silent,
+            } => write!(
+                f,
+                "no leader, since no majority votes for this node (granted: {}; refused, for a newer \
+                 log or a leader that they still hear: {}; silent: {}); {CHECK}",
+                list(granted),
+                list(refused),
+                list(silent)
+            ),
+            Waiting::Leader => f.write_str("no leader is known; look at the status of a voter"),
+            Waiting::Quorum { silent } => {
+                write!(
+                    f,
+                    "the leader gets no answer from nodes {}; {CHECK}",
+                    list(silent)
+                )
+            }
+            Waiting::Storage => f.write_str("a write to the journal takes long; check the disk"),
+            Waiting::CatchingUp => f.write_str("it is catching up with the leader"),
+            Waiting::SnapshotRefused(why) => {
+                write!(f, "it cannot use the leader's snapshot: {why}")
+            }
+            Waiting::Backlog => {
+                f.write_str("the state machine or the cluster does not keep up; lower the load")
+            }
+        }
+    }
+}
+
+macro_rules! counters {
+    ($(#[doc = $help:literal] $name:ident,)*) => {
+        /// What a node has done since its start. Each number only grows.
+        #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+        #[non_exhaustive]
+        pub struct Counters {
+            $(#[doc = $help] pub $name: u64,)*
+        }
+
+        impl Counters {
+            /// The name, the description and the value of each counter, for any metrics library.
+            pub fn iter(&self) -> impl Iterator<Item = (&'static str, &'static str, u64)> + use<> {
+                [$((stringify!($name), $help.trim_ascii_start(), self.$name),)*].into_iter()
+            }
+        }
+    };
+}
+
+counters! {
+    /// Commands that were committed and passed to the state machine.
+    commands_committed,
+    /// Commands that this node has forwarded to a leader.
+    commands_forwarded,
+    /// Reads that were asked of this node.
+    reads,
+    /// Calls that reached their deadline.
+    calls_timed_out,
+    /// Calls that were refused because the queue was full.
+    calls_refused,
+    /// Times that a new leader became known.
+    leader_changes,
+    /// Writes to the journal, each with one sync.
+    journal_writes,
+    /// Bytes of those writes.
+    journal_bytes,
+    /// Microseconds that those writes took.
+    journal_microseconds,
+    /// Snapshots that this node has saved.
+    snapshots_saved,
+    /// Snapshots that this node has sent completely.
+    snapshots_sent,
+    /// Snapshots that this node has received and installed.
+    snapshots_installed,
+    /// Snapshots that could not be saved, sent or used.
+    snapshots_failed,
+    /// Bytes of the frames that it has sent.
+    sent_bytes,
+    /// Bytes of the frames that it has received.
+    received_bytes,
+}
+
+impl Status {
+    pub(super) fn new(id: NodeId) -> Self {
+        Status {
+            id,
+            cluster: None,
+            role: Role::Follower,
+            term: 0,
+            leader: None,
+            waiting: Some(Waiting::Leader),
+            stop: None,
+            members: Vec::new(),
+            last_index: 0,
+            commit_index: 0,
+            applied_index: 0,
+            snapshot_index: 0,
+            snapshot_bytes: 0,
+            log_bytes: 0,
+            common_version: 0,
+            counters: Counters::default(),
+            revision: 0,
+        }
+    }
+
+    /// Whether the node runs and waits for nothing, for a readiness probe.
+    #[must_use]
+    pub const fn is_ready(&self) -> bool {
+        self.waiting.is_none() && self.stop.is_none()
+    }
+
+    /// Whether this node leads, as far as it knows.
+    #[must_use]
+    pub fn is_leader(&self) -> bool {
+        self.role == Role::Leader && self.stop.is_none()
+    }
+
+    /// Whether the two agree in all that [`Handle::changed`](super::Handle::changed) waits for.
+    pub(super) fn is_like(&self, other: &Status) -> bool {
+        let key = |it: &Status| (it.cluster, it.role, it.term, it.leader, it.common_version);
+        let seat = |it: &MemberStatus| (it.id, it.has_joined, it.is_voter, it.address.clone());
+        key(self) == key(other)
+            && (&self.waiting, &self.stop) == (&other.waiting, &other.stop)
+            && (self.members.iter().map(seat)).eq(other.members.iter().map(seat))
+    }
+
+    /// The numbers in the text format of Prometheus, with names that begin with `raft_`.
+    #[must_use]
+    pub fn to_prometheus(&self) -> String {
+        let voters = self.members.iter().filter(|member| member.is_voter).count();
+        let gauges = [
+            (
+                "ready",
+                "Whether the node serves calls.",
+                self.is_ready().into(),
+            ),
+            (
+                "is_leader",
+                "Whether the node leads.",
+                self.is_leader().into(),
+            ),
+            (
+                "has_leader",
+                "Whether it knows a leader.",
+                self.leader.is_some().into(),
+            ),
+            ("term", "The latest term.", self.term),
+            ("voters", "The number of voters.", voters as u64),
+            ("last_index", "The last entry of the log.", self.last_index),
+            (
+                "commit_index",
+                "The last committed entry.",
+                self.commit_index,
+            ),
+            (
+                "applied_index",
+                "The last applied entry.",
+                self.applied_index,
+            ),
+            (
+                "snapshot_index",
+                "The last entry in the snapshot.",
+                self.snapshot_index,
+            ),
+            (
+                "snapshot_bytes",
+                "The size of the snapshot.",
+                self.snapshot_bytes,
+            ),
+            ("log_bytes", "The size of the log on disk.", self.log_bytes),
+        ];
+        let head = |name: &str, help: &str, kind: &str| {
+            format!("# HELP raft_{name} {help}\n# TYPE raft_{name} {kind}\n")
+        };
+        // Writing to a string does not fail.
+        let mut text = String::new();
+        for (name, help, value) in gauges {
+            let _ = writeln!(text, "{}raft_{name} {value}", head(name, help, "gauge"));
+        }
+        for (name, help, value) in self.counters.iter() {
+            let name = format!("{name}_total");
+            let _ = writeln!(text, "{}raft_{name} {value}", head(&name, help, "counter"));
+        }
+        text += &head("member_lag", "Entries that a member lacks.", "gauge");
+        for member in &self.members {
+            if let Some(lag) = member.lag {
+                let _ = writeln!(text, "raft_member_lag{{member=\"{}\"}} {lag}", member.id);
+            }
+        }
+        text
+    }
+}

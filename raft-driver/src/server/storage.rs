@@ -1,0 +1,131 @@
+//! The jobs that read and write the data directory. None of them knows the protocol.
+
+pub(super) mod fetcher;
+pub(super) mod index;
+pub(super) mod log;
+pub(super) mod receiver;
+pub(super) mod saver;
+
+use std::io::{self, Read};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use node_io::Directory;
+use node_io::snapshot::Reader;
+
+use super::SnapshotReader;
+use super::prelude::*;
+
+trait Cloneable: Directory + Send {
+    fn duplicate(&self) -> Box<dyn Cloneable>;
+}
+
+impl<D: Directory + Clone + Send + 'static> Cloneable for D {
+    fn duplicate(&self) -> Box<dyn Cloneable> {
+        Box::new(self.clone())
+    }
+}
+
+/// A directory of any kind. Clones are the same directory.
+pub(crate) struct Storage {
+    directory: Box<dyn Cloneable>,
+    /// Reads and writes fail once it is set, so that a long job ends soon.
+    is_cancelled: Arc<AtomicBool>,
+}
+
+impl Storage {
+    pub(crate) fn new(directory: impl Directory + Clone + Send + 'static) -> Self {
+        Storage {
+            directory: Box::new(directory),
+            is_cancelled: Arc::default(),
+        }
+    }
+
+    /// The same directory, whose clones are [cancelled](Self::cancel) apart from this one's.
+    pub(super) fn detach(&self) -> Self {
+        Storage {
+            directory: self.directory.duplicate(),
+            is_cancelled: Arc::default(),
+        }
+    }
+
+    /// Another directory, which is cancelled together with this one.
+    fn beside(&self, directory: impl Directory + Clone + Send + 'static) -> Self {
+        Storage {
+            directory: Box::new(directory),
+            is_cancelled: Arc::clone(&self.is_cancelled),
+        }
+    }
+
+    pub(super) fn cancel(&self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+
+    fn check(&self) -> io::Result<()> {
+        match self.is_cancelled.load(Ordering::Relaxed) {
+            true => Err(io::Error::other("the node is stopping")),
+            false => Ok(()),
+        }
+    }
+
+    /// Opens a snapshot file, and says its size.
+    pub(super) fn open_snapshot(&self, file: &str) -> io::Result<(SnapshotReader, u64)> {
+        let mut storage = self.clone();
+        let reader = Reader::open(&mut storage, file)?;
+        let size = reader.size();
+        Ok((SnapshotReader::new(Stream(reader, storage)), size))
+    }
+}
+
+impl Clone for Storage {
+    fn clone(&self) -> Self {
+        Storage {
+            directory: self.directory.duplicate(),
+            is_cancelled: Arc::clone(&self.is_cancelled),
+        }
+    }
+}
+
+impl Directory for Storage {
+    fn names(&mut self) -> io::Result<Vec<String>> {
+        self.directory.names()
+    }
+
+    fn len(&mut self, name: &str) -> io::Result<Option<u64>> {
+        self.directory.len(name)
+    }
+
+    fn read(&mut self, name: &str, offset: u64, into: &mut [u8]) -> io::Result<()> {
+        self.check()?;
+        self.directory.read(name, offset, into)
+    }
+
+    fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.check()?;
+        self.directory.write(name, offset, bytes)
+    }
+
+    fn sync(&mut self, name: &str) -> io::Result<()> {
+        self.directory.sync(name)
+    }
+
+    fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
+        self.directory.rename(from, to)
+    }
+
+    fn remove(&mut self, name: &str) -> io::Result<()> {
+        self.directory.remove(name)
+    }
+
+    fn sync_names(&mut self) -> io::Result<()> {
+        self.directory.sync_names()
+    }
+}
+
+struct Stream(Reader, Storage);
+
+impl Read for Stream {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        self.0.stream(&mut self.1).read(into)
+    }
+}

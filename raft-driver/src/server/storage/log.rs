@@ -1,0 +1,104 @@
+//! The job that writes the journal.
+
+use std::mem;
+
+use node_io::journal::{BLOCK_BYTES, Batch, Position};
+use node_io::{Error, Journal};
+use raft_core::{RECORD_HEADER_BYTES_MAX, Ticket, Write};
+
+use super::Storage;
+use super::index::Summary;
+
+/// The journal's stream for all records, as in [`Files`](crate::Files).
+const STREAM: u32 = 0;
+
+/// About what a record of this length takes on disk.
+pub(crate) const fn stored_bytes(len: usize) -> u64 {
+    (len as u64 + 64).next_multiple_of(BLOCK_BYTES)
+}
+
+pub(crate) struct Append {
+    pub(crate) ticket: Ticket,
+    pub(crate) summary: Summary,
+    pub(crate) bytes: u64,
+    /// Where it was written.
+    pub(crate) position: Option<Position>,
+}
+
+/// Work that no entry waits for.
+#[derive(Clone, Copy, PartialEq, Default)]
+pub(crate) struct Chores {
+    pub(crate) drop_before: Option<Position>,
+    pub(crate) release_space: bool,
+}
+
+pub(crate) struct Log {
+    pub(crate) journal: Journal<Storage>,
+    batch: Batch,
+    pub(crate) append: Option<Append>,
+    pub(crate) chores: Chores,
+    /// The last write has needed the reserve.
+    pub(crate) was_full: bool,
+}
+
+impl Log {
+    pub(crate) fn new(journal: Journal<Storage>) -> Self {
+        Log {
+            journal,
+            batch: Batch::new(),
+            append: None,
+            chores: Chores::default(),
+            was_full: false,
+        }
+    }
+
+    /// Copies the record.
+    pub(crate) fn take(&mut self, write: Write<'_>) {
+        let mut scratch = [0; RECORD_HEADER_BYTES_MAX];
+        let record = write.record(&mut scratch);
+        self.batch.push(STREAM, &record);
+        let [_, configuration, head, tail] = record;
+        let summary = Summary {
+            after: write.after(),
+            last: write.last(),
+            entries_bytes: head.len() + tail.len(),
+            full: write.snapshot().map(|name| (name, configuration.to_vec())),
+        };
+        self.append = Some(Append {
+            ticket: write.into_ticket(),
+            summary,
+            bytes: stored_bytes(self.batch.len()),
+            position: None,
+        });
+    }
+
+    pub(crate) fn is_long(&self) -> bool {
+        self.chores != Chores::default() || self.batch.len() > 256 << 10
+    }
+
+    pub(crate) fn run(&mut self) -> Result<(), Error> {
+        let chores = mem::take(&mut self.chores);
+        if let Some(position) = chores.drop_before {
+            self.journal.drop_before(position)?;
+        }
+        if chores.release_space {
+            self.journal.release_space();
+        }
+        self.was_full = false;
+        let Some(append) = &mut self.append else {
+            return Ok(());
+        };
+        let write = match append.summary.replaces() {
+            Some(_) => Journal::replace,
+            None => Journal::append,
+        };
+        let mut written = write(&mut self.journal, &mut self.batch);
+        if written.as_ref().is_err_and(Error::is_full) {
+            self.was_full = true;
+            self.journal.release_space();
+            written = write(&mut self.journal, &mut self.batch);
+        }
+        append.position = Some(written?);
+        Ok(())
+    }
+}

@@ -1,0 +1,139 @@
+//! The job that writes snapshots and backups, reads them back, and removes old snapshots.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use node_io::snapshot::Writer;
+use node_io::{Directory as _, Folder, file};
+use raft_core::{EntryId, LogIndex, Snapshot};
+
+use super::Storage;
+use crate::files::snapshots::{CHECKED, SAVED, file_of, name_of};
+use crate::server::Error;
+use crate::server::applier::{Export, Format};
+use crate::server::call::{Reply, answer};
+use crate::server::prelude::*;
+use crate::server::roster::Roster;
+
+/// Every snapshot of up to this size is read back, and of larger ones the first of each start.
+const CHECKED_BYTES_MAX: u64 = 64 << 20;
+
+pub(crate) enum Task {
+    Snapshot(Export, Roster, EntryId),
+    Backup(Export, PathBuf, Reply),
+    /// Removes the snapshots up to an index, except these.
+    Prune(LogIndex, Vec<Snapshot>),
+}
+
+pub(crate) struct Saver {
+    storage: Storage,
+    format: Format,
+    has_checked: bool,
+    pub(crate) task: Option<Task>,
+    /// The result of [`Task::Snapshot`].
+    pub(crate) saved: Option<io::Result<Snapshot>>,
+}
+
+impl Saver {
+    pub(crate) const fn new(storage: Storage, format: Format) -> Self {
+        Saver {
+            storage,
+            format,
+            has_checked: false,
+            task: None,
+            saved: None,
+        }
+    }
+
+    pub(crate) fn run(&mut self) {
+        match self.task.take() {
+            Some(Task::Snapshot(export, roster, last)) => {
+                self.saved = Some(self.save(export, &roster, last));
+                // What cannot be removed now is overwritten next time.
+                let _ = (self.storage.remove(SAVED), self.storage.remove(CHECKED));
+            }
+            Some(Task::Backup(export, path, reply)) => match self.back_up(export, &path) {
+                Ok(()) => answer(&reply, ()),
+                Err(error) => reply.fail(Error::Backup(format!("{path:?}: {error}"))),
+            },
+            Some(Task::Prune(last, kept)) => {
+                let kept: Vec<String> = kept.iter().map(file_of).collect();
+                for file in self.storage.names().unwrap_or_default() {
+                    if name_of(&file).is_some_and(|(id, _)| id.index <= last)
+                        && !kept.contains(&file)
+                    {
+                        // What cannot be removed now is removed next time.
+                        let _ = self.storage.remove(&file);
+                    }
+                }
+            }
+            None => {}
+        }
+    }
+
+    /// A start uses the newest file with a snapshot's name, so it gets that name only when it is checked.
+    fn save(&mut self, export: Export, roster: &Roster, last: EntryId) -> io::Result<Snapshot> {
+        let mut writer = Writer::new(SAVED);
+        let checksum = export(last, roster, &mut writer.stream(&mut self.storage))?;
+        let size = writer.size();
+        writer.finish(&mut self.storage, CHECKED)?;
+        if !self.has_checked || size <= CHECKED_BYTES_MAX {
+            self.read_back(&self.storage, CHECKED, checksum)?;
+            self.has_checked = true;
+        }
+        let name = Snapshot {
+            last,
+            size,
+            checksum,
+        };
+        file::publish(&mut self.storage, CHECKED, &file_of(&name))?;
+        Ok(name)
+    }
+
+    fn read_back(&self, storage: &Storage, file: &str, checksum: u32) -> io::Result<()> {
+        let check = || {
+            // A state that is streamed reads nothing before it is restored.
+            io::copy(&mut storage.open_snapshot(file)?.0, &mut io::sink())?;
+            (self.format.load)(storage.open_snapshot(file)?.0, Some(checksum), None).map(drop)
+        };
+        check().map_err(|error| {
+            io::Error::other(format!(
+                "what the state has written cannot be read back: {error}"
+            ))
+        })
+    }
+
+    fn back_up(&self, export: Export, path: &Path) -> io::Result<()> {
+        let (folder, file) = split(path)?;
+        let mut storage = self.storage.beside(folder);
+        let temporary = format!("{file}.{:016x}.new", node_io::random()?);
+        let unchecked = format!("{temporary}.check");
+        let write = || {
+            let mut writer = Writer::new(&temporary);
+            let checksum = export(
+                EntryId::ZERO,
+                &Roster::default(),
+                &mut writer.stream(&mut storage),
+            )?;
+            writer.finish(&mut storage, &unchecked)?;
+            self.read_back(&storage, &unchecked, checksum)?;
+            Ok(file::publish(&mut storage, &unchecked, file)?)
+        };
+        let written = write();
+        let _ = (storage.remove(&temporary), storage.remove(&unchecked));
+        written
+    }
+}
+
+/// The directory and the name of a backup.
+pub(crate) fn split(path: &Path) -> io::Result<(Folder, &str)> {
+    let file = path.file_name().and_then(|file| file.to_str());
+    let Some(file) = file.filter(|_| !path.is_dir()) else {
+        return Err(io::Error::new(
+            ErrorKind::InvalidInput,
+            "give the path of a file, in UTF-8",
+        ));
+    };
+    let parent = path.parent().filter(|it| !it.as_os_str().is_empty());
+    Ok((Folder::unlocked(parent.unwrap_or(Path::new("."))), file))
+}

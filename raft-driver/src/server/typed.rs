@@ -1,0 +1,286 @@
+//! Runs a user's [`StateMachine`]: decodes its commands, keeps the cluster's clock and the
+//! idempotency keys, and gives snapshots their header.
+//!
+//! ```text
+//! snapshot: format 1 | the state's version 1 | length 4 | header, by postcard | keys | the state
+//! ```
+
+use std::any::Any;
+use std::io::{self, BufWriter, ErrorKind, Write};
+use std::time::{Duration, SystemTime};
+
+use raft_core::{Entry, EntryId, LogIndex, Term};
+use serde::{Deserialize, Serialize};
+
+use super::applier::{App, Content, Export, Format, Loaded};
+use super::call::{Reply, answer};
+use super::envelope::{Body, Envelope};
+use super::keys::{Keys, Seen, read_array, read_section, write_section};
+use super::prelude::*;
+use super::roster::Roster;
+use super::{Context, Error, Frozen, SnapshotReader, StateMachine, Stop, codec};
+use crate::disk::low_half;
+
+const FORMAT: u8 = 1;
+
+/// The last command, its leader's monotonic clock, and the cluster's, in microseconds.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+struct Clock {
+    index: u64,
+    term: u32,
+    monotonic: u64,
+    elapsed: u64,
+}
+
+impl Clock {
+    fn advance(&mut self, id: EntryId, monotonic: u64) {
+        if id.term.value() != self.term {
+            self.monotonic = monotonic;
+        }
+        let passed = monotonic.saturating_sub(self.monotonic);
+        self.elapsed = self.elapsed.saturating_add(passed);
+        self.monotonic = self.monotonic.max(monotonic);
+        (self.index, self.term) = (id.index.value(), id.term.value());
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Header {
+    clock: Clock,
+    /// What a state that is stored on its own has reported.
+    applied: Option<u64>,
+    has_state: bool,
+    roster: Roster,
+}
+
+/// What is restored.
+struct Value<T> {
+    clock: Clock,
+    applied: Option<u64>,
+    keys: Keys,
+    state: Option<T>,
+}
+
+pub(super) struct Typed<S> {
+    state: S,
+    clock: Clock,
+    keys: Keys,
+    /// The state contains the commands up to here, so they are not applied again.
+    contained: u64,
+}
+
+impl<S: StateMachine> Typed<S> {
+    pub(super) const FORMAT: Format = Format {
+        has_envelopes: true,
+        version: S::VERSION,
+        checksum,
+        load: load::<S>,
+    };
+
+    pub(super) fn new(state: S) -> Self {
+        Typed {
+            contained: state.applied_index().unwrap_or(0),
+            state,
+            clock: Clock::default(),
+            keys: Keys::default(),
+        }
+    }
+
+    /// Says whether the command is a first attempt, and answers it if it is not.
+    fn is_new(&self, key: &[u8], reply: Option<&Reply>) -> bool {
+        match (self.keys.look_up(key), reply) {
+            (Seen::New, _) => return true,
+            (Seen::NoRoom, Some(reply)) => reply.fail(Error::Busy),
+            (Seen::Applied(bytes), Some(reply)) => match bytes.map(codec::decode::<S::Answer>) {
+                Some(Ok(earlier)) => answer(reply, earlier),
+                Some(Err(_)) | None => reply.fail(Error::AnswerLost),
+            },
+            (Seen::NoRoom | Seen::Applied(_), None) => {}
+        }
+        false
+    }
+
+    fn execute(&mut self, envelope: &Envelope<'_>, bytes: &[u8]) -> Result<S::Answer, Stop> {
+        let index = self.clock.index;
+        let command = codec::decode(bytes).map_err(|error| {
+            Stop::State(format!(
+                "the command at index {index}, written by version {} of the state machine, cannot \
+                 be read by this version {} ({error}); restart the node with a program that reads it",
+                envelope.version,
+                S::VERSION
+            ))
+        })?;
+        let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(envelope.wall));
+        let context = Context {
+            index,
+            term: self.clock.term.into(),
+            time: time.unwrap_or(SystemTime::UNIX_EPOCH),
+            elapsed: Duration::from_micros(self.clock.elapsed),
+        };
+        Ok(self.state.apply(command, &context))
+    }
+}
+
+impl<S: StateMachine> App for Typed<S> {
+    fn state(&self) -> &dyn Any {
+        &self.state
+    }
+
+    fn applied_index(&self) -> Option<u64> {
+        self.state.applied_index()
+    }
+
+    fn apply(&mut self, entry: &Entry<'_>, reply: Option<&Reply>) -> Result<(), Stop> {
+        let envelope = Envelope::read(entry.payload).ok_or_else(|| {
+            let index = entry.id.index;
+            Stop::State(format!(
+                "the entry at index {index} has a newer format; upgrade this node"
+            ))
+        })?;
+        self.clock.advance(entry.id, envelope.monotonic);
+        self.keys.expire(self.clock.elapsed);
+        let Body::Command { key, bytes } = envelope.body else {
+            return Ok(());
+        };
+        if key.is_some_and(|(key, _)| !self.is_new(key, reply)) {
+            return Ok(());
+        }
+        let given = match self.clock.index > self.contained {
+            true => Some(self.execute(&envelope, bytes)?),
+            false => None,
+        };
+        if let Some((key, retention)) = key {
+            let mut bytes = Vec::new();
+            let is_kept = (given.as_ref()).is_some_and(|it| codec::encode(it, &mut bytes).is_ok());
+            let until = self.clock.elapsed.saturating_add(retention);
+            self.keys.insert(key, until, is_kept.then_some(&bytes));
+        }
+        match (reply, given) {
+            (Some(reply), Some(given)) => answer(reply, given),
+            (Some(reply), None) => reply.fail(Error::AnswerLost),
+            (None, _) => {}
+        }
+        Ok(())
+    }
+
+    fn freeze(&mut self, content: Content) -> Result<Export, Stop> {
+        let failed = |error| Stop::State(format!("the state machine's `sync` failed: {error}"));
+        self.state.sync().map_err(failed)?;
+        let (clock, applied, keys) = (self.clock, self.state.applied_index(), self.keys.freeze());
+        let state = (content == Content::Full).then(|| self.state.freeze());
+        Ok(Box::new(move |_, roster, out| {
+            let header = Header {
+                clock,
+                applied,
+                has_state: state.is_some(),
+                roster: roster.clone(),
+            };
+            let mut out = BufWriter::with_capacity(256 << 10, Summed(out, Default::default()));
+            out.write_all(&[FORMAT, S::VERSION])?;
+            write_section(
+                &mut out,
+                &postcard::to_stdvec(&header).map_err(io::Error::other)?,
+            )?;
+            Keys::write(&keys, &mut out)?;
+            state.map_or(Ok(()), |state| state.write(&mut out))?;
+            Ok(out.into_inner()?.1.finalize())
+        }))
+    }
+
+    fn restore(&mut self, value: Box<dyn Any + Send>) -> Result<(), Stop> {
+        let value = value.downcast::<Value<S::Snapshot>>();
+        let value = *value.map_err(|_| Stop::Internal("a snapshot has another type".into()))?;
+        (self.clock, self.keys) = (value.clock, value.keys);
+        let Some(state) = value.state else {
+            return Ok(());
+        };
+        let failed = |error| Stop::State(format!("the state machine's `restore` failed: {error}"));
+        self.state.restore(state).map_err(failed)?;
+        let found = self.state.applied_index();
+        self.contained = found.unwrap_or(0);
+        match found.zip(value.applied) {
+            Some((found, wanted)) if found != wanted => Err(Stop::State(format!(
+                "after `restore` the state machine's `applied_index` is {found}, and the snapshot \
+                 was made at {wanted}; include the applied index in its snapshots"
+            ))),
+            Some(_) | None => Ok(()),
+        }
+    }
+}
+
+/// Computes the CRC-32 of what is written.
+struct Summed<'a>(&'a mut dyn Write, crc32fast::Hasher);
+
+impl Write for Summed<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.1.update(bytes);
+        self.0.write_all(bytes).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}
+
+fn checksum(before: Option<u64>, bytes: &[u8]) -> u64 {
+    let mut hasher = crc32fast::Hasher::new_with_initial(low_half(before.unwrap_or(0)));
+    hasher.update(bytes);
+    hasher.finalize().into()
+}
+
+/// The blocks of the file have checksums of their own, so that of the name is not verified again.
+fn load<S: StateMachine>(
+    mut reader: SnapshotReader,
+    _checksum: Option<u32>,
+    applied: Option<u64>,
+) -> io::Result<Loaded> {
+    let unsupported = |why: String| Err(io::Error::new(ErrorKind::Unsupported, why));
+    let [format, version] = read_array(&mut reader)?;
+    if format != FORMAT {
+        return unsupported(format!(
+            "it has the unknown format {format}; upgrade this node"
+        ));
+    }
+    if version > S::VERSION {
+        let own = S::VERSION;
+        return unsupported(format!(
+            "it has version {version} of the state machine, and this program has {own}; upgrade \
+             this node"
+        ));
+    }
+    let header = postcard::from_bytes::<Header>(&read_section(&mut reader)?);
+    let header = header.map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
+    let keys = Keys::read(&mut reader)?;
+    reader.version = version;
+    let state = match applied.zip(header.applied) {
+        _ if applied == Some(u64::MAX) => None,
+        Some((has, needs)) if has >= needs => None,
+        None if !header.has_state => None,
+        _ if !header.has_state => {
+            return unsupported(format!(
+                "the log was dropped for a state on disk with the commands up to index {}, and the \
+                 state has those up to {}; put the right state back, or remove the state and this \
+                 directory, and let the node join again",
+                header.applied.unwrap_or(0),
+                applied.unwrap_or(0)
+            ));
+        }
+        _ if version < S::VERSION => Some(S::upgrade(reader)?),
+        _ => Some(Frozen::read(reader)?),
+    };
+    let clock = header.clock;
+    Ok(Loaded {
+        last: EntryId::new(LogIndex::new(clock.index), Term::new(clock.term)),
+        roster: header.roster,
+        content: match header.has_state {
+            true => Content::Full,
+            false => Content::Checkpoint,
+        },
+        value: Box::new(Value::<S::Snapshot> {
+            clock,
+            applied: header.applied,
+            keys,
+            state,
+        }),
+    })
+}
