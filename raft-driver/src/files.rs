@@ -366,6 +366,13 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
         error.kind() == io::ErrorKind::InvalidData
     }
 
+    fn discard(&mut self, of: &Snapshot) {
+        // A file that stays is removed together with the next snapshot that a record replaces.
+        self.reader = None;
+        let _ = self.directory().remove(&snapshots::file_of(of));
+        (self.link.shared().snapshot_changes).fetch_add(1, Ordering::SeqCst);
+    }
+
     fn close(&mut self) -> std::result::Result<(), Self::Error> {
         self.journal.close().map_err(told)
     }

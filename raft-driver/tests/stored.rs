@@ -15,7 +15,7 @@ use raft_driver::{
 };
 
 use crate::members::addresses;
-use crate::world::List;
+use crate::world::{LOADS, List, REFUSES_SNAPSHOTS};
 
 /// The members at the end. Node 3 was a seed and has been removed; node 4 joined later.
 const MEMBERS: [u64; 3] = [1, 2, 4];
@@ -317,4 +317,24 @@ fn fixtures_are_written() {
         fs::write(to.join(format!("flash/{id}.bin")), image).unwrap();
     }
     fs::write(to.join("known.txt"), known).unwrap();
+}
+
+#[test]
+fn file_of_a_refused_snapshot_stayed() {
+    let (root, seeds) = (tempfile::tempdir().unwrap(), [1, 2].map(NodeId::new));
+    let disk = |id: u64| Files::open(root.path().join(id.to_string())).unwrap();
+    let mut cluster = Cluster::start(&[1], Origin::Seeds(&seeds[..1]), disk);
+    cluster.settle(0);
+    cluster.execute(1..=3);
+    cluster.compact();
+    REFUSES_SNAPSHOTS.set(true);
+    LOADS.set(0);
+    let newcomer = start(2, Origin::Seeds(&seeds[..1]), disk(2), cluster.now);
+    cluster.nodes.push((seeds[1], newcomer));
+    cluster.run_until(|_| LOADS.get() > 0);
+    let files = fs::read_dir(root.path().join("2")).unwrap();
+    let mut names = files.map(|file| file.unwrap().file_name());
+    assert!(!names.any(|name| name.to_string_lossy().starts_with("snapshot")));
+    REFUSES_SNAPSHOTS.set(false);
+    cluster.run_until(|it| it.nodes[1].1.state().0 == [1, 2, 3]);
 }
