@@ -19,7 +19,7 @@ use std::io::{self, Result};
 use std::path::PathBuf;
 use std::string::ToString as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use node_io::journal::{BATCH_BYTES_MAX, Batch, Options, Position, Record, Recovery};
 use node_io::snapshot::{Reader, Writer};
@@ -27,6 +27,7 @@ pub use node_io::{Directory, Folder};
 use node_io::{Error, Journal};
 use raft_core::{EntryId, Snapshot};
 
+use crate::network::lock;
 use crate::{Disk, Part, State, Stored};
 
 pub(crate) const JOURNAL: &str = "journal";
@@ -178,7 +179,7 @@ impl<D: Directory> Files<D> {
 
     fn write(&mut self, batch: &mut Batch, replaces: bool) -> std::result::Result<(), Error> {
         let shared = self.link.shared();
-        let mut first = (shared.segments.lock()).unwrap_or_else(PoisonError::into_inner);
+        let mut first = lock(&shared.segments);
         let mut write = |journal: &mut Journal<D>| match replaces {
             true => journal.replace(batch),
             false => journal.append(batch),
@@ -217,7 +218,7 @@ impl<D: Directory> Files<D> {
     fn release_space(&mut self) {
         tracing::warn!("the disk is full, so a snapshot uses the reserve; free some space");
         let segments = &self.link.shared().segments;
-        let first = segments.lock().unwrap_or_else(PoisonError::into_inner);
+        let first = lock(segments);
         first
             .iter()
             .for_each(|first| self.journal.note_first(*first));
@@ -279,7 +280,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
     fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> std::result::Result<(), Self::Error> {
         (self.received, self.reader) = (None, None);
         let first = &self.link.shared().segments;
-        *first.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *lock(first) = None;
         let (recovery, record_bytes) = self.open_journal(each).map_err(told)?;
         (self.recovery, self.record_bytes) = (Some(recovery), record_bytes);
         snapshots::remove_leftovers(self.directory());

@@ -30,6 +30,7 @@ use crate::book::{self, Book, BookFile, Listed};
 use crate::data::Data;
 use bootstrap::{Bootstrap, Witness};
 use carrier::Carrier;
+pub(crate) use custom::TAG_BYTES;
 pub use custom::{Inbox, Transport};
 pub(crate) use inbound::Inbound;
 use roster::Roster;
@@ -132,11 +133,6 @@ impl Network {
         })
     }
 
-    /// The longest frame that may be sent: that of the setup, or less if the transport carries less.
-    pub(crate) fn frame_bytes_max(&self) -> usize {
-        self.carrier.frame_bytes_max
-    }
-
     /// Makes the current or the next [`wait`](Self::wait) return. It may outlive the network.
     pub(crate) fn waker(&self) -> Arc<dyn Fn() + Send + Sync> {
         self.carrier.waker()
@@ -178,7 +174,8 @@ impl Network {
     }
 
     /// The address at which a node is most likely to be.
-    pub(crate) fn address(&self, node: NodeId) -> Option<String> {
+    #[cfg(test)]
+    fn address(&self, node: NodeId) -> Option<String> {
         lock(&self.book).address(node).cloned()
     }
 

@@ -18,14 +18,10 @@ use super::{Link, Protocol, Setup, legacy};
 use crate::book::{Book, is_address};
 use crate::data::{Data, PROGRAM};
 
-/// What a datagram has room for, beside its headers.
-const DATAGRAM_BYTES_MAX: usize = 65_000;
-
 pub(super) struct Carrier {
     kind: Kind,
     /// The state of the handshakes, which a custom transport does not have.
     pub(super) peers: Option<Peers>,
-    pub(super) frame_bytes_max: usize,
     pub(super) dial_time_max: Duration,
 }
 
@@ -60,12 +56,16 @@ impl Carrier {
         book: Arc<Mutex<Book>>,
         witness: Witness,
     ) -> Result<Self> {
-        let mut frame_bytes_max = setup.frame_bytes_max;
         if let Protocol::Custom(transport) = setup.protocol {
             let program = &data.identity.program;
-            let custom = Custom::start(transport, program, setup.announce, frame_bytes_max, book)?;
+            let custom = Custom::start(
+                transport,
+                program,
+                setup.announce,
+                setup.frame_bytes_max,
+                book,
+            )?;
             return Ok(Carrier {
-                frame_bytes_max: custom.frame_bytes_max(),
                 kind: Kind::Custom(custom),
                 peers: None,
                 dial_time_max: Duration::ZERO,
@@ -82,7 +82,6 @@ impl Carrier {
         let unbound =
             |error: Error| Error::new(error.kind(), format!("cannot listen on {listen}: {error}"));
         let (local, kind) = if matches!(setup.protocol, Protocol::Udp) {
-            frame_bytes_max = frame_bytes_max.min(DATAGRAM_BYTES_MAX);
             let socket = UdpSocket::bind(listen).map_err(unbound)?;
             let queue = Arc::clone(reception.queue.insert(Arc::default()));
             let local = socket.local_addr()?;
@@ -103,7 +102,6 @@ impl Carrier {
         Ok(Carrier {
             kind,
             peers: Some(peers),
-            frame_bytes_max,
             dial_time_max,
         })
     }

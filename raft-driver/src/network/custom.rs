@@ -24,7 +24,7 @@ use super::inbound::Queue;
 use super::lock;
 use crate::book::{ADDRESS_BYTES_MAX, Book};
 
-const TAG_BYTES: usize = 4;
+pub(crate) const TAG_BYTES: usize = 4;
 /// A transport has to carry this much, so that every message without entries fits.
 const FRAME_BYTES_MIN: usize = 1024;
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
@@ -187,10 +187,6 @@ impl Custom {
 
     pub(super) fn queue(&self) -> &Arc<Queue> {
         &self.shared.queue
-    }
-
-    pub(super) fn frame_bytes_max(&self) -> usize {
-        self.shared.frame_bytes_max
     }
 
     pub(super) fn send(&mut self, to: NodeId, frame: &[u8]) {

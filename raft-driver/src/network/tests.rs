@@ -20,7 +20,7 @@ fn id(node: u64) -> NodeId {
 /// The directory of node 1.
 fn data(program: &str) -> (TempDir, Data) {
     let directory = tempdir().unwrap();
-    let mut data = Data::open(directory.path(), id(1)).unwrap();
+    let mut data = Data::open(directory.path(), crate::data::PROGRAM, id(1)).unwrap();
     data.identity.program = program.into();
     (directory, data)
 }
@@ -90,7 +90,6 @@ fn receive(network: &mut Network) -> Vec<(NodeId, Vec<u8>)> {
 fn a_custom_transport_carries_the_frames_of_the_fixture() {
     let (_directory, data) = data("cluster-shop");
     let (mut network, recorder, inbox) = custom(&data);
-    assert_eq!(network.frame_bytes_max(), (1 << 16) - 4);
     network.set_addresses(&[(id(3), "any text\n".into())].into());
     network.send(id(2), b"frame");
     let sent = std::mem::take(&mut lock(&recorder.0).sent);

@@ -18,13 +18,11 @@ use super::{Handle, Settings, StateMachine, Transport, runtime};
 use crate::book::is_address;
 use crate::data::Data;
 use crate::member::MEMBERS_MAX;
-use crate::network::{Protocol, Setup, claim_address, unlisted};
+use crate::network::{Protocol, Setup, TAG_BYTES, claim_address, unlisted};
 use crate::tcp::Options;
 
 /// Holds the id of the cluster that this directory was recovered from.
 const RECOVERED: &str = "recovered";
-/// What the frames of a custom transport need beside the node's own bytes.
-const CUSTOM_HEADER_BYTES: usize = 16;
 
 fn wrong(why: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, why)
@@ -273,9 +271,7 @@ impl Builder {
             listed.insert(id, announce.clone());
         }
         let carried = self.transport.as_ref().map(|it| it.frame_bytes_max());
-        let carried = carried
-            .unwrap_or(usize::MAX)
-            .saturating_sub(CUSTOM_HEADER_BYTES);
+        let carried = carried.unwrap_or(usize::MAX).saturating_sub(TAG_BYTES);
         let setup = Setup {
             id,
             protocol: self.transport.map_or(Protocol::Tcp, Protocol::Custom),
