@@ -61,9 +61,11 @@ pub(crate) struct Format {
     pub(crate) load: fn(SnapshotReader, Option<u32>, Option<u64>) -> io::Result<Loaded>,
 }
 
+type Read = Box<dyn FnOnce(&dyn Any) + Send>;
+
 /// Something that needs the state at one point of the log.
 pub(crate) enum Look {
-    Read(Box<dyn FnOnce(&dyn Any) + Send>),
+    Read(Read),
     Backup(PathBuf),
 }
 

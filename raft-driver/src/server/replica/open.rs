@@ -257,7 +257,10 @@ impl Rebuilt {
             checksum: low_half(checksum.unwrap_or(0)),
         };
         writer.finish(&mut self.storage, &file_of(&name))?;
-        self.restore(name.last, name.checksum, None)?;
+        if let Err(error) = self.restore(name.last, name.checksum, None) {
+            let _ = self.storage.remove(&file_of(&name));
+            return Err(error);
+        }
         Ok(name)
     }
 }

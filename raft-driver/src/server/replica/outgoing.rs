@@ -1,7 +1,8 @@
 //! How a leader serves members that need what has left its window: with entries from the journal
 //! where it has them, and else with a snapshot followed by those entries.
 //!
-//! A transfer keeps its snapshot and the log after it, however many newer snapshots are made.
+//! A transfer keeps its snapshot and the log after it while newer snapshots are made, up to the
+//! limit of [`Store::review`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;

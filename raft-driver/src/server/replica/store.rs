@@ -60,6 +60,8 @@ pub(super) struct Store {
     planned: Option<(LogIndex, Instant)>,
     /// The files that the last pruning has left.
     pruned: Vec<Snapshot>,
+    /// The largest snapshot since the start. A checkpoint says nothing of the size of the state.
+    largest_bytes: u64,
     log_bytes_min: u64,
     /// For a state on disk: what it contained at the start. No earlier entry describes it.
     contained: Option<LogIndex>,
@@ -91,6 +93,7 @@ impl Store {
             backoff: Backoff::default(),
             planned: None,
             pruned: Vec::new(),
+            largest_bytes: 0,
             log_bytes_min,
             contained,
             is_wanted: false,
@@ -281,6 +284,10 @@ impl Store {
         }
         (self.snapshot, self.saving) = (Some(kept), Saving::Idle);
         self.backoff = Backoff::default();
+        if self.contained.is_some() && kept.content == Content::Full {
+            // The member asks again with the next heartbeat. No checkpoint may come before that.
+            self.backoff.fail(env);
+        }
         self.is_wanted &= kept.content != Content::Full;
         if mem::take(&mut self.is_disk_full) {
             self.drop_until(index);
@@ -309,10 +316,12 @@ impl Store {
                 .bytes_since(first)
                 .saturating_sub(index.bytes_since(last))
         };
-        let retained_max = name.size.saturating_mul(4).max(RETAINED_BYTES_MIN);
+        let kept: Vec<Snapshot> = sent.chain([name]).collect();
+        let sizes = kept.iter().map(|name| name.size);
+        self.largest_bytes = sizes.fold(self.largest_bytes, u64::max);
+        let retained_max = self.largest_bytes.saturating_mul(4).max(RETAINED_BYTES_MIN);
         let needed = Some(needed.min(last)).filter(|it| retained(*it) <= retained_max);
         self.drop_until(needed.unwrap_or(last));
-        let kept: Vec<Snapshot> = sent.chain([name]).collect();
         // A file that is being saved may have the index of the current one.
         if kept != self.pruned && matches!(self.saving, Saving::Idle) {
             self.tasks.push_back(Task::Prune(last, kept.clone()));

@@ -89,9 +89,9 @@ impl Transfer {
             if self.in_flight() > 1 {
                 self.limit = self.window.div_ceil(2);
             }
-            // After the last chunk the member may have restarted without installing the snapshot.
+            // The member may be slow to install the snapshot. If it has restarted, it answers zero.
             if self.acknowledged == self.name.size {
-                self.acknowledged = 0;
+                self.acknowledged = self.name.size.saturating_sub(1);
             }
             (self.next, self.window) = (Some(self.acknowledged), 1);
             (self.waits_since, self.timeouts) = (None, self.timeouts.saturating_add(1));

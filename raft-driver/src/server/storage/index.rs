@@ -57,7 +57,7 @@ pub(crate) struct Cut {
     pub(crate) name: Snapshot,
     pub(crate) configuration: Vec<u8>,
     position: Position,
-    /// [`Index::end`] before its record.
+    /// [`Index::end`] after its record, whose entries were mostly written before.
     offset: u64,
 }
 
@@ -92,7 +92,7 @@ impl Index {
             self.spans.clear();
             self.cuts.clear();
         }
-        let (after, last, offset) = (summary.after, summary.last, self.end);
+        let (after, last) = (summary.after, summary.last);
         self.end += bytes;
         while self.spans.pop_back_if(|span| span.after >= after).is_some() {}
         if let Some(span) = self.spans.back_mut() {
@@ -114,7 +114,7 @@ impl Index {
                 name,
                 configuration,
                 position,
-                offset,
+                offset: self.end,
             });
         }
     }
