@@ -365,7 +365,7 @@ impl Replica {
         }
         self.store
             .compact(env, raft, &self.membership.roster, &mut self.applying.batch)?;
-        let is_open = !self.admission.is_alone();
+        let is_open = !self.membership.is_bootstrapping(raft, &self.admission);
         self.store.is_cramped |= self.proposals.dispatch(env, raft, link, is_open);
         self.store.start(env, raft);
         self.reads.begin(env.now, raft);
@@ -380,7 +380,8 @@ impl Replica {
         while let Some(event) = raft.poll_event() {
             match event {
                 RaftEvent::WindowFull | RaftEvent::NoRoomToCampaign => self.store.is_cramped = true,
-                RaftEvent::Removed => self.membership.is_removed = true,
+                // The notice for an earlier incarnation of this node also arrives here.
+                RaftEvent::Removed => self.membership.is_removed |= self.admission.was_let_in(),
                 RaftEvent::Faulted(fault) => Err(HandleError::Faulted(fault))?,
                 RaftEvent::Dropped { from, reason, .. } => {
                     tracing::debug!("dropped a message of node {from}: {reason:?}");

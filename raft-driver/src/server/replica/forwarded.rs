@@ -46,12 +46,20 @@ impl Forwarded {
         }
     }
 
+    /// Forgets the oldest start of the node that has started most often, which is not running.
+    fn forget_one(&mut self) {
+        let starts = |of: &Sender| self.senders.iter().filter(|it| it.node == of.node).count();
+        let most = self.senders.iter().map(starts).max();
+        let oldest = self.senders.iter().position(|it| Some(starts(it)) == most);
+        self.senders.remove(oldest.unwrap_or(0));
+    }
+
     /// The place for what has become of a command, unless its number is too old.
     pub(super) fn fate(&mut self, node: NodeId, number: Number) -> Option<&mut Fate> {
         let is_it = |it: &Sender| it.node == node && it.latest.start == number.start;
         if !self.senders.iter().any(is_it) {
             if self.senders.len() >= SENDERS_MAX {
-                self.senders.remove(0);
+                self.forget_one();
             }
             self.senders.push(Sender {
                 node,

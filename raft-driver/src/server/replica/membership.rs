@@ -101,6 +101,15 @@ impl Membership {
         Some(&self.roster).filter(|roster| roster.is_of(raft.group()))
     }
 
+    /// Whether the initial members are not all voters yet. The list comes only after that.
+    pub(super) fn is_bootstrapping(
+        &self,
+        raft: &Machine,
+        admission: &Admission<MEMBERS_MAX>,
+    ) -> bool {
+        admission.is_alone() && self.list(raft).is_none()
+    }
+
     pub(super) fn poll_addresses(&mut self, raft: &Machine) -> Option<BTreeMap<NodeId, String>> {
         let is_new = mem::take(&mut self.has_new_addresses);
         let members = self.list(raft).filter(|_| is_new)?.iter();
@@ -243,7 +252,10 @@ impl Membership {
             // Elsewhere than at the leader this fails. The caller sees what comes of it.
             let _ = raft.transfer(env.now, to);
         }
-        if !env.format.has_envelopes || !raft.is_established() || admission.is_alone() {
+        if !env.format.has_envelopes
+            || !raft.is_established()
+            || self.is_bootstrapping(raft, admission)
+        {
             return;
         }
         if self.list(raft).is_none() && mem::replace(&mut self.begun, raft.term()) != raft.term() {

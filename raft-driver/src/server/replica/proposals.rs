@@ -380,7 +380,11 @@ impl Proposals {
     pub(super) fn settle(&mut self, env: &Env, raft: &Machine) {
         let delivered = raft.delivered();
         while let Some((_, it)) = self.proposed.pop_front_if(|(id, _)| id.index <= delivered) {
-            self.retry(Some(it));
+            // A witness is given no commands, so its own may have passed.
+            match raft.is_witness() {
+                true => it.reply.fail(Error::Unknown),
+                false => self.retry(Some(it)),
+            }
         }
         if self.delivered_term == raft.term() {
             return;

@@ -133,7 +133,7 @@ impl Replica {
                 refusal
             }
             Role::Follower if !is_seated => Waiting::Admission,
-            _ if self.admission.is_alone() => Waiting::Bootstrap,
+            _ if self.membership.is_bootstrapping(raft, &self.admission) => Waiting::Bootstrap,
             Role::PreCandidate | Role::Candidate => {
                 let node = |identity: Identity| identity.node;
                 let granted: Vec<NodeId> = raft.grants().map(node).collect();
