@@ -151,6 +151,9 @@ pub enum Stop {
 
 impl Stop {
     pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Self {
+        if let Some(stop) = panic.downcast_ref::<Stop>() {
+            return stop.clone();
+        }
         let owned = panic.downcast_ref::<String>().map(String::as_str);
         let text = owned.or(panic.downcast_ref().copied()).unwrap_or_default();
         Stop::Panicked(text.to_owned())

@@ -7,8 +7,8 @@ use std::{any, fmt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::codec;
 use super::prelude::*;
+use super::{Stop, codec};
 
 /// A replicated state that lives in memory, and that serde can save as a whole.
 ///
@@ -58,7 +58,7 @@ pub trait StateMachine: Send + 'static {
     const VERSION: u8 = 0;
 
     /// Applies a committed command. It may be slow, and delays no heartbeat. A panic stops the
-    /// node, which is the right reaction when the state's own storage fails.
+    /// node. So does [`Context::fail`], which is for a failure of the state's own storage.
     fn apply(&mut self, command: Self::Command, context: &Context) -> Self::Answer;
 
     /// Captures the state as it is now. Commands wait for this call, so make it cheap: clone a
@@ -144,6 +144,14 @@ pub struct Context {
 }
 
 impl Context {
+    /// Stops the node with [`Stop::State`], because the state's own storage has failed. It unwinds like
+    /// a panic, and prints nothing. The next start applies the command again.
+    pub fn fail(&self, error: impl fmt::Display) -> ! {
+        let index = self.index;
+        let why = format!("the state machine has failed at index {index}: {error}");
+        std::panic::resume_unwind(Box::new(Stop::State(why)))
+    }
+
     /// A context for a unit test of `apply`, in term 1, with a wall clock that began at the epoch.
     #[must_use]
     pub fn new(index: u64, elapsed: Duration) -> Self {

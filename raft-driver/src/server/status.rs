@@ -4,7 +4,7 @@ use std::fmt::{self, Write as _};
 use std::time::Duration;
 
 use quorum::NodeId;
-use raft_core::{GroupId, Role};
+use raft_core::{GroupId, Incarnation, Role};
 
 use super::Stop;
 use super::prelude::*;
@@ -60,6 +60,9 @@ pub struct MemberStatus {
     pub id: NodeId,
     /// The address with which it was added.
     pub address: Option<String>,
+    /// The incarnation with which it has joined. It changes when the member rejoins with an empty
+    /// directory.
+    pub incarnation: Option<Incarnation>,
     /// Whether it receives the log. An added node does so once it has asked to join.
     pub has_joined: bool,
     /// Whether it votes.
@@ -274,7 +277,7 @@ impl Status {
     /// Whether the two agree in all that [`Handle::changed`](super::Handle::changed) waits for.
     pub(super) fn is_like(&self, other: &Status) -> bool {
         let key = |it: &Status| (it.cluster, it.role, it.term, it.leader, it.common_version);
-        let seat = |it: &MemberStatus| (it.id, it.has_joined, it.is_voter, it.address.clone());
+        let seat = |it: &MemberStatus| (it.id, it.incarnation, it.is_voter, it.address.clone());
         key(self) == key(other)
             && (&self.waiting, &self.stop) == (&other.waiting, &other.stop)
             && (self.members.iter().map(seat)).eq(other.members.iter().map(seat))

@@ -166,10 +166,12 @@ impl Replica {
             .collect();
         let member = |id: NodeId| {
             let progress = raft.progress(id).filter(|_| id != raft.identity().node);
+            let seat = raft.members().find(|seat| seat.identity.node == id);
             MemberStatus {
                 id,
                 address: list.and_then(|it| it.get(id)).map(|it| it.address.clone()),
-                has_joined: raft.members().any(|seat| seat.identity.node == id),
+                incarnation: seat.map(|seat| seat.identity.incarnation),
+                has_joined: seat.is_some(),
                 is_voter: voters(raft).any(|voter| voter == id),
                 lag: progress.map(|it| raft.last().index.since(it.matched)),
                 silence: progress.map(|it| self.env.since(it.contact).into()),
