@@ -4,7 +4,7 @@
 //!
 //! 1. The library's root re-exports every crate whose items are in its public signatures.
 //! 2. Every type of its own that is in a public signature has a public path.
-//! 3. In a `no_std` library, every public type implements `defmt::Format`.
+//! 3. In a `no_std` library, every public type implements `defmt::Format`, except in [`HOSTED`] modules.
 //! 4. `test-support/conformance` names each of those types that is generic. The derive of `Format` makes
 //!    the type of every field a bound, so a private field without `Format` yields an impl that
 //!    compiles and applies to no type. Only a use with real arguments shows that.
@@ -26,6 +26,9 @@ const FACADES: [(&str, &str); 2] = [("serde_core", "serde"), ("clap_builder", "c
 
 /// Implementing a trait of these crates asks nothing of a program that does not use them itself.
 const OPTIONAL: [&str; 2] = ["serde", "defmt"];
+
+/// Modules that exist only with `std` and log through `tracing`, so no firmware can name their types.
+const HOSTED: [&str; 2] = ["raft_driver::server::", "raft_driver::testing::"];
 
 /// What the library `name` does against the rules. `conformance` is the text of [`CONFORMANCE`].
 pub(crate) fn findings(
@@ -190,6 +193,9 @@ impl<'a> Library<'a> {
         });
         let findings = types.filter_map(|(inner, paths)| {
             let path = paths.iter().min_by_key(|path| path.len())?;
+            if HOSTED.iter().any(|module| path.starts_with(module)) {
+                return None;
+            }
             let is_generic = !inner["generics"]["params"][0].is_null();
             if !ids(&inner["impls"]).any(|id| self.is_format(id)) {
                 Some(format!("`{path}` has no `defmt::Format`"))
