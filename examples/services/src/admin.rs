@@ -1,0 +1,116 @@
+//! The routes for operators. Every member serves all of them.
+
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use axum::extract::{Path, Query, State};
+use axum::http::{StatusCode, header};
+use axum::response::IntoResponse;
+use axum::routing::{get, post, put};
+use axum::{Json, Router};
+use raft_driver::server::{Handle, MemberStatus, StateMachine};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::Failure;
+
+pub(crate) fn routes<S: StateMachine>(node: Handle<S>, backups: Option<PathBuf>) -> Router {
+    Router::new()
+        .route("/status", get(status))
+        .route("/ready", get(ready))
+        .route("/metrics", get(metrics))
+        .route("/members", get(members))
+        .route("/members/{id}", put(add).delete(remove))
+        .route("/transfer", post(transfer))
+        .route("/backup", post(|State(node)| backup(node, backups)))
+        .with_state(node)
+}
+
+async fn status<S: StateMachine>(State(node): State<Handle<S>>) -> Json<Value> {
+    let status = node.status();
+    Json(json!({
+        "id": status.id.value(),
+        "cluster": status.cluster.map(|id| id.to_string()),
+        "leader": status.leader.map(|id| id.value()),
+        "term": status.term,
+        "waiting": status.waiting.map(|why| why.to_string()),
+        "commit_index": status.commit_index,
+        "applied_index": status.applied_index,
+        "snapshot_index": status.snapshot_index,
+    }))
+}
+
+async fn ready<S: StateMachine>(State(node): State<Handle<S>>) -> Result<&'static str, Failure> {
+    let status = node.status();
+    match (status.stop, status.waiting) {
+        (Some(why), _) => Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, why)),
+        (None, Some(why)) => Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, why)),
+        (None, None) => Ok("ready\n"),
+    }
+}
+
+async fn metrics<S: StateMachine>(State(node): State<Handle<S>>) -> impl IntoResponse {
+    let format = [(header::CONTENT_TYPE, "text/plain; version=0.0.4")];
+    (format, node.status().to_prometheus())
+}
+
+async fn members<S: StateMachine>(State(node): State<Handle<S>>) -> Json<Value> {
+    let describe = |member: MemberStatus| {
+        json!({
+            "id": member.id.value(),
+            "address": member.address,
+            "has_joined": member.has_joined,
+            "is_voter": member.is_voter,
+            "lag": member.lag,
+        })
+    };
+    Json(node.status().members.into_iter().map(describe).collect())
+}
+
+/// The body is the address at which peers reach the new member.
+async fn add<S: StateMachine>(
+    State(node): State<Handle<S>>,
+    Path(id): Path<u64>,
+    address: String,
+) -> Result<StatusCode, Failure> {
+    node.add(id, address.trim()).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn remove<S: StateMachine>(
+    State(node): State<Handle<S>>,
+    Path(id): Path<u64>,
+) -> Result<StatusCode, Failure> {
+    node.remove(id).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Transfer {
+    to: Option<u64>,
+}
+
+async fn transfer<S: StateMachine>(
+    State(node): State<Handle<S>>,
+    Query(Transfer { to }): Query<Transfer>,
+) -> Result<StatusCode, Failure> {
+    node.transfer(to).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// No part of the path comes from the request.
+async fn backup<S: StateMachine>(
+    node: Handle<S>,
+    directory: Option<PathBuf>,
+) -> Result<String, Failure> {
+    let why = "this node writes no backups; start it with --backup-dir";
+    let directory = directory.ok_or_else(|| Failure::new(StatusCode::CONFLICT, why))?;
+    let micros = SystemTime::UNIX_EPOCH
+        .elapsed()
+        .unwrap_or_default()
+        .as_micros();
+    let path = directory.join(format!("{micros}-node-{}.backup", node.status().id.value()));
+    node.backup(&path).await?;
+    Ok(format!("{}\n", path.display()))
+}

@@ -1,0 +1,203 @@
+//! A state machine in redb, with its own applied index.
+//!
+//! The Raft log makes a command durable, so `apply` commits without a sync. After a crash redb is
+//! back at its last durable commit. The applied index is in the same transactions as the data, so
+//! it tells the node which commands to apply again.
+
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use bytes::Bytes;
+use raft_driver::server::{Context, StateMachine, Streamed};
+use redb::{
+    Database, Durability, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _,
+    ReadableTableMetadata as _, TableDefinition, WriteTransaction,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::file;
+
+const VALUES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("values");
+const APPLIED: TableDefinition<'_, (), u64> = TableDefinition::new("applied");
+
+/// The values at one moment. Later commands do not change it.
+pub(crate) type View = ReadOnlyTable<&'static str, &'static [u8]>;
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Command {
+    Put { key: String, value: Bytes },
+    Delete { key: String },
+}
+
+pub(crate) struct Store {
+    database: Database,
+    path: PathBuf,
+    applied: u64,
+    _lock: std::fs::File,
+}
+
+impl Store {
+    /// The file is in the node's directory, so that it is copied and wiped together with the log.
+    pub(crate) fn open(directory: &Path) -> io::Result<Self> {
+        let path = directory.join("state.redb");
+        let open = || {
+            let (database, _lock) = file::open(&path)?;
+            let transaction = begin_durable(&database)?;
+            transaction.open_table(VALUES)?;
+            let applied = transaction
+                .open_table(APPLIED)?
+                .get(())?
+                .map(|it| it.value());
+            transaction.commit()?;
+            Ok(Store {
+                database,
+                path: path.clone(),
+                applied: applied.unwrap_or(0),
+                _lock,
+            })
+        };
+        open().map_err(|error| file::explain(&path, error))
+    }
+
+    pub(crate) fn view(&self) -> Result<View> {
+        Ok(self.database.begin_read()?.open_table(VALUES)?)
+    }
+
+    fn write(&mut self, command: Command, index: u64) -> Result<bool> {
+        let mut transaction = self.database.begin_write()?;
+        transaction.set_durability(Durability::None)?;
+        let mut values = transaction.open_table(VALUES)?;
+        let existed = match command {
+            Command::Put { key, value } => values.insert(key.as_str(), &value[..])?.is_some(),
+            Command::Delete { key } => values.remove(key.as_str())?.is_some(),
+        };
+        drop(values);
+        self.commit(transaction, index).map(|()| existed)
+    }
+
+    fn commit(&mut self, transaction: WriteTransaction, index: u64) -> Result<()> {
+        transaction.open_table(APPLIED)?.insert((), index)?;
+        transaction.commit()?;
+        self.applied = index;
+        Ok(())
+    }
+
+    /// It is one transaction, so a crash or an error leaves the old state whole.
+    fn import(&mut self, from: &mut dyn Read) -> Result<()> {
+        let (applied, count) = (read_number(from)?, read_number(from)?);
+        let transaction = begin_durable(&self.database)?;
+        transaction.delete_table(VALUES)?;
+        let mut values = transaction.open_table(VALUES)?;
+        for _ in 0..count {
+            let (key, value) = (String::from_utf8(read_bytes(from)?)?, read_bytes(from)?);
+            values.insert(key.as_str(), &value[..])?;
+        }
+        drop(values);
+        self.commit(transaction, applied)
+    }
+}
+
+impl StateMachine for Store {
+    type Command = Command;
+    /// Whether the key existed.
+    type Answer = bool;
+    type Snapshot = Streamed;
+
+    fn apply(&mut self, command: Command, context: &Context) -> bool {
+        // A failure is no answer: the other members have applied the command. So the node stops.
+        self.write(command, context.index).unwrap_or_else(|error| {
+            let why = file::explain(&self.path, error).to_string();
+            std::panic::resume_unwind(Box::new(why))
+        })
+    }
+
+    fn freeze(&self) -> Streamed {
+        let (view, applied, path) = (self.view(), self.applied, self.path.clone());
+        Streamed::new(move |out| {
+            let exported = view.and_then(|view| export(&view, applied, out));
+            exported.map_err(|error| file::explain(&path, error))
+        })
+    }
+
+    fn restore(&mut self, snapshot: Streamed) -> io::Result<()> {
+        let imported = self.import(&mut snapshot.into_reader()?);
+        imported.map_err(|error| file::explain(&self.path, error))
+    }
+
+    fn applied_index(&self) -> Option<u64> {
+        Some(self.applied)
+    }
+
+    /// A durable commit, even an empty one, makes all earlier commits durable.
+    fn sync(&mut self) -> io::Result<()> {
+        let synced = begin_durable(&self.database).and_then(|it| Ok(it.commit()?));
+        synced.map_err(|error| file::explain(&self.path, error))
+    }
+}
+
+/// With one phase, redb takes damage to its last commit for a torn write, and silently goes back
+/// to the commit before. With two phases it reports the damage.
+fn begin_durable(database: &Database) -> Result<WriteTransaction> {
+    let mut transaction = database.begin_write()?;
+    transaction.set_durability(Durability::Immediate)?;
+    transaction.set_two_phase_commit(true);
+    Ok(transaction)
+}
+
+/// The applied index, the number of entries, and then each key and value after its length.
+fn export(view: &View, applied: u64, out: &mut dyn Write) -> Result<()> {
+    out.write_all(&applied.to_le_bytes())?;
+    out.write_all(&view.len()?.to_le_bytes())?;
+    for entry in view.iter()? {
+        let (key, value) = entry?;
+        for bytes in [key.value().as_bytes(), value.value()] {
+            out.write_all(&(bytes.len() as u64).to_le_bytes())?;
+            out.write_all(bytes)?;
+        }
+    }
+    Ok(())
+}
+
+fn read_number(from: &mut dyn Read) -> io::Result<u64> {
+    let mut bytes = [0; 8];
+    from.read_exact(&mut bytes)?;
+    Ok(u64::from_le_bytes(bytes))
+}
+
+/// Memory grows with the bytes that arrive, in case this is the backup of another program.
+fn read_bytes(from: &mut dyn Read) -> io::Result<Vec<u8>> {
+    let (len, mut bytes) = (read_number(from)?, Vec::new());
+    match from.take(len).read_to_end(&mut bytes)? as u64 == len {
+        true => Ok(bytes),
+        false => Err(io::Error::other("the snapshot ends too early")),
+    }
+}
+
+#[test]
+fn a_restore_is_all_or_nothing_and_a_frozen_state_ignores_later_commands() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = Store::open(directory.path()).unwrap();
+    let put = |store: &mut Store, key: &str, index| {
+        let (key, value) = (key.to_owned(), Bytes::from("value"));
+        let context = Context::new(index, std::time::Duration::ZERO);
+        store.apply(Command::Put { key, value }, &context);
+    };
+    let summary = |store: &Store| (store.applied, store.view().unwrap().len().unwrap());
+    put(&mut store, "a", 1);
+    put(&mut store, "b", 2);
+    let frozen = store.freeze();
+    put(&mut store, "c", 3);
+    let mut bytes = Vec::new();
+    frozen
+        .into_reader()
+        .unwrap()
+        .read_to_end(&mut bytes)
+        .unwrap();
+
+    assert!(store.import(&mut &bytes[..bytes.len() - 1]).is_err());
+    assert_eq!(summary(&store), (3, 3));
+    store.import(&mut &bytes[..]).unwrap();
+    drop(store);
+    assert_eq!(summary(&Store::open(directory.path()).unwrap()), (2, 2));
+}

@@ -1,0 +1,137 @@
+//! What the three services share: the command line, the life cycle of the process, the admin
+//! routes, and the HTTP status of each error. Copy it together with the service that you start from.
+
+mod admin;
+mod http;
+mod options;
+
+use std::io::{self, IsTerminal as _};
+use std::process::{self, ExitCode};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use axum::{Router, middleware};
+use raft_driver::server::{Handle, StateMachine};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tracing_subscriber::EnvFilter;
+
+pub use http::{Consistency, Failure, execute};
+pub use options::Options;
+
+/// How long the requests in flight may take after SIGTERM.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The routes of a service.
+#[derive(Default)]
+pub struct Routes {
+    /// For its clients.
+    pub clients: Router,
+    /// For its operators, beside the admin routes that every service has.
+    pub admin: Router,
+}
+
+/// Runs a service until it gets SIGTERM or Ctrl-C, or until its node stops. `open` makes the state,
+/// and `routes` is called inside the tokio runtime. A failure is printed with its reason.
+pub fn run<S: StateMachine>(
+    options: &Options,
+    open: impl FnOnce() -> Result<S>,
+    routes: impl FnOnce(Handle<S>) -> Routes,
+) -> ExitCode {
+    tracing_subscriber::fmt()
+        .with_env_filter(EnvFilter::try_from_default_env().unwrap_or_else(|_| "info".into()))
+        .with_ansi(io::stderr().is_terminal())
+        .with_writer(io::stderr)
+        .init();
+    if options.exit_with_stdin {
+        std::thread::spawn(|| {
+            let _ = io::copy(&mut io::stdin(), &mut io::sink());
+            process::exit(1);
+        });
+    }
+    let result = match options.inspect {
+        true => options.print_survivor(),
+        false => serve(options, open, routes),
+    };
+    result.map_or_else(
+        |error| {
+            eprintln!("error: {error:#}");
+            ExitCode::FAILURE
+        },
+        |()| ExitCode::SUCCESS,
+    )
+}
+
+#[tokio::main]
+async fn serve<S: StateMachine>(
+    options: &Options,
+    open: impl FnOnce() -> Result<S>,
+    routes: impl FnOnce(Handle<S>) -> Routes,
+) -> Result<()> {
+    let terminated = termination()?;
+    // The ports come first, so that a mistake in them leaves the directory untouched.
+    let clients = listen("--http", &options.http).await?;
+    let operators = listen("--admin", &options.admin).await?;
+    let node = options.start(open()?)?;
+
+    let routes = routes(node.clone());
+    let admin = admin::routes(node.clone(), options.backup_dir.clone()).merge(routes.admin);
+    let (closing, mut servers) = (watch::Sender::new(()), JoinSet::new());
+    for (listener, router) in [(clients, routes.clients), (operators, admin)] {
+        let router = router.layer(middleware::map_request(http::refuse_browsers));
+        let mut closing = closing.subscribe();
+        let closed = async move { drop(closing.changed().await) };
+        let server = axum::serve(listener, router).with_graceful_shutdown(closed);
+        servers.spawn(server.into_future());
+    }
+
+    let stop = tokio::select! {
+        () = terminated => None,
+        stop = node.stopped() => Some(stop?),
+    };
+    drop(closing);
+    if tokio::time::timeout(DRAIN_TIMEOUT, servers.join_all())
+        .await
+        .is_err()
+    {
+        tracing::warn!("some HTTP requests have not ended in {DRAIN_TIMEOUT:?}, and are cut off");
+    }
+    match stop {
+        Some(stop) => Err(stop).context("the node has stopped"),
+        // A leader transfers its leadership first.
+        None => Ok(node.shutdown().await?),
+    }
+}
+
+async fn listen(flag: &str, address: &str) -> Result<TcpListener> {
+    let listener = TcpListener::bind(address).await;
+    let listener =
+        listener.with_context(|| format!("cannot listen at {address:?}; choose another {flag}"))?;
+    let address = listener.local_addr()?;
+    match address.ip().is_loopback() {
+        true => tracing::info!("{flag} listens at {address}"),
+        false => tracing::warn!("{flag} listens at {address}, without authentication or TLS"),
+    }
+    Ok(listener)
+}
+
+/// Catches the signals from this call on, so that one during the start is not lost.
+#[cfg(unix)]
+fn termination() -> io::Result<impl Future<Output = ()>> {
+    use tokio::signal::unix::{SignalKind, signal};
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    Ok(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    })
+}
+
+#[cfg(windows)]
+fn termination() -> io::Result<impl Future<Output = ()>> {
+    let mut interrupt = tokio::signal::windows::ctrl_c()?;
+    Ok(async move { interrupt.recv().await.unwrap_or_default() })
+}

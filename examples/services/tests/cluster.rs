@@ -1,0 +1,191 @@
+//! Processes of a service on loopback, and requests to them.
+
+use std::fs::{self, File};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use mishaps::free_address;
+use mishaps::http::{Client, Response};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tempfile::TempDir;
+
+/// Only a test that fails ever reaches it.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+#[track_caller]
+pub(crate) fn until<T>(mut look: impl FnMut() -> Option<T>) -> T {
+    let start = Instant::now();
+    loop {
+        if let Some(value) = look() {
+            return value;
+        }
+        assert!(start.elapsed() < TIMEOUT, "timed out");
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
+pub(crate) struct Node {
+    pub(crate) id: u64,
+    pub(crate) peer: SocketAddr,
+    pub(crate) http: SocketAddr,
+    pub(crate) admin: SocketAddr,
+    /// Has the data directory, the log and the backups.
+    pub(crate) home: TempDir,
+    /// What each start has beside the flags that it is given.
+    pub(crate) flags: Vec<String>,
+    program: &'static str,
+    process: Option<Child>,
+}
+
+pub(crate) fn nodes<const N: usize>(program: &'static str, flags: &[&str]) -> [Node; N] {
+    std::array::from_fn(|index| Node {
+        id: index as u64 + 1,
+        peer: free_address().unwrap(),
+        http: free_address().unwrap(),
+        admin: free_address().unwrap(),
+        home: tempfile::tempdir().unwrap(),
+        flags: flags.iter().map(|it| it.to_string()).collect(),
+        program,
+        process: None,
+    })
+}
+
+pub(crate) fn list(nodes: &[Node]) -> String {
+    let members = nodes.iter().map(|it| format!("{}={}", it.id, it.peer));
+    members.collect::<Vec<_>>().join(",")
+}
+
+/// Starts a cluster, and returns its list of members.
+pub(crate) fn bootstrap(nodes: &mut [Node]) -> String {
+    let list = list(nodes);
+    nodes
+        .iter_mut()
+        .for_each(|it| it.start("--bootstrap", &list));
+    nodes.iter().for_each(|it| it.await_voters(nodes.len()));
+    list
+}
+
+impl Node {
+    pub(crate) fn directory(&self) -> PathBuf {
+        self.home.path().join("data")
+    }
+
+    fn command(&self) -> Command {
+        let mut command = Command::new(self.program);
+        command
+            .arg("--dir")
+            .arg(self.directory())
+            .env_remove("RUST_LOG");
+        command
+    }
+
+    pub(crate) fn start(&mut self, how: &str, value: &str) {
+        self.kill();
+        let mut command = self.command();
+        command
+            .args([how, value, "--exit-with-stdin"])
+            .args(&self.flags);
+        command.args([
+            format!("--id={}", self.id),
+            format!("--listen={}", self.peer),
+        ]);
+        command.args([
+            format!("--http={}", self.http),
+            format!("--admin={}", self.admin),
+        ]);
+        command.arg("--backup-dir").arg(self.home.path());
+        let log = File::create(self.home.path().join("log")).unwrap();
+        self.process = Some(command.stdin(Stdio::piped()).stderr(log).spawn().unwrap());
+    }
+
+    pub(crate) fn inspect(&self) -> String {
+        let output = self.command().arg("--inspect").output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    pub(crate) fn log(&self) -> String {
+        fs::read_to_string(self.home.path().join("log")).unwrap_or_default()
+    }
+
+    pub(crate) fn kill(&mut self) {
+        if let Some(mut process) = self.process.take() {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+
+    pub(crate) fn terminate(&mut self) {
+        let pid = Pid::from_child(self.process.as_ref().unwrap());
+        kill_process(pid, Signal::TERM).unwrap();
+        assert!(self.await_exit().success());
+    }
+
+    pub(crate) fn await_exit(&mut self) -> ExitStatus {
+        until(|| self.process.as_mut().unwrap().try_wait().unwrap())
+    }
+
+    pub(crate) fn await_voters(&self, count: usize) {
+        until(|| {
+            let members = self.operate("GET /members", "").json().unwrap();
+            let voters = members
+                .as_array()?
+                .iter()
+                .filter(|it| it["is_voter"] == true);
+            (voters.count() == count).then_some(())
+        });
+    }
+
+    pub(crate) fn status(&self) -> Value {
+        self.operate("GET /status", "").json().unwrap()
+    }
+
+    /// Sends a client's request once.
+    pub(crate) fn send(&self, request: &str, headers: &[&str], body: &str) -> Response {
+        let mut client = until(|| Client::connect(self.http, TIMEOUT).ok());
+        client.send(request, headers, body).unwrap()
+    }
+
+    /// Repeats a client's request through elections, under one idempotency key.
+    #[track_caller]
+    pub(crate) fn call(&self, request: &str, body: &str) -> Response {
+        let key = format!("Idempotency-Key: {:?}", Instant::now());
+        self.call_with(request, &key, body)
+    }
+
+    #[track_caller]
+    pub(crate) fn call_with(&self, request: &str, header: &str, body: &str) -> Response {
+        until(|| Some(self.send(request, &[header], body)).filter(is_final))
+    }
+
+    /// Repeats an operator's request through elections.
+    #[track_caller]
+    pub(crate) fn operate(&self, request: &str, body: &str) -> Response {
+        until(|| {
+            let mut client = Client::connect(self.admin, TIMEOUT).ok()?;
+            Some(client.send(request, &[], body).unwrap()).filter(is_final)
+        })
+    }
+
+    pub(crate) fn backup(&self) -> String {
+        let path = self.operate("POST /backup", "").text().unwrap();
+        path.trim().to_owned()
+    }
+}
+
+fn is_final(response: &Response) -> bool {
+    !matches!(response.status, 503 | 504)
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.kill();
+        if thread::panicking() {
+            eprintln!("node {}:\n{}", self.id, self.log());
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! The two key-value services, and the module that all services share.
+
+use std::fs;
+
+use mishaps::http::Client;
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+
+use crate::cluster::{Node, bootstrap, list, nodes, until};
+
+const KV: &str = env!("CARGO_BIN_EXE_service-kv");
+const REDB: &str = env!("CARGO_BIN_EXE_service-redb");
+const SMALL_LOG: &str = "--snapshot-log-bytes=65536";
+
+fn certify(nodes: &mut [Node]) {
+    let (mut authority, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    authority.distinguished_name.push(DnType::CommonName, "ca");
+    let authority_pem = authority.self_signed(&key).unwrap().pem();
+    let issuer = Issuer::new(authority, key);
+    for node in nodes {
+        let own = CertificateParams::new([format!("node-{}.cluster-example", node.id)]).unwrap();
+        let key = KeyPair::generate().unwrap();
+        let own = own.signed_by(&key, &issuer).unwrap().pem();
+        node.flags.push("--tls".into());
+        for (name, pem) in [
+            ("own", &own),
+            ("key", &key.serialize_pem()),
+            ("ca", &authority_pem),
+        ] {
+            let path = node.home.path().join(name);
+            fs::write(&path, pem).unwrap();
+            node.flags.push(path.display().to_string());
+        }
+    }
+}
+
+#[test]
+fn kv_over_tls_applies_a_repeated_request_once_and_reads_locally_without_a_majority() {
+    let mut nodes = nodes::<3>(KV, &[]);
+    certify(&mut nodes);
+    let members = bootstrap(&mut nodes);
+    for node in &nodes {
+        let appended = node.call_with("POST /keys/a", "Idempotency-Key: first", "x");
+        assert_eq!(appended.status, 201, "each gets the first answer");
+    }
+    assert_eq!(nodes[1].call("POST /keys/a", "y").status, 204);
+    assert_eq!(nodes[2].call("GET /keys/a", "").body, "xy");
+    assert_eq!(nodes[0].call("PUT /keys/b", "z").status, 201);
+    assert_eq!(nodes[1].call("GET /keys?after=a", "").body, r#"["b"]"#);
+    assert_eq!(nodes[1].call("DELETE /keys/b", "").status, 204);
+    assert_eq!(nodes[0].call("GET /keys/b", "").status, 404);
+
+    assert_eq!(nodes[0].operate("POST /transfer?to=2", "").status, 204);
+    until(|| (nodes[0].status()["leader"] == 2).then_some(()));
+    assert_eq!(nodes[0].operate("GET /ready", "").status, 200);
+    let metrics = nodes[0].operate("GET /metrics", "").body;
+    assert!(metrics.contains("\nraft_voters 3\n"), "{metrics}");
+
+    nodes[1].terminate();
+    nodes[2].terminate();
+    until(|| {
+        let mut client =
+            Client::connect(nodes[0].admin, std::time::Duration::from_secs(60)).ok()?;
+        (client.send("GET /ready", &[], "").ok()?.status == 503).then_some(())
+    });
+    assert_eq!(nodes[0].send("GET /keys/a?local=true", &[], "").body, "xy");
+
+    // The flag has an effect: the same member without it is refused.
+    nodes[1].flags.clear();
+    nodes[1].start("--bootstrap", &members);
+    until(|| nodes[0].log().contains("TLS").then_some(()));
+}
+
+#[test]
+fn bad_requests_get_a_fitting_status_and_change_nothing() {
+    let mut nodes = nodes::<1>(KV, &[]);
+    bootstrap(&mut nodes);
+    let [node] = &nodes;
+    let (long, full) = ("k".repeat(300), "v".repeat(1 << 20));
+    assert_eq!(node.call("PUT /keys/a", &full).status, 201);
+    assert_eq!(node.call("POST /keys/a", "v").status, 413);
+    assert_eq!(node.call(&format!("PUT /keys/{long}"), "").status, 414);
+    assert_eq!(node.call("GET /keys/a?local=perhaps", "").status, 400);
+    let put = |header: &str| node.call_with("PUT /keys/b", header, "").status;
+    assert_eq!(put(&format!("Idempotency-Key: {long}")), 400);
+    assert_eq!(put("Origin: http://localhost"), 403);
+    assert_eq!(
+        node.call("POST /backup", "").status,
+        404,
+        "it is on the admin port"
+    );
+    assert_eq!(node.operate("PUT /members/2", "no address").status, 400);
+    assert_eq!(node.operate("POST /transfer?to=9", "").status, 404);
+    assert_eq!(node.operate("DELETE /members/1", "").status, 409);
+    assert_eq!(node.call("GET /keys", "").body, r#"["a"]"#);
+    assert!(node.call("GET /keys/a", "").body == full);
+}
+
+/// Writes until the log is dropped, so that a new member needs a snapshot.
+fn fill(node: &Node) {
+    let mut seen = std::collections::BTreeSet::new();
+    until(|| {
+        node.call("PUT /keys/ballast", &"b".repeat(50_000))
+            .text()
+            .unwrap();
+        seen.insert(node.status()["snapshot_index"].as_u64());
+        (seen.len() > 3).then_some(())
+    });
+}
+
+/// The procedures of the README, one after another.
+fn replace_a_member_restore_and_recover(program: &'static str) {
+    let [one, two, three, new] = nodes(program, &[SMALL_LOG]);
+    let (mut old, mut new) = ([one, two, three], new);
+    let members = bootstrap(&mut old);
+    old[0].call("PUT /keys/a", "before").text().unwrap();
+    fill(&old[0]);
+
+    new.start("--join", &members);
+    assert_eq!(
+        old[1]
+            .operate("PUT /members/4", &new.peer.to_string())
+            .status,
+        204
+    );
+    assert_eq!(new.call("GET /keys/a", "").body, "before");
+    assert!(new.log().contains("installed the leader's snapshot"));
+    assert_eq!(old[1].operate("DELETE /members/3", "").status, 204);
+    assert_eq!(old[2].await_exit().code(), Some(1));
+    assert!(
+        old[2]
+            .log()
+            .contains("error: the node has stopped: it was removed")
+    );
+
+    let backup = new.backup();
+    new.call("PUT /keys/a", "after").text().unwrap();
+    let mut restored = nodes::<2>(program, &[]);
+    let first = list(&restored[..1]);
+    restored[0].start("--restore", &backup);
+    restored[1].start("--join", &first);
+    let address = restored[1].peer.to_string();
+    assert_eq!(restored[0].operate("PUT /members/2", &address).status, 204);
+    assert_eq!(restored[1].call("GET /keys/a", "").body, "before");
+
+    let lost = new.status()["cluster"].as_str().unwrap().to_owned();
+    drop(old);
+    new.terminate();
+    assert!(
+        new.inspect()
+            .starts_with(&format!("cluster {lost} last term "))
+    );
+    new.start("--recover", &lost);
+    assert_eq!(new.call("GET /keys/a", "").body, "after");
+    assert_eq!(new.call("DELETE /keys/a", "").status, 204);
+    assert_eq!(new.call("GET /keys", "").body, r#"["ballast"]"#);
+}
+
+#[test]
+fn kv_replaces_a_member_restores_and_recovers() {
+    replace_a_member_restore_and_recover(KV);
+}
+
+#[test]
+fn redb_replaces_a_member_restores_and_recovers() {
+    replace_a_member_restore_and_recover(REDB);
+}
+
+#[test]
+fn redb_gets_its_commits_without_a_sync_back_from_the_log_after_a_crash() {
+    let mut nodes = nodes::<1>(REDB, &[SMALL_LOG]);
+    let members = bootstrap(&mut nodes);
+    let [node] = &mut nodes;
+    node.call("PUT /keys/synced", "1").text().unwrap();
+    fill(node);
+    node.call("PUT /keys/unsynced", "2").text().unwrap();
+    node.start("--bootstrap", &members);
+    assert_eq!(node.call("GET /keys/synced", "").body, "1");
+    assert_eq!(node.call("GET /keys/unsynced", "").body, "2");
+}
+
+#[test]
+fn redb_refuses_a_damaged_or_missing_file() {
+    let mut nodes = nodes::<1>(REDB, &[SMALL_LOG]);
+    let members = bootstrap(&mut nodes);
+    let [node] = &mut nodes;
+    node.call("PUT /keys/a", "a rare value").text().unwrap();
+    fill(node);
+    node.terminate();
+    let path = node.directory().join("state.redb");
+    let whole = fs::read(&path).unwrap();
+    let mut flipped = whole.clone();
+    for at in (0..whole.len()).filter(|at| whole[*at..].starts_with(b"a rare value")) {
+        flipped[at] ^= 1;
+    }
+    let mut zeroed = whole.clone();
+    zeroed[4096..].fill(0);
+    for damaged in [&flipped, &zeroed, &whole[..whole.len() / 2], &[]] {
+        fs::write(&path, damaged).unwrap();
+        node.start("--bootstrap", &members);
+        assert_eq!(node.await_exit().code(), Some(1));
+        assert!(node.log().contains("state.redb: it is damaged"));
+        assert!(fs::read(&path).unwrap() == damaged, "the file has changed");
+    }
+    fs::remove_file(&path).unwrap();
+    node.start("--bootstrap", &members);
+    assert_eq!(node.await_exit().code(), Some(1));
+    assert!(node.log().contains("put the right state back"));
+
+    fs::write(&path, whole).unwrap();
+    node.start("--bootstrap", &members);
+    assert_eq!(node.call("GET /keys/a", "").body, "a rare value");
+}

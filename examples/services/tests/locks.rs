@@ -1,0 +1,134 @@
+//! The lock service.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use mishaps::http::Response;
+
+use crate::cluster::{Node, bootstrap, list, nodes, until};
+
+const LOCKS: &str = env!("CARGO_BIN_EXE_service-locks");
+const LEASE: Duration = Duration::from_secs(1);
+
+fn acquire(owner: u64, lease: Duration) -> String {
+    format!(
+        "POST /locks/printer?owner={owner}&lease_ms={}",
+        lease.as_millis()
+    )
+}
+
+fn token(response: Response) -> u64 {
+    response.json().unwrap()["token"].as_u64().unwrap()
+}
+
+fn await_grant(node: &Node, owner: u64, lease: Duration) -> u64 {
+    token(until(|| {
+        Some(node.call(&acquire(owner, lease), "")).filter(|it| it.status != 423)
+    }))
+}
+
+/// The clocks of two members differ by more than a lease. Load only delays the second grant, so the
+/// comparison of times cannot fail on a slow machine.
+#[test]
+fn members_that_were_started_far_apart_do_not_grant_a_lease_twice() {
+    let mut nodes = nodes::<3>(LOCKS, &[]);
+    let members = list(&nodes);
+    nodes[0].start("--bootstrap", &members);
+    nodes[0].status();
+    thread::sleep(2 * LEASE);
+    nodes[1].start("--bootstrap", &members);
+    nodes[2].start("--bootstrap", &members);
+    nodes[2].await_voters(3);
+
+    // The late member grants and the early one is asked, under each of them as the leader, and then
+    // across a change from the late leader to the early one.
+    let mut last = 0;
+    for (round, (before, after)) in [(1, 1), (3, 3), (3, 1)].into_iter().enumerate() {
+        let transfer = |to| {
+            nodes[1]
+                .operate(&format!("POST /transfer?to={to}"), "")
+                .text()
+        };
+        let (first, second) = (2 * round as u64, 2 * round as u64 + 1);
+        transfer(before).unwrap();
+        await_grant(&nodes[2], first, LEASE);
+        let sent = Instant::now();
+        let held = await_grant(&nodes[2], first, LEASE);
+        transfer(after).unwrap();
+        let next = await_grant(&nodes[0], second, LEASE);
+        assert!(sent.elapsed() >= LEASE, "two leases were valid at once");
+        assert!(last < held && held < next);
+        nodes[0].call(
+            &format!("DELETE /locks/printer?owner={second}&token={next}"),
+            "",
+        );
+        last = next;
+    }
+}
+
+#[test]
+fn owners_are_served_in_turn_and_only_the_token_releases() {
+    let mut nodes = nodes::<1>(LOCKS, &["--lease-ms-max=3600000"]);
+    bootstrap(&mut nodes);
+    let ([node], hour) = (&nodes, Duration::from_secs(3600));
+    let release = |query: &str| {
+        node.call(&format!("DELETE /locks/printer?{query}"), "")
+            .status
+    };
+    let first = token(node.call(&acquire(1, hour), ""));
+    assert_eq!(token(node.call(&acquire(1, hour), "")), first, "a renewal");
+    for owner in [2, 3, 4] {
+        assert_eq!(node.call(&acquire(owner, hour), "").status, 423);
+    }
+    assert_eq!(release("owner=2"), 204);
+    assert_eq!(release("owner=1"), 409);
+    assert_eq!(release(&format!("owner=3&token={first}")), 409);
+    assert_eq!(release(&format!("owner=1&token={first}")), 204);
+    assert_eq!(node.call(&acquire(4, hour), "").status, 423);
+    assert!(token(node.call(&acquire(3, hour), "")) > first);
+    assert_eq!(node.call(&acquire(5, 2 * hour), "").status, 400);
+    let long = format!("POST /locks/{}?owner=1&lease_ms=1", "n".repeat(33));
+    assert_eq!(node.call(&long, "").status, 400);
+}
+
+#[test]
+fn a_lease_ends_without_further_requests() {
+    let mut nodes = nodes::<1>(LOCKS, &[]);
+    bootstrap(&mut nodes);
+    await_grant(&nodes[0], 1, LEASE);
+    until(|| (nodes[0].call("GET /locks", "").body == "[]").then_some(()));
+}
+
+#[test]
+fn a_restored_service_issues_no_token_twice() {
+    let [mut old, mut new] = nodes(LOCKS, &["--lease-ms-max=1000"]);
+    bootstrap(std::slice::from_mut(&mut old));
+    await_grant(&old, 1, Duration::from_millis(1));
+    let backup = old.backup();
+    let unknown = await_grant(&old, 2, LEASE);
+    old.kill();
+
+    new.start("--restore", &backup);
+    until(|| {
+        let refused = new.send(&acquire(3, LEASE), &[], "");
+        assert!(refused.status >= 503, "{refused:?}");
+        refused.body.contains("POST /resume").then_some(())
+    });
+    let resumed = Instant::now();
+    assert_eq!(
+        new.operate(&format!("POST /resume?past={unknown}"), "")
+            .status,
+        204
+    );
+    let granted =
+        until(|| Some(new.send(&acquire(3, LEASE), &[], "")).filter(|it| it.status < 503));
+    assert!(
+        resumed.elapsed() >= LEASE,
+        "an unknown lease may have been valid"
+    );
+    assert!(token(granted) > unknown);
+
+    // A restart with the same command line is no second restore.
+    new.start("--restore", &backup);
+    await_grant(&new, 4, LEASE);
+}

@@ -1,0 +1,64 @@
+//! An HTTP/1.1 client for responses that have a `Content-Length` or no body.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+
+/// A connection that takes one request after another.
+pub struct Client(BufReader<TcpStream>);
+
+/// A response whose body is text.
+#[derive(Debug)]
+pub struct Response {
+    /// The status code.
+    pub status: u16,
+    /// The body.
+    pub body: String,
+}
+
+impl Client {
+    /// Each read and write may take `timeout`.
+    pub fn connect(address: SocketAddr, timeout: Duration) -> Result<Self> {
+        let stream = TcpStream::connect_timeout(&address, timeout)?;
+        stream.set_read_timeout(Some(timeout))?;
+        stream.set_write_timeout(Some(timeout))?;
+        Ok(Self(BufReader::new(stream)))
+    }
+
+    /// Sends a request such as `GET /status`, with headers such as `Name: value`.
+    pub fn send(&mut self, request: &str, headers: &[&str], body: &str) -> Result<Response> {
+        let (headers, len) = (headers.iter().flat_map(|it| [*it, "\r\n"]), body.len());
+        let headers: String = headers.collect();
+        let text = format!(
+            "{request} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len}\r\n{headers}\r\n{body}"
+        );
+        self.0.get_mut().write_all(text.as_bytes())?;
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            ensure!(self.0.read_line(&mut head)? > 0, "the server has closed");
+        }
+        let status = head.split(' ').nth(1).context("no status")?.parse()?;
+        let len = head
+            .lines()
+            .find_map(|it| it.strip_prefix("content-length: "));
+        let mut body = vec![0; len.map_or(Ok(0), str::parse)?];
+        self.0.read_exact(&mut body)?;
+        let body = String::from_utf8(body)?;
+        Ok(Response { status, body })
+    }
+}
+
+impl Response {
+    /// The body of a success. Any other response is an error.
+    pub fn text(self) -> Result<String> {
+        ensure!((200..300).contains(&self.status), "{self:?}");
+        Ok(self.body)
+    }
+
+    /// The same for a body in JSON.
+    pub fn json(self) -> Result<serde_json::Value> {
+        Ok(serde_json::from_str(&self.text()?)?)
+    }
+}
