@@ -128,6 +128,8 @@ pub mod server;
 mod state;
 #[cfg(feature = "std")]
 pub mod tcp;
+#[cfg(feature = "testing")]
+pub mod testing;
 #[cfg(feature = "std")]
 mod threaded;
 #[cfg(feature = "std")]

@@ -39,12 +39,12 @@
 pub(crate) mod applier;
 mod builder;
 pub(crate) mod call;
-mod codec;
+pub(crate) mod codec;
 mod envelope;
 mod error;
 mod event;
 mod handle;
-mod job;
+pub(crate) mod job;
 mod keys;
 pub(crate) mod replica;
 mod roster;
@@ -54,7 +54,7 @@ pub(crate) mod shared;
 mod state;
 mod status;
 pub(crate) mod storage;
-mod typed;
+pub(crate) mod typed;
 
 pub use crate::network::{Inbox, Transport};
 pub(crate) use builder::check_size;

@@ -74,7 +74,11 @@ pub(super) fn block_on<F: Future>(future: F) -> F::Output {
     loop {
         match future.as_mut().poll(&mut Context::from_waker(&waker)) {
             Poll::Ready(output) => return output,
-            Poll::Pending => thread::park(),
+            Poll::Pending => {
+                #[cfg(feature = "testing")]
+                crate::testing::refuse_to_block();
+                thread::park();
+            }
         }
     }
 }

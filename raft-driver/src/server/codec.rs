@@ -20,11 +20,11 @@ fn invalid(error: impl ToString) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, text)
 }
 
-pub(super) fn encode(value: &impl Serialize, out: &mut Vec<u8>) -> io::Result<()> {
+pub(crate) fn encode(value: &impl Serialize, out: &mut Vec<u8>) -> io::Result<()> {
     rmp_serde::encode::write_named(out, value).map_err(invalid)
 }
 
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     let mut decoder = rmp_serde::Deserializer::from_read_ref(bytes);
     decoder.set_max_depth(DEPTH_MAX);
     T::deserialize(&mut decoder).map_err(invalid)

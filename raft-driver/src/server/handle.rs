@@ -50,7 +50,7 @@ fn failed<T>(error: Error) -> Call<T> {
 }
 
 impl<S: StateMachine> Handle<S> {
-    pub(super) fn new(node: Running, settings: &Settings) -> Self {
+    pub(crate) fn new(node: Running, settings: &Settings) -> Self {
         Handle {
             node: Arc::new(node),
             timeout: settings.call_timeout,

@@ -121,7 +121,7 @@ impl Settings {
         self.window_bytes.unwrap_or(usual)
     }
 
-    pub(super) const fn frame_bytes(&self) -> usize {
+    pub(crate) const fn frame_bytes(&self) -> usize {
         self.command_bytes_max.saturating_add(OVERHEAD_BYTES)
     }
 
@@ -136,7 +136,7 @@ impl Settings {
             .lending()
     }
 
-    pub(super) fn check(&self) -> io::Result<()> {
+    pub(crate) fn check(&self) -> io::Result<()> {
         let window_min = self.command_bytes_max.saturating_mul(8).max(16 << 10);
         let rule = if !(1..=COMMAND_BYTES_LIMIT).contains(&self.command_bytes_max) {
             format!("command_bytes_max must be from 1 to {COMMAND_BYTES_LIMIT}")

@@ -149,7 +149,7 @@ impl Shared {
         }
     }
 
-    pub(super) fn set_waker(&self, waker: Arc<dyn Fn() + Send + Sync>) {
+    pub(crate) fn set_waker(&self, waker: Arc<dyn Fn() + Send + Sync>) {
         self.waker.get_or_init(|| waker);
     }
 
@@ -195,14 +195,14 @@ impl Shared {
     }
 
     /// Says whether the loop may wait. If so, the next mail wakes it.
-    pub(super) fn fall_asleep(&self) -> bool {
+    pub(crate) fn fall_asleep(&self) -> bool {
         let mut mailbox = lock(&self.mailbox);
         mailbox.is_asleep = mailbox.mail.is_empty();
         mailbox.is_asleep
     }
 
     /// Swaps the mail with an empty vector.
-    pub(super) fn collect(&self, into: &mut Vec<Mail>) {
+    pub(crate) fn collect(&self, into: &mut Vec<Mail>) {
         let mut mailbox = lock(&self.mailbox);
         mailbox.is_asleep = false;
         mem::swap(&mut mailbox.mail, into);
@@ -250,7 +250,7 @@ impl Shared {
     }
 
     /// The node has released all that it held.
-    pub(super) fn finish(&self) {
+    pub(crate) fn finish(&self) {
         let mut board = lock(&self.board);
         board.is_finished = true;
         let (of_finish, of_shutdown) = (board.of_finish.take(), board.of_shutdown.take());

@@ -61,7 +61,7 @@ struct Value<T> {
     state: Option<T>,
 }
 
-pub(super) struct Typed<S> {
+pub(crate) struct Typed<S> {
     state: S,
     clock: Clock,
     keys: Keys,
@@ -70,14 +70,14 @@ pub(super) struct Typed<S> {
 }
 
 impl<S: StateMachine> Typed<S> {
-    pub(super) const FORMAT: Format = Format {
+    pub(crate) const FORMAT: Format = Format {
         has_envelopes: true,
         version: S::VERSION,
         checksum,
         load: load::<S>,
     };
 
-    pub(super) fn new(state: S) -> Self {
+    pub(crate) fn new(state: S) -> Self {
         Typed {
             contained: state.applied_index().unwrap_or(0),
             state,

@@ -1,0 +1,49 @@
+//! Tests for your state machine: a cluster in one thread, and a check of determinism and snapshots.
+//! Feature `testing`.
+//!
+//! A [`Cluster`] runs the same protocol, journal and snapshot code as a real node, on virtual time,
+//! a simulated network and simulated disks. An election takes microseconds, and a run is repeated
+//! exactly by its seed. [`check_state`] needs no cluster, and is quick enough for a fuzz target.
+//!
+//! ```
+//! use raft_driver::server::{Context, InMemory};
+//! use raft_driver::testing::{Cluster, check_state};
+//!
+//! #[derive(Clone, Default, PartialEq, Debug, serde::Serialize, serde::Deserialize)]
+//! struct Counter(u64);
+//!
+//! impl InMemory for Counter {
+//!     type Command = u64;
+//!     type Answer = u64;
+//!     fn apply(&mut self, amount: u64, _: &Context) -> u64 {
+//!         self.0 = self.0.saturating_add(amount);
+//!         self.0
+//!     }
+//! }
+//!
+//! check_state(Counter::default, &[1, 2, u64::MAX])?;
+//!
+//! let mut cluster = Cluster::new(3, |_| Counter::default());
+//! let first = cluster.leader();
+//! assert_eq!(cluster.block_on(cluster.handle(first).execute(&5))?, 5);
+//!
+//! cluster.kill(first);
+//! let second = cluster.leader();
+//! assert_eq!(cluster.block_on(cluster.handle(second).execute(&2))?, 7);
+//!
+//! cluster.restart(first);
+//! cluster.assert_converged();
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+mod check;
+mod cluster;
+mod host;
+mod network;
+
+pub use check::{Difference, DifferenceKind, check_state, check_state_by};
+pub use cluster::Cluster;
+pub(crate) use cluster::refuse_to_block;
+#[doc(hidden)]
+pub use network::Chaos;
+pub use node_io::testing::{Fault, SimulatedDirectory};

@@ -1,0 +1,478 @@
+//! The cluster that a test drives.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::fmt::{self, Debug};
+use std::future::IntoFuture;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+
+use node_io::testing::SimulatedDirectory;
+use quorum::NodeId;
+
+use super::check::contrast;
+use super::host::{Host, Node};
+use super::network::{Chaos, Network, micros};
+use crate::Machine;
+use crate::server::prelude::*;
+use crate::server::replica::open::{Begin, Parts};
+use crate::server::runtime::Running;
+use crate::server::typed::Typed;
+use crate::server::{Handle, Settings, StateMachine, Stop, check_size};
+
+std::thread_local! {
+    /// How many clusters this thread has. None can move to another thread.
+    static CLUSTERS: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Panics on a thread that has a cluster, which would stand still while the thread is blocked.
+pub(crate) fn refuse_to_block() {
+    assert!(
+        CLUSTERS.get() == 0,
+        "`wait` would block the thread that drives a `testing::Cluster`; use \
+         `cluster.block_on(call)`"
+    );
+}
+
+struct Woken(AtomicBool);
+
+impl Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Release);
+    }
+}
+
+/// A cluster in one thread, with virtual time, a simulated network and simulated disks.
+///
+/// Nothing happens between the calls that drive it: [`block_on`](Self::block_on),
+/// [`run_for`](Self::run_for), [`run_until`](Self::run_until), [`leader`](Self::leader) and
+/// [`assert_converged`](Self::assert_converged). The same seed and the same calls give the same run.
+///
+/// # Panics
+///
+/// A mistake in the test is a panic that says what each node is doing: an unknown id, a wait that
+/// exceeds the [time limit](Self::set_time_limit), or [`Call::wait`](crate::server::Call::wait) on
+/// the cluster's thread.
+#[doc(alias("simulation", "Router", "mock"))]
+pub struct Cluster<S> {
+    host: Host,
+    make: Box<dyn Fn(u64) -> S>,
+    settings: Settings,
+    /// The nodes from 1 to this one bootstrap, and all others join.
+    initial: u64,
+    handles: BTreeMap<u64, Handle<S>>,
+    time_limit: Duration,
+    woken: Arc<Woken>,
+}
+
+impl<S: StateMachine> Cluster<S> {
+    /// Starts the nodes 1 to `nodes`, and runs until all of them vote and are ready.
+    ///
+    /// `make` gets a node's id at each of its starts, and returns what a program would pass to
+    /// [`Builder::bootstrap`](crate::server::Builder::bootstrap): an empty state, or one that it has
+    /// opened from its own storage.
+    #[track_caller]
+    pub fn new(nodes: u64, make: impl Fn(u64) -> S + 'static) -> Self {
+        Self::with_settings(nodes, Settings::new(), 0, make)
+    }
+
+    /// Like [`new`](Self::new), with these settings. The seed decides election timeouts, latencies,
+    /// losses and what a power cut leaves of unsynced writes.
+    #[track_caller]
+    pub fn with_settings(
+        nodes: u64,
+        settings: Settings,
+        seed: u64,
+        make: impl Fn(u64) -> S + 'static,
+    ) -> Self {
+        let mut cluster = Self::unstarted(nodes, settings, seed, make);
+        for id in 1..=nodes {
+            cluster.restart(id);
+        }
+        cluster.drive("the cluster to form", |cluster| {
+            let mut all = cluster.host.nodes.iter();
+            all.all(|node| node.raft().is_some_and(Machine::is_voter))
+                && cluster.handles.values().all(|it| it.status().is_ready())
+        });
+        cluster
+    }
+
+    /// A cluster whose nodes are all down, for faults during its bootstrap.
+    #[doc(hidden)]
+    #[track_caller]
+    pub fn unstarted(
+        nodes: u64,
+        settings: Settings,
+        seed: u64,
+        make: impl Fn(u64) -> S + 'static,
+    ) -> Self {
+        assert!(nodes > 0, "a cluster needs at least one node");
+        let size = usize::try_from(nodes).unwrap_or(usize::MAX);
+        if let Err(error) = check_size(size).and_then(|()| settings.check()) {
+            panic!("{error}");
+        }
+        let mut host = Host {
+            nodes: Vec::new(),
+            network: Network::new(seed),
+        };
+        (1..=nodes).for_each(|id| host.add(NodeId::new(id)));
+        CLUSTERS.set(CLUSTERS.get() + 1);
+        Cluster {
+            host,
+            make: Box::new(make),
+            settings,
+            initial: nodes,
+            handles: BTreeMap::new(),
+            time_limit: Duration::from_secs(3600),
+            woken: Arc::new(Woken(AtomicBool::new(false))),
+        }
+    }
+
+    /// The handle of a running node. It belongs to this start of the node, so get a new one after a
+    /// restart. Any text is an address here.
+    #[must_use]
+    #[track_caller]
+    pub fn handle(&self, id: u64) -> Handle<S> {
+        let node = self.node(id);
+        match self.handles.get(&id).filter(|_| node.is_running()) {
+            Some(handle) => handle.clone(),
+            None => panic!("node {id} is not running; call `restart({id})` first\n{self:?}"),
+        }
+    }
+
+    /// The ids of the nodes that run.
+    #[must_use]
+    pub fn running(&self) -> Vec<u64> {
+        let running = self.host.nodes.iter().filter(|node| node.is_running());
+        running.map(|node| node.id.value()).collect()
+    }
+
+    /// Why this node has stopped, or `None` while it runs.
+    #[must_use]
+    #[track_caller]
+    pub fn stop_reason(&self, id: u64) -> Option<Stop> {
+        self.node(id).stop.clone()
+    }
+
+    /// The node's data directory, to fill it up or to let one of its operations fail.
+    #[must_use]
+    #[track_caller]
+    pub fn directory(&self, id: u64) -> SimulatedDirectory {
+        self.node(id).directory.clone()
+    }
+
+    /// The virtual time since the cluster was created. The nodes' wall clock began at the start of
+    /// the year 2024.
+    #[must_use]
+    pub const fn elapsed(&self) -> Duration {
+        Duration::from_micros(self.host.network.now)
+    }
+
+    /// Runs the cluster until the future ends. It may await any calls of this cluster's handles,
+    /// but no timer or socket of a real runtime.
+    #[track_caller]
+    pub fn block_on<F: IntoFuture>(&mut self, future: F) -> F::Output {
+        let (mut future, until) = (pin!(future.into_future()), self.after(self.time_limit));
+        let waker = Waker::from(Arc::clone(&self.woken));
+        loop {
+            self.woken.0.store(false, Ordering::Relaxed);
+            if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
+                return output;
+            }
+            loop {
+                if !self.host.step(until) {
+                    self.give_up("the future, which may only await calls of this cluster");
+                }
+                if self.woken.0.load(Ordering::Acquire) {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Runs the cluster for this much virtual time.
+    #[doc(alias("sleep", "advance"))]
+    pub fn run_for(&mut self, duration: Duration) {
+        let until = self.after(duration);
+        while self.host.step(until) {}
+    }
+
+    /// Runs the cluster until the condition holds, which is looked at after each event.
+    #[track_caller]
+    pub fn run_until(&mut self, condition: impl FnMut(&Self) -> bool) {
+        self.drive("the condition of `run_until`", condition);
+    }
+
+    /// Runs the cluster until it has a leader that a majority of the voters follows and can reach,
+    /// and returns its id.
+    #[track_caller]
+    pub fn leader(&mut self) -> u64 {
+        let mut leader = None;
+        self.drive("a leader", |cluster| {
+            leader = cluster.current_leader().map(|raft| raft.identity().node);
+            leader.is_some()
+        });
+        leader.map_or(0, NodeId::value)
+    }
+
+    /// Cuts the node's power. What it had not synced is lost, kept or torn, and its calls fail. A
+    /// state with storage of its own is only dropped. For a graceful stop use [`Handle::shutdown`].
+    #[doc(alias = "crash")]
+    #[track_caller]
+    pub fn kill(&mut self, id: u64) {
+        let (position, seed) = (self.position(id), self.host.network.random.next());
+        self.host.nodes[position].cut_power(seed);
+    }
+
+    /// Starts a node from its directory, after [killing](Self::kill) it if it runs.
+    #[track_caller]
+    pub fn restart(&mut self, id: u64) {
+        if let Err(error) = self.try_restart(id) {
+            panic!("node {id} does not start: {error}");
+        }
+    }
+
+    /// Like [`restart`](Self::restart), for a start that may fail.
+    ///
+    /// # Errors
+    ///
+    /// As [`Builder::bootstrap`](crate::server::Builder::bootstrap).
+    #[track_caller]
+    pub fn try_restart(&mut self, id: u64) -> io::Result<()> {
+        if self.node(id).is_running() {
+            self.kill(id);
+        }
+        let all = self.host.nodes.iter().map(|node| node.id);
+        let seeds = all.filter(|seed| match (1..=self.initial).contains(&id) {
+            true => (1..=self.initial).contains(&seed.value()),
+            false => seed.value() != id,
+        });
+        let parts = Parts {
+            id: NodeId::new(id),
+            settings: self.settings.clone(),
+            listed: seeds.map(|seed| (seed, format!("node-{seed}"))).collect(),
+            frame_bytes: self.settings.frame_bytes(),
+            begin: Begin::Seeds,
+            app: Box::new(Typed::new((self.make)(id))),
+            format: Typed::<S>::FORMAT,
+        };
+        let position = self.position(id);
+        let running = Running {
+            shared: self.host.nodes[position].start(parts, &mut self.host.network)?,
+            is_address: |_| true,
+            thread: None,
+        };
+        (self.handles).insert(id, Handle::new(running, &self.settings));
+        Ok(())
+    }
+
+    /// Kills the node and empties its directory. After a [`restart`](Self::restart) it rejoins. If
+    /// the state has storage of its own, empty that before the restart.
+    #[track_caller]
+    pub fn wipe(&mut self, id: u64) {
+        let position = self.position(id);
+        self.host.nodes[position].wipe();
+    }
+
+    /// Starts a new node, as [`Builder::join`](crate::server::Builder::join) does. It becomes a
+    /// member through [`Handle::add`] or [`Handle::add_learner`].
+    #[track_caller]
+    pub fn join(&mut self, id: u64) {
+        assert!(
+            self.host.nodes.iter().all(|node| node.id.value() != id),
+            "there is a node {id} already; to let it join again, call `wipe` and `restart`"
+        );
+        self.host.add(NodeId::new(id));
+        self.restart(id);
+    }
+
+    /// Cuts these nodes off from all others. Earlier partitions stay.
+    #[doc(alias = "isolate")]
+    #[track_caller]
+    pub fn partition(&mut self, ids: &[u64]) {
+        let side = ids.iter().map(|id| self.node(*id).id).collect();
+        self.host.network.partitions.push(side);
+    }
+
+    /// Drops all frames from one node to another, and none in the other direction.
+    #[track_caller]
+    pub fn cut(&mut self, from: u64, to: u64) {
+        let link = (self.node(from).id, self.node(to).id);
+        self.host.network.cuts.insert(link);
+    }
+
+    /// Ends all partitions and cuts. Latency and loss stay.
+    pub fn heal(&mut self) {
+        self.host.network.partitions.clear();
+        self.host.network.cuts.clear();
+    }
+
+    /// Each frame takes a time from this range, so frames can overtake each other. By default all
+    /// take 100 µs. Disks and `apply` take no time.
+    #[track_caller]
+    pub fn set_latency(&mut self, min: Duration, max: Duration) {
+        assert!(min <= max, "the latency's `min` is above its `max`");
+        self.host.network.latency = (micros(min), micros(max));
+    }
+
+    /// Loses this share of the frames, from 0.0, the default, to 1.0.
+    #[track_caller]
+    pub fn set_loss(&mut self, share: f64) {
+        assert!((0.0..=1.0).contains(&share), "a loss is from 0.0 to 1.0");
+        self.host.network.loss = share;
+    }
+
+    /// After how much virtual time one wait panics: an hour by default.
+    pub const fn set_time_limit(&mut self, limit: Duration) {
+        self.time_limit = limit;
+    }
+
+    #[doc(hidden)]
+    pub const fn set_chaos(&mut self, chaos: Chaos) {
+        self.host.network.chaos = chaos;
+    }
+
+    /// Runs until all running members have applied the leader's whole log, and panics unless their
+    /// states are equal. [Heal](Self::heal) the network first.
+    #[track_caller]
+    pub fn assert_converged(&mut self)
+    where
+        S: Clone + PartialEq + Debug,
+    {
+        self.assert_converged_by(S::clone);
+    }
+
+    /// Like [`assert_converged`](Self::assert_converged), and compares what `view` returns, such as
+    /// all rows of a database. Returns that value.
+    #[track_caller]
+    pub fn assert_converged_by<V: PartialEq + Debug + Send + 'static>(
+        &mut self,
+        view: impl Fn(&S) -> V + Clone + Send + 'static,
+    ) -> V {
+        let until = self.after(self.time_limit);
+        let mut views = loop {
+            if let Some(views) = self.views(&view) {
+                break views.into_iter();
+            }
+            self.run_for(self.settings.heartbeat_interval);
+            if self.host.network.now >= until {
+                self.give_up("all running members to catch up");
+            }
+        };
+        let (first, expected) = views.next().expect("the leader is a member");
+        if let Some((other, found)) = views.find(|(_, found)| *found != expected) {
+            let contrast = contrast(&expected, &found);
+            panic!("the states of nodes {first} and {other} differ: {contrast}");
+        }
+        expected
+    }
+
+    /// What the running members hold, if the log has stood still and all of them have it.
+    fn views<V: Send + 'static>(
+        &mut self,
+        view: &(impl Fn(&S) -> V + Clone + Send + 'static),
+    ) -> Option<Vec<(u64, V)>> {
+        let leader = self.current_leader()?;
+        let (last, mut views) = (leader.last(), Vec::new());
+        let mut members = self.running();
+        members.retain(|id| leader.members().any(|it| it.identity.node.value() == *id));
+        for id in members {
+            let node = self.node(id);
+            node.raft().filter(|raft| raft.delivered() == last.index)?;
+            let seen = self.block_on(self.handle(id).read_local(view.clone()));
+            match seen {
+                Ok(seen) => views.push((id, seen)),
+                Err(error) if error.is_temporary() => return None,
+                Err(error) => panic!("the state of node {id} cannot be read: {error}"),
+            }
+        }
+        (self.current_leader()?.last() == last && !views.is_empty()).then_some(views)
+    }
+
+    fn current_leader(&self) -> Option<&Machine> {
+        let (nodes, network) = (&self.host.nodes, &self.host.network);
+        let rafts = || nodes.iter().filter_map(Node::raft);
+        rafts().filter(|it| it.is_established()).find(|leader| {
+            let id = leader.identity().node;
+            let follows = |raft: &Machine| {
+                let node = raft.identity().node;
+                (raft.term(), raft.leader()) == (leader.term(), Some(id))
+                    && network.connects(id, node)
+                    && network.connects(node, id)
+            };
+            let voters = || leader.members().filter(|it| it.standing.is_in_incoming());
+            let following = voters()
+                .filter(|it| rafts().any(|raft| raft.identity() == it.identity && follows(raft)));
+            2 * following.count() > voters().count()
+        })
+    }
+
+    #[track_caller]
+    fn drive(&mut self, what: &str, mut is_done: impl FnMut(&Self) -> bool) {
+        let until = self.after(self.time_limit);
+        while !is_done(self) {
+            if !self.host.step(until) {
+                self.give_up(what);
+            }
+        }
+    }
+
+    #[track_caller]
+    fn give_up(&self, what: &str) -> ! {
+        let limit = self.time_limit;
+        panic!("waited in vain for {what}, for {limit:?} of virtual time\n{self:?}")
+    }
+
+    fn after(&self, duration: Duration) -> u64 {
+        self.host.network.now.saturating_add(micros(duration))
+    }
+
+    #[track_caller]
+    fn position(&self, id: u64) -> usize {
+        match self.host.nodes.iter().position(|it| it.id.value() == id) {
+            Some(position) => position,
+            None => panic!("there is no node {id}; `join({id})` starts a new one\n{self:?}"),
+        }
+    }
+
+    #[track_caller]
+    fn node(&self, id: u64) -> &Node {
+        &self.host.nodes[self.position(id)]
+    }
+}
+
+impl<S> Drop for Cluster<S> {
+    fn drop(&mut self) {
+        CLUSTERS.set(CLUSTERS.get() - 1);
+    }
+}
+
+/// One line for each node.
+impl<S: StateMachine> Debug for Cluster<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the cluster after {:?}:", self.elapsed())?;
+        for node in &self.host.nodes {
+            write!(f, "\n  node {}: ", node.id)?;
+            let status = self.handles.get(&node.id.value()).map(Handle::status);
+            match (&node.stop, status) {
+                (Some(stop), _) => write!(f, "stopped: {stop}")?,
+                (None, None) => f.write_str("not started")?,
+                (None, Some(it)) => {
+                    let (applied, last) = (it.applied_index, it.last_index);
+                    write!(f, "{:?} in term {}, ", it.role, it.term)?;
+                    write!(f, "has applied {applied} of {last} entries")?;
+                    it.waiting.map_or(Ok(()), |why| write!(f, "; {why}"))?;
+                }
+            }
+        }
+        for side in &self.host.network.partitions {
+            let ids: Vec<u64> = side.iter().map(|id| id.value()).collect();
+            write!(f, "\n  the nodes {ids:?} are cut off from the others")?;
+        }
+        Ok(())
+    }
+}
