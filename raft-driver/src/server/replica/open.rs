@@ -14,7 +14,8 @@ use node_io::{Directory as _, Journal};
 use quorum::NodeId;
 use raft_core::error::RestoreError;
 use raft_core::{
-    Entries, EntryId, EntryKind, GroupId, LogIndex, Raft, Record, Recovered, Snapshot,
+    Config, Entries, Entry, EntryId, EntryKind, GroupId, LogIndex, Raft, Record, Recovered,
+    Snapshot,
 };
 
 use super::applying::Applying;
@@ -214,22 +215,49 @@ impl Rebuilt {
             fetcher.read_entries(&found.index.plan(applied, base, 4 << 20))?;
             for entry in Entries::from_bytes(&fetcher.bytes).iter(applied.next()) {
                 applied = entry.id.index;
-                if entry.kind != EntryKind::Command {
-                    continue;
-                }
-                if self.format.has_envelopes
-                    && let Some(Body::Change {
-                        group,
-                        is_refused,
-                        change,
-                    }) = Envelope::read(entry.payload).map(|it| it.body)
-                {
-                    self.roster.apply(group, is_refused, &change);
-                }
-                self.app.apply(&entry, None)?;
+                self.apply(&entry)?;
             }
         }
         Ok(())
+    }
+
+    fn apply(&mut self, entry: &Entry<'_>) -> io::Result<()> {
+        if entry.kind != EntryKind::Command {
+            return Ok(());
+        }
+        if self.format.has_envelopes
+            && let Some(Body::Change {
+                group,
+                is_refused,
+                change,
+            }) = Envelope::read(entry.payload).map(|it| it.body)
+        {
+            self.roster.apply(group, is_refused, &change);
+        }
+        Ok(self.app.apply(entry, None)?)
+    }
+
+    /// Restarts Raft after the commands that a state on disk contains. They are committed, though
+    /// the journal may not say so. A leader that waited for a majority to confirm them could not
+    /// freeze its state for the member that it needs for that majority.
+    fn resume(
+        &mut self,
+        config: Config,
+        recovered: Recovered<Vec<u8>, MEMBERS_MAX>,
+        seed: u64,
+    ) -> io::Result<crate::Machine> {
+        let base = recovered.snapshot().last.index;
+        // `build` refuses a state that is ahead of the log.
+        let last = recovered.survivor().map_or(base, |it| it.last.index);
+        let contained = LogIndex::new(self.app.applied_index().unwrap_or(0));
+        let applied = contained.min(last).max(base);
+        let raft =
+            Raft::restore(config, recovered, applied, seed, Instant::ZERO).map_err(unusable)?;
+        let indexes = (base.value()..applied.value()).map(|it| LogIndex::new(it).next());
+        for entry in indexes.filter_map(|index| raft.entry(index)) {
+            self.apply(&entry)?;
+        }
+        Ok(raft)
     }
 
     /// Copies a backup into the directory, and restores the state from the copy.
@@ -325,9 +353,7 @@ impl Replica {
                 is_new = false;
                 match is_blank {
                     true => Machine::blank(config, recovered.into_memory()),
-                    false => Machine::Member(
-                        Raft::restore(config, recovered, base, seed, now).map_err(unusable)?,
-                    ),
+                    false => Machine::Member(state.resume(config, recovered, seed)?),
                 }
             }
         };
