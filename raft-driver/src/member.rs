@@ -77,10 +77,13 @@ where
     S::Answer: Send + 'static,
 {
     pub(crate) fn start(setup: Setup, path: &Path) -> Result<Self> {
-        server::check_size(setup.listed.len())?;
         let data = Data::open(path, PROGRAM, setup.id)?;
         let found = Found::read(&Storage::new(data.folder.clone()), &SETTINGS);
         let found = found.map_err(|error| data.within(error))?;
+        // The list of a running cluster may have kept members that were replaced.
+        if found.is_blank() {
+            server::check_size(setup.listed.len())?;
+        }
         let parts = Parts {
             id: setup.id,
             settings: SETTINGS,
@@ -121,10 +124,16 @@ where
     /// must be quick.
     ///
     /// Commands without an outcome may take 64 MiB, where each counts 256 bytes more than its
-    /// length. Beyond that, `answer` is called at once on the caller's thread, with [`Why::Busy`].
+    /// length. Beyond that, the command is dropped, and `answer` gets [`Why::Busy`].
     pub fn submit(&self, command: &[u8], answer: impl FnOnce(Outcome<S::Answer>) + Send + 'static) {
         let Some(charge) = self.node.shared.charge(command.len()) else {
-            return answer(Outcome::Not(Why::Busy));
+            // Not on this thread: `answer` may submit again, or take a lock that the caller holds.
+            let refuse = |result: std::result::Result<(), _>| {
+                answer(Outcome::Not(result.map_or(Why::Stopped, |()| Why::Busy)));
+            };
+            let slot = Slot::with_callback(None, Box::new(refuse));
+            let nothing = Request::Operate(Box::new(|_, _| ()));
+            return self.node.shared.post(Mail::Call(nothing, slot, TIMEOUT));
         };
         let slot = Slot::with_callback(Some(charge), Box::new(|result| answer(outcome(result))));
         (self.node.shared).post(Mail::Call(
@@ -179,6 +188,13 @@ where
     /// A reader of the node's events.
     pub fn events(&self) -> Events {
         Events::new(&self.node.shared)
+    }
+}
+
+/// Begins the shutdown, which the node's handle then waits for.
+impl<S: State> Drop for Member<S> {
+    fn drop(&mut self) {
+        self.node.shared.post(Mail::Shutdown);
     }
 }
 
