@@ -31,6 +31,8 @@ pub enum Error {
     Refused(Refusal),
     /// The backup was not written.
     Backup(String),
+    /// The snapshot was not saved, and the log is kept.
+    Snapshot(String),
     /// The node has stopped.
     Stopped(Stop),
     /// The command may have been applied, or may still be: the deadline passed or the node stopped
@@ -69,6 +71,7 @@ impl fmt::Display for Error {
             Error::Invalid(why) => f.write_str(why),
             Error::Refused(refusal) => refusal.fmt(f),
             Error::Backup(why) => write!(f, "the backup was not written: {why}"),
+            Error::Snapshot(why) => write!(f, "the snapshot was not saved: {why}"),
             Error::Stopped(stop) => write!(f, "the node has stopped: {stop}"),
             Error::Unknown => f.write_str(
                 "the command may or may not take effect; retry it only with an idempotency key",

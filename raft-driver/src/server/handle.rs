@@ -155,6 +155,13 @@ impl<S: StateMachine> Handle<S> {
         self.call(0, |_| Request::Read(Look::Backup(path.into())))
     }
 
+    /// Saves a snapshot at this node now, with all that it has applied, so that a restart does not
+    /// read earlier commands. A state on disk is only synced. The call has no deadline.
+    #[doc(alias("compact", "trigger_snapshot"))]
+    pub fn snapshot(&self) -> Call<()> {
+        self.call(0, |_| Request::Snapshot)
+    }
+
     /// What the node is and does.
     #[must_use]
     pub fn status(&self) -> Status {

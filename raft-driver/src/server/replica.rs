@@ -137,6 +137,11 @@ impl Replica {
                 self.env.counters.reads += 1;
                 self.applying.batch.push(Item::Look(look, reply));
             }
+            Request::Snapshot => {
+                self.deadlines.lift(&reply);
+                let delivered = self.raft().map_or(LogIndex::ZERO, Machine::delivered);
+                self.store.request(delivered, reply);
+            }
             Request::Operate(operate) => {
                 self.pacing.is_urgent = true;
                 if let Some(raft) = self.machine.raft_mut() {
@@ -296,6 +301,7 @@ impl Replica {
             self.store.review(needed, self.outgoing.snapshots());
         }
         self.publish();
+        self.store.answer_requests();
         let Some(raft) = self.machine.raft() else {
             return Ok(());
         };

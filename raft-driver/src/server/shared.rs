@@ -30,6 +30,7 @@ pub(crate) enum Request {
     Read(Look),
     LocalRead(Look),
     Operate(Operation),
+    Snapshot,
 }
 
 pub(crate) enum Mail {
@@ -240,6 +241,7 @@ impl Shared {
         event.log(self.id);
         let mut board = lock(&self.board);
         board.status.stop = Some(stop.clone());
+        board.status.waiting = None;
         board.status.revision += 1;
         let (of_events, of_status) = (board.push(event), board.of_status.take());
         let status = board.status.clone();

@@ -44,7 +44,10 @@ impl Deadlines {
 
     /// This call has no deadline any more.
     pub(super) fn lift(&mut self, reply: &Reply) {
-        let found = self.calls.iter_mut().find(|(_, it)| Arc::ptr_eq(it, reply));
+        let found = self
+            .calls
+            .iter_mut()
+            .rfind(|(_, it)| Arc::ptr_eq(it, reply));
         found.into_iter().for_each(|call| call.0 = Instant::MAX);
     }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
-use raft_core::{Identity, LogIndex, Role};
+use raft_core::{Identity, LogIndex, Role, Standing};
 
 use super::Replica;
 use super::env::Env;
@@ -172,7 +172,7 @@ impl Replica {
                 address: list.and_then(|it| it.get(id)).map(|it| it.address.clone()),
                 incarnation: seat.map(|seat| seat.identity.incarnation),
                 has_joined: seat.is_some(),
-                is_voter: voters(raft).any(|voter| voter == id),
+                is_voter: seat.is_some_and(|seat| seat.standing != Standing::Learner),
                 lag: progress.map(|it| raft.last().index.since(it.matched)),
                 silence: progress.map(|it| self.env.since(it.contact).into()),
                 snapshot_transfer: self.outgoing.progress(id),

@@ -15,6 +15,7 @@ use super::env::{Backoff, Env};
 use crate::Machine;
 use crate::files::snapshots::CUT_SIZE;
 use crate::server::applier::{Batch, Content, Item, Output};
+use crate::server::call::{Reply, answer};
 use crate::server::job::Work;
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
@@ -22,7 +23,7 @@ use crate::server::storage::Storage;
 use crate::server::storage::index::Index;
 use crate::server::storage::log::{Chores, Log};
 use crate::server::storage::saver::{Saver, Task};
-use crate::server::{Event, Stop};
+use crate::server::{Error, Event, Stop};
 
 /// The log before a snapshot is kept for members that lag, up to four snapshots or this much.
 const RETAINED_BYTES_MIN: u64 = 1 << 30;
@@ -67,6 +68,8 @@ pub(super) struct Store {
     contained: Option<LogIndex>,
     /// A member needs a snapshot, and none that exists will do.
     pub(super) is_wanted: bool,
+    /// Callers that wait for a snapshot at or after an index.
+    requests: Vec<(LogIndex, Reply)>,
     /// An entry has found no room in the window.
     pub(super) is_cramped: bool,
     is_disk_full: bool,
@@ -97,6 +100,7 @@ impl Store {
             log_bytes_min,
             contained,
             is_wanted: false,
+            requests: Vec::new(),
             is_cramped: false,
             is_disk_full: false,
         }
@@ -171,6 +175,17 @@ impl Store {
         Ok(raft.handle_persisted(env.now, append.ticket)?)
     }
 
+    pub(super) fn request(&mut self, delivered: LogIndex, reply: Reply) {
+        self.requests.push((delivered, reply));
+    }
+
+    /// Call it after the status was published, so that callers see their snapshot there.
+    pub(super) fn answer_requests(&mut self) {
+        let last = self.snapshot_index();
+        let done = self.requests.extract_if(.., |(index, _)| *index <= last);
+        done.for_each(|(_, reply)| answer(&reply, ()));
+    }
+
     fn due(&self, env: &Env, delivered: LogIndex) -> Option<Content> {
         let (last, size) = (self.snapshot).map_or((LogIndex::ZERO, 0), |kept| {
             let counts = self.contained.is_none() || kept.content == Content::Checkpoint;
@@ -179,15 +194,19 @@ impl Store {
                 if counts { kept.name.size } else { 0 },
             )
         });
+        let is_requested = !self.requests.is_empty();
         let is_long = self.index.bytes_since(last) >= size.max(self.log_bytes_min);
         let content = match self.contained {
             _ if self.is_wanted => Content::Full,
-            _ if !(is_long || self.is_disk_full) || delivered <= last => return None,
+            _ if !(is_long || is_requested || self.is_disk_full) || delivered <= last => {
+                return None;
+            }
             Some(_) => Content::Checkpoint,
             None => Content::Full,
         };
         let is_described = self.contained.unwrap_or_default() <= delivered;
-        let is_idle = matches!(self.saving, Saving::Idle) && self.backoff.is_over(env);
+        let is_paused = !self.backoff.is_over(env) && (self.is_wanted || !is_requested);
+        let is_idle = matches!(self.saving, Saving::Idle) && !is_paused;
         (is_idle && is_described && delivered > LogIndex::ZERO).then_some(content)
     }
 
@@ -263,6 +282,9 @@ impl Store {
                 self.backoff.fail(env);
                 env.counters.snapshots_failed += 1;
                 env.report(Event::SnapshotFailed(error.to_string()));
+                for (_, reply) in self.requests.drain(..) {
+                    reply.fail(Error::Snapshot(error.to_string()));
+                }
             }
             (Some(Ok(_)) | None, _) => {}
         }
