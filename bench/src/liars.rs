@@ -1,6 +1,6 @@
 //! What tolerating a liar adds to an entry: `pbft-core` beside `raft-core`, without the cryptography.
 //!
-//! Both encode every frame and acknowledge each write when it is offered. For PBFT the count also has the client's request to the
+//! Both encode every frame and acknowledge each write at once; only Raft builds its record. For PBFT the count also has the client's request to the
 //! primary, the checkpoint after every four entries, and the replies of all members. Hash, signatures and tags are calls that do next
 //! to nothing; what they cost depends on the scheme and the hardware.
 

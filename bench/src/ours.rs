@@ -1,14 +1,16 @@
 //! `raft-core` of this workspace, driven as its README shows.
 //!
 //! Every message is a frame: [`Raft::poll_draft`] writes it into a buffer and [`Raft::handle_frame`] of its receiver reads
-//! it there. A write is acknowledged as soon as it is offered:
-//! the window is the storage in memory that the others have, and nobody here waits for a disk. *explicit commit*
+//! it there. The record of each write is built and copied into a buffer, as for one `write` to a
+//! journal, and is then acknowledged at once. *explicit commit*
 //! asks the leader for messages after every acknowledgement; *piggy-backed commit* does so only while somebody lacks
 //! entries, and what is committed leaves with the next append.
 
+use core::hint::black_box;
+
 use clocks::{Duration, Instant};
 use quorum::NodeId;
-use raft_core::{Change, Committed, Config, LogIndex, Raft, Ready};
+use raft_core::{Change, Committed, Config, LogIndex, RECORD_HEADER_BYTES_MAX, Raft, Ready};
 
 use crate::contender::{
     Applied, CommitStyle, Contender, LOG_ENTRIES_KEPT, Load, Registered, Side, Source,
@@ -67,6 +69,8 @@ type Machine = Raft<Vec<u8>, MEMBERS_MAX>;
 struct Node {
     raft: Machine,
     applied: Applied,
+    /// The record of the last write.
+    record: Vec<u8>,
 }
 
 impl Node {
@@ -74,6 +78,7 @@ impl Node {
         Self {
             raft,
             applied: Applied::default(),
+            record: Vec::new(),
         }
     }
 
@@ -81,6 +86,11 @@ impl Node {
     #[inline(always)]
     fn persist(&mut self, now: Instant) {
         while let Some(write) = self.raft.poll_persist() {
+            self.record.clear();
+            for part in write.record(&mut [0; RECORD_HEADER_BYTES_MAX]) {
+                self.record.extend_from_slice(part);
+            }
+            black_box(&self.record);
             let ticket = write.into_ticket();
             self.raft
                 .handle_persisted(now, ticket)

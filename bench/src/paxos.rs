@@ -1,6 +1,7 @@
 //! `paxos-core` of this workspace: a log with its leader, and a register without either.
 //!
 //! Every message is a frame, as those of `raft-core` are, and a write is acknowledged as soon as it is offered.
+//! The log also builds the record of each write, as `raft-core` does.
 
 mod carrier;
 mod log;

@@ -99,14 +99,14 @@ mod tests {
 
     /// Plain `cargo test` and `cargo clippy` see only the default members.
     #[test]
-    fn only_bench_and_conformance_are_not_default_members() {
+    fn only_benchmarks_and_conformance_are_not_default_members() {
         let context = Context::from_environment(false).unwrap();
         let defaults = metadata(&context).unwrap()["workspace_default_members"].take();
         let mut others = packages(&context).unwrap();
         others.retain(|it| !defaults.as_array().unwrap().contains(&it.metadata["id"]));
         let mut names: Vec<_> = others.iter().map(|it| it.name.as_str()).collect();
         names.sort_unstable();
-        assert_eq!(names, ["bench", "conformance"]);
+        assert_eq!(names, ["bench", "bench-nodes", "conformance", "driver-bench"]);
     }
 
     #[test]

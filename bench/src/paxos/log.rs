@@ -70,6 +70,8 @@ struct Node<const BYTES: usize, const N: usize, const W: usize> {
     multi: Box<Multi<[u8; BYTES], Majority, Majority, N, W>>,
     now: Instant,
     applied: Applied,
+    /// Room for the longest record.
+    record: Vec<u8>,
     /// The first slot that is not applied, and the first that is kept.
     next: Slot,
     base: Slot,
@@ -90,6 +92,7 @@ impl<const BYTES: usize, const N: usize, const W: usize> Node<BYTES, N, W> {
             multi: built.expect("memory").expect("a sound configuration"),
             now: Instant::ZERO,
             applied: Applied::default(),
+            record: vec![0; Recovered::<[u8; BYTES], W>::RECORD_BYTES_MAX],
             next: Slot::ZERO,
             base: Slot::ZERO,
             style: CommitStyle::Explicit,
@@ -109,6 +112,7 @@ impl<const BYTES: usize, const N: usize, const W: usize> Node<BYTES, N, W> {
     #[inline(always)]
     fn persist(&mut self) {
         while let Some(write) = self.multi.poll_persist() {
+            core::hint::black_box(write.record(&mut self.record).expect("room for any record"));
             let ticket = write.into_ticket();
             let persisted = self.multi.handle_persisted(self.now, &ticket);
             persisted.expect("its own ticket");

@@ -13,13 +13,14 @@ const TEST: &str = "command_line_is_as_promised";
 
 /// Programs that read their few arguments by hand, so there is no parser to list. The tests of
 /// `minimal` and `xtask` pass the released arguments; `hostile_control` takes one optional number,
-/// and `journal-bench` a directory.
-const WITHOUT_PARSER: [&str; 5] = [
+/// `journal-bench` a directory, and `driver-bench` a directory, rows and a size.
+const WITHOUT_PARSER: [&str; 6] = [
     "udp",
     "tokio-udp",
     "xtask",
     "hostile_control",
     "journal-bench",
+    "driver-bench",
 ];
 
 /// Every program has a list, and every list is compared by a test that passes.
