@@ -21,57 +21,50 @@
 //! A complete Raft node for your own state machine, with the write-ahead log, snapshots, transport
 //! and cluster membership included.
 //!
-//! It is part of Quorate and runs the consensus algorithm of [`raft_core`], on servers and on
-//! microcontrollers. You implement [`State`]: apply a command, save the state, and load it.
+//! It is part of Quorate and runs the consensus algorithm of [`raft_core`]. On a server, turn on the
+//! feature `std` and start with [`server`]. For firmware or your own event loop, take [`Node`].
 //!
 //! ```no_run
-//! use raft_driver::{Entry, Outcome, Sink, Source, State};
+//! # #[cfg(feature = "std")]
+//! # async fn run() -> Result<(), Box<dyn std::error::Error>> {
+//! use raft_driver::server::{Builder, Context, InMemory};
 //!
-//! #[derive(Clone, Default)]
+//! #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
 //! struct Counter(u64);
 //!
-//! impl State for Counter {
+//! impl InMemory for Counter {
+//!     type Command = u64;
 //!     type Answer = u64;
-//!     fn apply(&mut self, _command: &Entry<'_>) -> u64 {
-//!         self.0 += 1;
+//!     fn apply(&mut self, amount: u64, _: &Context) -> u64 {
+//!         self.0 = self.0.saturating_add(amount);
 //!         self.0
 //!     }
-//!     fn save(&self, out: &mut Sink<'_>) {
-//!         out.put(&self.0.to_le_bytes());
-//!     }
-//!     fn load(from: &mut Source<'_>) -> Option<Self> {
-//!         from.array().map(u64::from_le_bytes).map(Counter)
-//!     }
 //! }
 //!
-//! # #[cfg(feature = "std")] {
-//! // With the feature `std`. The other two processes pass the same list, and the ids 2 and 3.
+//! // The other two processes pass the same list, and the ids 2 and 3.
 //! let members = [(1, "127.0.0.1:7001"), (2, "127.0.0.1:7002"), (3, "127.0.0.1:7003")];
-//! let node = raft_driver::tcp::start::<Counter>(1, &members, "node-1")?;
+//! let node = Builder::new("counter", 1, "node-1").bootstrap(&members, Counter::default())?;
 //!
-//! if let Outcome::Done(count) = node.execute(b"increment") {
-//!     println!("committed; the counter is {count}");
-//! }
-//! println!("a linearizable read: {:?}", node.read(|counter| counter.0));
+//! // Any member takes any call. Outside async code, use `.wait()`.
+//! println!("committed; the counter is {}", node.execute(&5).await?);
+//! println!("a linearizable read: {}", node.read(|counter| counter.0).await?);
+//! # Ok(())
 //! # }
-//! # Ok::<(), std::io::Error>(())
 //! ```
 //!
 //! # Main types
 //!
 //! | To | Use |
 //! |---|---|
-//! | define the state machine and its snapshots | [`State`], [`Sink`], [`Source`] |
-//! | start a server node, or add one to a cluster | [`tcp::start`], [`tcp::join`], or [`udp`] |
-//! | use TLS, or listen at another address | [`tcp::Options`] |
-//! | write, at any node | [`Member::execute`] or [`Member::submit`], which give an [`Outcome`] |
-//! | read linearizably, at any node | [`Member::read`] |
-//! | remove a member, transfer leadership, get the status | [`Member::operate`] |
-//! | run a node in your own event loop, or in firmware | [`Node`], [`Origin`], [`Output`] |
-//! | choose the storage | [`Disk`]: [`Files`], [`Flash`], [`Threaded`], or your own |
-//!
-//! A command that ends in [`Outcome::Unknown`] may or may not take effect. To retry it safely, keep
-//! [client sessions](raft_core::session) in the state.
+//! | define a state in memory, or in a database | [`server::InMemory`], [`server::StateMachine`] |
+//! | bootstrap, join, restore or recover a node | [`server::Builder`], [`server::Settings`] |
+//! | write, read, change members, make a backup | [`server::Handle`] |
+//! | learn whether a failed command may have applied | [`server::Error`] |
+//! | monitor a node, and see why it waits | [`server::Status`], [`server::Event`] |
+//! | test your state without sockets | [`testing`] |
+//! | run a node in your own event loop, or in firmware | [`Node`], with a [`State`], [`Origin`] and [`Output`] |
+//! | choose the storage of a [`Node`] | [`Disk`]: [`Files`], [`Flash`], [`Threaded`], or your own |
+//! | run a [`State`] on threads, in the formats of commit a278bbd8 | [`tcp`], [`udp`], [`Member`] |
 //!
 //! # Features
 //!
@@ -79,8 +72,9 @@
 //!
 //! | Feature | Default | Adds |
 //! |---|---|---|
-//! | `std` | no | [`tcp`], [`udp`], [`Member`], [`Files`], [`Threaded`], and the default features |
-//! | `tls` | no | mutual TLS for [`tcp`], and `std` |
+//! | `std` | no | [`server`], [`tcp`], [`udp`], [`Member`], [`Files`], [`Threaded`], and the default features |
+//! | `tls` | no | mutual TLS for [`server`] and [`tcp`], and `std` |
+//! | `testing` | no | [`testing`], for tests of your state, and `std` |
 //! | `flash` | no | [`Flash`], storage on NOR flash |
 //! | `admission` | yes | bootstrap from [seed nodes](Origin::Seeds), and adding members automatically |
 //! | `reads`, `quiet`, `witnesses` | yes | the features of [`raft_core`] with these names |
@@ -89,14 +83,14 @@
 //!
 //! # Limits
 //!
-//! - Without TLS, which only [`tcp`] has, peers prove nothing, so use a private network. [`tcp`] and
-//!   [`udp`] have fixed timeouts, at most 7 members, and commands of up to 64,000 and 1,300 bytes.
-//! - The state lives in memory, and every snapshot writes all of it. With tens of megabytes of
-//!   state and steady writes, a new member may not catch up until the writes pause.
-//! - [`State::apply`] runs on the Raft thread, so a slow command delays heartbeats.
-//! - [`Member`] has no metrics or events. It logs warnings and its failure through `tracing`.
+//! - A [`server`] node belongs to one Raft group of at most 7 members. It has no lease reads or
+//!   witnesses, and its log storage cannot be replaced.
+//! - Without TLS, peers prove nothing, so use a private network.
+//! - Every snapshot writes the whole state, and commands wait while an in-memory state is cloned.
+//! - A [`Node`] applies commands on the thread that serves it, and sends a snapshot one chunk per
+//!   round trip, so it suits small states.
 //!
-//! The README describes membership changes, and lists the limits that matter in operation.
+//! The README has the full list. The repository's `docs/` has a tutorial and a guide to operations.
 
 #[cfg(feature = "std")]
 extern crate std;

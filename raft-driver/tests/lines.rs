@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+const TYPED_SERVER: &str = "examples/typed_map.rs";
 const SERVER: &str = "examples/map.rs";
 const BOARD: &str = "../examples/firmware/counter/src/main.rs";
 
@@ -36,9 +37,10 @@ fn server_takes_25_lines_and_a_board_50() {
 }
 
 #[test]
-fn readmes_show_the_server() {
-    let program = read(SERVER);
+fn readmes_show_the_typed_server_in_25_lines() {
+    let program = read(TYPED_SERVER);
     let (_, shown) = program.split_once("\n\n").expect("a comment comes first");
+    assert!(shown.lines().count() <= 25, "{shown}");
     for readme in ["README.md", "../README.md"] {
         assert!(read(readme).contains(shown.trim()), "{readme}");
     }

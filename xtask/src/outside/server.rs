@@ -49,14 +49,16 @@ impl Server {
         answer.with_context(|| format!("no answer to {line}"))
     }
 
-    /// Sets a value, as often as needed: a leader may be lost with a command, and a busy machine may take its time. Returns what stood there before.
-    fn set(&mut self, line: &str) -> Result<String> {
+    /// Repeats a line until it succeeds, because a busy machine may miss a deadline. A write returns
+    /// the key's previous value, and a read its current one.
+    fn call(&mut self, line: &str) -> Result<String> {
         loop {
             let answer = self.ask(line)?;
-            if answer.starts_with("Done(") {
+            if answer.starts_with("Ok(") {
                 return Ok(answer);
             }
-            ensure!(!answer.contains("Stopped"), "{line}: {answer}");
+            let may_pass = answer == "Err(Unknown)" || answer.starts_with("Err(Unavailable(");
+            ensure!(may_pass, "{line}: {answer}");
         }
     }
 }
@@ -74,28 +76,25 @@ pub(super) fn run(program: &Path, directory: &Path) -> Result<()> {
     let start = |id| Server::start(program, directory, id);
     let mut servers = (1..=SERVERS).map(start).collect::<Result<Vec<_>>>()?;
     for (place, server) in servers.iter_mut().enumerate() {
-        let answer = server.set(&format!("key{place}=first"))?;
-        ensure!(answer == "Done(None)", "a new key: {answer}");
+        let answer = server.call(&format!("key{place}=first"))?;
+        ensure!(answer == "Ok(None)", "a new key: {answer}");
     }
     for victim in 0..SERVERS {
         drop(servers.remove(victim));
         for (place, server) in servers.iter_mut().enumerate() {
-            server.set(&format!("key{place}=without {victim}"))?;
+            server.call(&format!("key{place}=without {victim}"))?;
         }
         servers.insert(victim, start(victim + 1)?);
     }
-    servers[0].set("key2=last")?;
+    servers[0].call("key2=last")?;
     drop(servers);
 
     let mut servers = (1..=SERVERS).map(start).collect::<Result<Vec<_>>>()?;
     for (place, was) in ["without 2", "without 2", "last"].into_iter().enumerate() {
-        let answer = servers[place].set(&format!("key{place}=end"))?;
-        // If it did not know at first what became of the command, that may have taken effect.
-        let expected = [was, "end"].map(|value| format!("Done(Some(\"key{place}={value}\"))"));
-        ensure!(
-            expected.contains(&answer),
-            "{answer} instead of {expected:?}"
-        );
+        let answer = servers[place].call(&format!("key{place}"))?;
+        let expected = format!("Ok(Some({was:?}))");
+        ensure!(answer == expected, "{answer} instead of {expected}");
+        servers[place].call(&format!("key{place}=end"))?;
     }
     Ok(())
 }

@@ -1,0 +1,120 @@
+//! The code of each page, with its own tests, and tests that call its functions.
+
+/// Port 0 is enough for a cluster of one node.
+const ALONE: [(u64, &str); 1] = [(1, "127.0.0.1:0")];
+
+mod tutorial {
+    include!(concat!(env!("OUT_DIR"), "/tutorial.rs"));
+
+    #[test]
+    fn all_steps_run() {
+        let _ports = harness::ports::reserve("tutorial-ports").unwrap();
+        let (sender, result) = std::sync::mpsc::channel();
+        std::thread::spawn(move || sender.send(main().map_err(|error| error.to_string())));
+        // Some steps wait without a deadline. This only guards against a hang.
+        let result = result.recv_timeout(std::time::Duration::from_secs(300));
+        assert_eq!(result, Ok(Ok(())));
+    }
+}
+
+// The page's state is public, because its fuzz target is another crate.
+#[allow(unreachable_pub)]
+mod testing_your_state {
+    include!(concat!(env!("OUT_DIR"), "/testing-your-state.rs"));
+
+    #[test]
+    fn fuzz_target_accepts_the_correct_bank() {
+        check(&[(0, 0, 1000), (0, 1, 400), (1, 2, u64::MAX), (1, 0, 400)]);
+    }
+}
+
+mod operations {
+    include!(concat!(env!("OUT_DIR"), "/operations.rs"));
+
+    #[derive(Clone, Default, Serialize, Deserialize)]
+    struct OldCounter {
+        value: u64,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    enum OldCommand {
+        Add(u64),
+    }
+
+    impl InMemory for OldCounter {
+        type Command = OldCommand;
+        type Answer = ();
+        fn apply(&mut self, OldCommand::Add(amount): OldCommand, _: &Context) {
+            self.value += amount;
+        }
+    }
+
+    #[tokio::test]
+    async fn version_1_reads_the_snapshot_and_the_log_of_version_0() {
+        let data = tempfile::tempdir().unwrap();
+        let node = |name| Builder::new("counter", 1, data.path().join(name)).listen("127.0.0.1:0");
+        let backup = data.path().join("backup");
+        let old = node("old").bootstrap(&crate::ALONE, OldCounter::default());
+        let old = old.unwrap();
+        old.execute(&OldCommand::Add(7)).await.unwrap();
+        old.backup(&backup).await.unwrap();
+        drop(old);
+
+        let from_log = node("old").bootstrap(&crate::ALONE, Counter::default());
+        let from_snapshot = node("new").restore(&backup, Counter::default());
+        for new in [from_log.unwrap(), from_snapshot.unwrap()] {
+            assert_eq!(new.read(|counter| counter.total).await, Ok(7));
+            let mut status = new.status();
+            while status.common_version < 1 {
+                status = new.changed(&status).await.unwrap();
+            }
+            assert_eq!(reset(&new).await.unwrap(), 0);
+        }
+    }
+
+    #[test]
+    fn recovery_keeps_the_state_and_happens_once() {
+        let data = tempfile::tempdir().unwrap();
+        let node = || Builder::new("counter", 1, &data).listen("127.0.0.1:0");
+        let old = node().bootstrap(&crate::ALONE, Counter::default()).unwrap();
+        old.execute(&Command::Add(7)).wait().unwrap();
+        drop(old);
+
+        let group = || raft_driver::server::inspect(&data).unwrap().group.value();
+        let lost = group();
+        let groups = [8, 9].map(|total| {
+            let new = recover(node(), lost).unwrap();
+            assert_eq!(new.execute(&Command::Add(1)).wait(), Ok(total));
+            drop(new);
+            group()
+        });
+        assert!(groups[0] != lost && groups[0] == groups[1], "{groups:?}");
+    }
+}
+
+mod state_and_node {
+    include!(concat!(env!("OUT_DIR"), "/state-and-node.rs"));
+
+    /// It needs certificates and hosts, so it is only compiled.
+    const _: fn() -> std::io::Result<Member<Counter>> = start_with_tls;
+
+    #[test]
+    fn state_of_a_member_is_copied_once() {
+        use raft_driver::{Outcome, server::Builder};
+
+        let data = tempfile::tempdir().unwrap();
+        let old = tcp::start::<Counter>(1, &crate::ALONE, data.path().join("old")).unwrap();
+        let Outcome::Done(Some(session)) = old.execute(b"77") else {
+            panic!("the client is not registered");
+        };
+        let counted = old.execute(format!("77 {session} 0").as_bytes());
+        assert_eq!(counted, Outcome::Done(Some(1)));
+        assert!(remove(&old, 1).is_err(), "it is the last voter");
+
+        let new = Builder::new("new", 1, data.path().join("new"));
+        let new = new.bootstrap(&crate::ALONE, NewCounter::default()).unwrap();
+        copy(&old, &new).unwrap();
+        copy(&old, &new).unwrap();
+        assert_eq!(new.read(|counter| counter.0).wait(), Ok(1));
+    }
+}
