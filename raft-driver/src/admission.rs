@@ -48,6 +48,9 @@ pub(crate) struct Admission<const N: usize> {
     /// As far as it knows, the seeds but for the founder have no vote yet: if it led and took a command now, the group could not do without
     /// the founder. Another may lead while they get their votes.
     is_alone: bool,
+    /// It asks to be let in, whatever its own configuration says.
+    #[cfg(feature = "std")]
+    pub(crate) is_in_doubt: bool,
 }
 
 /// Until when each seed counts as blank, in their order. Only a blank node wants to know.
@@ -96,6 +99,8 @@ impl<const N: usize> Admission<N> {
             is_stored: false,
             was_let_in: false,
             is_alone: false,
+            #[cfg(feature = "std")]
+            is_in_doubt: false,
         };
         if let Machine::Member(raft) = machine {
             // A founder that comes back before the others have their vote is as alone as it was: it has taken no command yet.
@@ -124,6 +129,10 @@ impl<const N: usize> Admission<N> {
 
     /// Whether this life was not let in yet, or has no vote. A node that was removed stays away.
     fn wants_in<B: AsRef<[u8]> + AsMut<[u8]>>(&self, raft: &Raft<B, N>) -> bool {
+        #[cfg(feature = "std")]
+        if self.is_in_doubt {
+            return true;
+        }
         let mut seats = raft.members().peekable();
         let is_unknown = seats.peek().is_none();
         let own = seats.find(|seat| seat.identity == raft.identity());

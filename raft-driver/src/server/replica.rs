@@ -288,6 +288,11 @@ impl Replica {
     /// What is not needed for each command: it is done once per heartbeat, and after changes.
     fn review(&mut self, link: &mut dyn Link) -> Result<(), Stop> {
         let (now, env) = (self.env.now, &mut self.env);
+        // It may have been removed and added again without learning of either. The list of members
+        // decides who is let in, so asking does no harm.
+        let is_cut_off = env.since(env.leader_heard) > env.election_max.saturating_mul(2)
+            && self.machine.raft().is_some_and(|raft| !raft.is_leader());
+        self.admission.is_in_doubt = env.format.has_envelopes && is_cut_off;
         let send = &mut |to, letter: Letter<'_>| env.send(link, to, letter);
         self.admission
             .introduce(&mut self.machine, now, now, send)?;
