@@ -30,7 +30,7 @@ use crate::book::{self, Book, BookFile, Listed};
 use crate::data::Data;
 use bootstrap::{Bootstrap, Witness};
 use carrier::Carrier;
-pub(crate) use custom::TAG_BYTES;
+pub(crate) use custom::{FRAME_BYTES_MIN, TAG_BYTES};
 pub use custom::{Inbox, Transport};
 pub(crate) use inbound::Inbound;
 use roster::Roster;

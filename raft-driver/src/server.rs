@@ -37,6 +37,7 @@
 //! A member that lags is served from the journal, and the leader keeps the log that it needs.
 
 pub(crate) mod applier;
+mod baton;
 mod builder;
 pub(crate) mod call;
 pub(crate) mod codec;
@@ -46,6 +47,8 @@ mod event;
 mod handle;
 pub(crate) mod job;
 mod keys;
+#[cfg(test)]
+mod models;
 pub(crate) mod replica;
 mod roster;
 pub(crate) mod runtime;
@@ -67,6 +70,14 @@ pub use raft_core::Survivor;
 pub use settings::Settings;
 pub use state::{Context, Frozen, InMemory, SnapshotReader, StateMachine, Streamed};
 pub use status::{Counters, MemberStatus, Status, Waiting};
+
+/// The loom models replace these.
+mod sync {
+    pub(super) use std::sync::atomic::AtomicU64;
+    pub(super) use std::sync::{Mutex, MutexGuard};
+
+    pub(super) use crate::network::lock;
+}
 
 /// What the modules of the server take from `std`, in a crate that is `no_std`.
 pub(crate) mod prelude {

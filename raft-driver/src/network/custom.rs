@@ -26,7 +26,7 @@ use crate::book::{ADDRESS_BYTES_MAX, Book};
 
 pub(crate) const TAG_BYTES: usize = 4;
 /// A transport has to carry this much, so that every message without entries fits.
-const FRAME_BYTES_MIN: usize = 1024;
+pub(crate) const FRAME_BYTES_MIN: usize = 1024;
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 /// The most nodes for which the time of the last announcement is kept.
 const ANNOUNCED_MAX: usize = 256;
@@ -69,8 +69,8 @@ pub trait Transport: Send + 'static {
         false
     }
 
-    /// The longest frame that it carries, at least 1,024 bytes. It is asked once, and all nodes have
-    /// to agree. The default is 64 MiB.
+    /// The longest frame that it carries, at least 1,024 bytes. It is asked at the start, and all
+    /// nodes have to agree. The default is 64 MiB.
     fn frame_bytes_max(&self) -> usize {
         64 << 20
     }

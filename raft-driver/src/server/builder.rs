@@ -18,7 +18,7 @@ use super::{Handle, Settings, StateMachine, Transport, runtime};
 use crate::book::is_address;
 use crate::data::Data;
 use crate::member::MEMBERS_MAX;
-use crate::network::{Protocol, Setup, TAG_BYTES, claim_address, unlisted};
+use crate::network::{FRAME_BYTES_MIN, Protocol, Setup, TAG_BYTES, claim_address, unlisted};
 use crate::tcp::Options;
 
 /// Holds the id of the cluster that this directory was recovered from.
@@ -271,7 +271,8 @@ impl Builder {
             listed.insert(id, announce.clone());
         }
         let carried = self.transport.as_ref().map(|it| it.frame_bytes_max());
-        let carried = carried.unwrap_or(usize::MAX).saturating_sub(TAG_BYTES);
+        // The network refuses a transport that carries less, and says so.
+        let carried = carried.unwrap_or(usize::MAX).max(FRAME_BYTES_MIN) - TAG_BYTES;
         let setup = Setup {
             id,
             protocol: self.transport.map_or(Protocol::Tcp, Protocol::Custom),

@@ -3,15 +3,15 @@
 use std::any::Any;
 use std::future::Future;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::{fmt, mem};
 
 use super::Error;
 use super::prelude::*;
-use crate::network::lock;
+use super::sync::{Mutex, lock};
 
 /// A call in flight: `.await` it on any executor, or [`wait`](Self::wait) for it.
 ///

@@ -8,15 +8,16 @@
 use std::collections::VecDeque;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Sender, channel};
-use std::sync::{Arc, Mutex, TryLockError};
 use std::thread::{self, JoinHandle};
 use std::time::{self, Duration, SystemTime};
 
 use clocks::Instant;
 
 use super::Stop;
+use super::baton::Baton;
 use super::job::Job;
 use super::prelude::*;
 use super::replica::Replica;
@@ -25,7 +26,7 @@ use super::shared::{Mail, Shared};
 use super::storage::Storage;
 use crate::book::is_address;
 use crate::data::Data;
-use crate::network::{Inbound, Network, Protocol, Setup, lock};
+use crate::network::{Inbound, Network, Protocol, Setup};
 
 /// Jobs of a kind run on the loop's thread while they take less than this on average.
 const QUICK: Duration = Duration::from_millis(2);
@@ -316,24 +317,12 @@ impl Loop {
     }
 }
 
-/// The loop, and what its thread tells the standby thread.
-struct Baton {
-    event_loop: Mutex<Loop>,
-    /// Counts up when a quick job begins and when it ends, so it is odd during one.
-    jobs: AtomicU64,
-    is_over: AtomicBool,
-}
-
 fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
     let shared = Arc::clone(&event_loop.shared);
-    let baton = Arc::new(Baton {
-        event_loop: Mutex::new(event_loop),
-        jobs: AtomicU64::new(0),
-        is_over: AtomicBool::new(false),
-    });
-    let watched = Arc::clone(&baton);
-    let standby = spawn("standby", move || stand_by(&watched, tick));
-    let mut held = lock(&baton.event_loop);
+    let pair = Arc::new((Baton::new(event_loop), AtomicBool::new(false)));
+    let ((baton, is_over), watched) = (&*pair, Arc::clone(&pair));
+    let standby = spawn("standby", move || stand_by(&watched.0, &watched.1, tick));
+    let mut held = baton.take();
     if let Err(error) = &standby {
         held.attempt(|_| {
             Err(Stop::Internal(format!(
@@ -348,14 +337,7 @@ fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
             continue;
         };
         if held.stop.is_none() {
-            drop(held);
-            baton.jobs.fetch_add(1, Ordering::SeqCst);
-            timed(&mut job);
-            baton.jobs.fetch_add(1, Ordering::SeqCst);
-            held = baton.event_loop.try_lock().unwrap_or_else(|_| {
-                wake();
-                lock(&baton.event_loop)
-            });
+            held = baton.put_down(held, || timed(&mut job), wake);
         }
         match held.stop {
             Some(_) => held.quick.push_back(job),
@@ -363,17 +345,14 @@ fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
         }
     }
     drop(held);
-    baton.is_over.store(true, Ordering::SeqCst);
+    is_over.store(true, Ordering::SeqCst);
     if let Ok(standby) = standby {
         standby.thread().unpark();
         // It catches the panics of the node.
         let _ = standby.join();
     }
-    if let Some(baton) = Arc::into_inner(baton) {
-        let event_loop = baton
-            .event_loop
-            .into_inner()
-            .unwrap_or_else(|it| it.into_inner());
+    if let Some((baton, _)) = Arc::into_inner(pair) {
+        let event_loop = baton.into_inner();
         // A state that panics when it is dropped changes nothing any more.
         let _ = catch_unwind(AssertUnwindSafe(|| event_loop.finish()));
     }
@@ -381,27 +360,18 @@ fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
 }
 
 /// Runs the loop while its own thread has been in one job for a whole tick.
-fn stand_by(baton: &Baton, tick: Duration) {
+fn stand_by(baton: &Baton<Loop>, is_over: &AtomicBool, tick: Duration) {
     let mut seen = 0;
-    while !baton.is_over.load(Ordering::SeqCst) {
+    while !is_over.load(Ordering::SeqCst) {
         thread::park_timeout(tick);
-        let before = std::mem::replace(&mut seen, baton.jobs.load(Ordering::SeqCst));
-        if seen % 2 == 0 || seen != before {
-            continue;
-        }
-        let mut held = match baton.event_loop.try_lock() {
-            Ok(held) => held,
-            Err(TryLockError::Poisoned(held)) => held.into_inner(),
-            Err(TryLockError::WouldBlock) => continue,
-        };
-        // The loop's thread counts up before it finds the lock taken and wakes this one.
-        while held.stop.is_none() && baton.jobs.load(Ordering::SeqCst) == seen {
+        baton.stand_in(&mut seen, |held| {
             held.attempt(|it| {
                 while let Some(job) = it.quick.pop_front() {
                     it.send(job)?;
                 }
                 it.turn()
             });
-        }
+            held.stop.is_none()
+        });
     }
 }

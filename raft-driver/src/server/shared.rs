@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::mem;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use clocks::Instant;
@@ -13,9 +13,9 @@ use super::applier::Look;
 use super::call::{Charge, Reply, Slot};
 use super::job::Job;
 use super::prelude::*;
+use super::sync::{Mutex, lock};
 use super::{Call, Error, Event, Status, Stop};
 use crate::Machine;
-use crate::network::lock;
 
 /// What a call is taken to cost beside its command.
 const OVERHEAD_BYTES: usize = 256;

@@ -138,7 +138,7 @@ pub struct Context {
     pub time: SystemTime,
     /// The cluster's own clock, for leases and expiry. It adds up what each leader's monotonic clock
     /// has measured between its own commands. So it never runs back or faster than that clock, and
-    /// it stands still from a leader's last command to the next leader's first.
+    /// it stands still from one leader's last command or change of members to the next one's first.
     #[doc(alias("lease", "stamp", "now"))]
     pub elapsed: Duration,
 }

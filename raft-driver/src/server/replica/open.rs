@@ -15,7 +15,7 @@ use quorum::NodeId;
 use raft_core::error::RestoreError;
 use raft_core::{
     Config, Entries, Entry, EntryId, EntryKind, GroupId, LogIndex, Raft, Record, Recovered,
-    Snapshot,
+    Snapshot, Term,
 };
 
 use super::applying::Applying;
@@ -280,7 +280,11 @@ impl Rebuilt {
             writer.write(&mut self.storage, bytes)?;
         }
         let name = Snapshot {
-            last: header.last,
+            // A snapshot needs an entry, and a backup from before the first command names none.
+            last: match header.last == EntryId::ZERO {
+                true => EntryId::new(LogIndex::new(1), Term::new(1)),
+                false => header.last,
+            },
             size,
             checksum: low_half(checksum.unwrap_or(0)),
         };

@@ -23,7 +23,7 @@ use crate::letter::{COMMAND_HEADER_BYTES, Letter, Number};
 use crate::network::Link;
 use crate::server::Error;
 use crate::server::call::{Phase, Reply};
-use crate::server::envelope::{self, Envelope};
+use crate::server::envelope::{self, Body, Envelope};
 use crate::server::prelude::*;
 
 /// How long a follower forwards nothing after the leader has refused a command.
@@ -448,6 +448,11 @@ fn bytes_max(env: &Env, raft: &Machine) -> usize {
 }
 
 fn too_large(env: &Env, raft: &Machine, proposal: &Proposal) {
-    let bytes_max = bytes_max(env, raft);
+    let envelope = Envelope::read(&proposal.bytes).filter(|_| env.format.has_envelopes);
+    let header_bytes = match envelope.map(|it| it.body) {
+        Some(Body::Command { bytes, .. }) => proposal.bytes.len() - bytes.len(),
+        Some(Body::Change { .. }) | None => 0,
+    };
+    let bytes_max = bytes_max(env, raft).saturating_sub(header_bytes);
     proposal.reply.fail(Error::TooLarge { bytes_max });
 }

@@ -118,7 +118,13 @@ impl Replica {
         };
         let is_seated = raft.members().any(|seat| seat.identity == raft.identity());
         let has_leader = env.live_leader(raft).is_some();
-        let silent = || voters(raft).filter(|node| !env.is_heard(raft, *node));
+        // Shorter than the time after which such a leader steps down.
+        let limit = env.election_min.saturating_div(4).saturating_mul(3);
+        let silent = || {
+            let silent = Env::followers(raft).filter(|(_, it)| env.since(it.contact) > limit);
+            let nodes = silent.map(|(node, _)| node);
+            nodes.filter(|node| voters(raft).any(|voter| voter == *node))
+        };
         Some(match raft.role() {
             _ if self.membership.is_removed => Waiting::Removed,
             _ if self.store.is_stalled(env) => Waiting::Storage,

@@ -4,10 +4,11 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use node_io::snapshot::Writer;
-use node_io::{Directory as _, Folder, file};
+use node_io::{Directory as _, Folder, Identity, file};
 use raft_core::{EntryId, LogIndex, Snapshot};
 
 use super::Storage;
+use crate::files::JOURNAL;
 use crate::files::snapshots::{CHECKED, SAVED, file_of, name_of};
 use crate::server::Error;
 use crate::server::applier::{Export, Format};
@@ -104,7 +105,11 @@ impl Saver {
     }
 
     fn back_up(&self, export: Export, path: &Path) -> io::Result<()> {
-        let (folder, file) = split(path)?;
+        let (mut folder, file) = split(path)?;
+        if folder.len(JOURNAL)?.is_some() && Identity::load(&mut folder)?.is_some() {
+            let why = "it is in the directory of a node; give a path outside of it";
+            return Err(io::Error::new(ErrorKind::InvalidInput, why));
+        }
         let mut storage = self.storage.beside(folder);
         let temporary = format!("{file}.{:016x}.new", node_io::random()?);
         let unchecked = format!("{temporary}.check");

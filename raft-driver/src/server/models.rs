@@ -1,0 +1,203 @@
+//! Loom models of what the node's threads share.
+//!
+//! The files below are compiled a second time here, where `sync` names loom's types. So the models
+//! run the shipped code, and need no build of their own. Loom reports a lost wake-up as a deadlock.
+
+#![allow(dead_code, clippy::duplicate_mod)]
+
+#[path = "baton.rs"]
+mod baton;
+#[path = "call.rs"]
+mod call;
+#[path = "shared.rs"]
+mod shared;
+
+mod sync {
+    pub(super) use loom::sync::atomic::AtomicU64;
+    pub(super) use loom::sync::{Mutex, MutexGuard};
+
+    pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+        mutex.lock().unwrap()
+    }
+}
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+
+use loom::sync::{Condvar, Mutex};
+use loom::thread::spawn;
+use quorum::NodeId;
+
+use super::prelude::*;
+use super::{Error, Event, Status, Stop, applier, job, prelude};
+use baton::Baton;
+use call::{Call, Pending as _, Phase, Slot};
+use shared::{Mail, Request, Shared};
+
+/// Like the network's waker: it ends the current or the next wait.
+#[derive(Default)]
+struct Signal(Mutex<bool>, Condvar);
+
+impl Signal {
+    fn wait(&self) {
+        let mut is_set = self.0.lock().unwrap();
+        while !std::mem::take(&mut *is_set) {
+            is_set = self.1.wait(is_set).unwrap();
+        }
+    }
+
+    fn set(&self) {
+        *self.0.lock().unwrap() = true;
+        self.1.notify_one();
+    }
+}
+
+impl Wake for Signal {
+    fn wake(self: Arc<Self>) {
+        self.set();
+    }
+}
+
+fn wait<T>(call: Call<T>) -> Result<T, Error> {
+    let (mut call, signal) = (pin!(call), Arc::new(Signal::default()));
+    let waker = Waker::from(Arc::clone(&signal));
+    loop {
+        match call.as_mut().poll(&mut Context::from_waker(&waker)) {
+            Poll::Ready(result) => return result,
+            Poll::Pending => signal.wait(),
+        }
+    }
+}
+
+/// Explores every interleaving with at most three preemptions.
+fn model(run: impl Fn() + Send + Sync + 'static) {
+    let mut builder = loom::model::Builder::new();
+    builder.preemption_bound = Some(3);
+    builder.check(run);
+}
+
+fn shared() -> Arc<Shared> {
+    Arc::new(Shared::new(NodeId::new(1), 1 << 20))
+}
+
+fn post(shared: &Shared) -> Call<()> {
+    let slot = Slot::new(None);
+    let call = slot.call();
+    shared.post(Mail::Call(
+        Request::Command(Vec::new()),
+        slot,
+        Duration::MAX,
+    ));
+    call
+}
+
+#[test]
+fn the_loop_never_sleeps_through_mail() {
+    model(|| {
+        let (shared, signal) = (shared(), Arc::new(Signal::default()));
+        let waker = Arc::clone(&signal);
+        shared.set_waker(Arc::new(move || waker.set()));
+        let callers = [(); 2].map(|()| {
+            let shared = Arc::clone(&shared);
+            spawn(move || drop(post(&shared)))
+        });
+        let (mut count, mut mail) = (0, Vec::new());
+        while count < 2 {
+            if shared.fall_asleep() {
+                signal.wait();
+            }
+            shared.collect(&mut mail);
+            count += mail.drain(..).count();
+        }
+        callers.into_iter().for_each(|it| it.join().unwrap());
+    });
+}
+
+#[test]
+fn a_call_that_races_with_the_stop_is_collected_or_refused() {
+    model(|| {
+        let shared = shared();
+        let own = Arc::clone(&shared);
+        let caller = spawn(move || wait(post(&own)));
+        let mut mail = Vec::new();
+        shared.close(&Stop::Removed);
+        shared.collect(&mut mail);
+        for mail in mail {
+            if let Mail::Call(_, reply, _) = mail {
+                reply.give_up(Error::Stopped(Stop::Removed));
+            }
+        }
+        assert_eq!(caller.join().unwrap(), Err(Error::Stopped(Stop::Removed)));
+    });
+}
+
+#[test]
+fn no_watcher_sleeps_through_the_stop() {
+    model(|| {
+        let shared = shared();
+        let (own, seen) = (Arc::clone(&shared), shared.status());
+        let node = spawn(move || {
+            own.close(&Stop::Removed);
+            own.finish();
+        });
+        let (changed, shutdown) = (shared.changed(&seen), shared.shutdown());
+        assert_eq!(wait(changed).unwrap().stop, Some(Stop::Removed));
+        assert_eq!(wait(shutdown), Ok(()));
+        node.join().unwrap();
+    });
+}
+
+#[test]
+fn a_caller_that_is_told_of_no_effect_has_had_none() {
+    model(|| {
+        let slot = Slot::new(None);
+        let (mut call, [sent, expired]) = (slot.call(), [Arc::clone(&slot), slot]);
+        let node = spawn(move || {
+            let is_sent = sent.enter(Phase::Sent);
+            if is_sent {
+                sent.finish(Ok(7));
+            }
+            is_sent
+        });
+        let deadline = spawn(move || expired.give_up(Error::Busy));
+        // The call moves to another task, which has to be the one that is woken.
+        let result = match pin!(&mut call).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(result) => result,
+            Poll::Pending => wait(call),
+        };
+        match node.join().unwrap() {
+            true => assert!(matches!(result, Ok(7) | Err(Error::Unknown))),
+            false => assert_eq!(result, Err(Error::Busy)),
+        }
+        deadline.join().unwrap();
+    });
+}
+
+#[test]
+fn the_loop_gets_back_from_a_standby_thread_that_waits_for_input() {
+    use std::sync::atomic::{AtomicBool, Ordering};
+    static HAS_STOOD_IN: AtomicBool = AtomicBool::new(false);
+    model(|| {
+        let pair = Arc::new((Baton::new(()), Signal::default()));
+        let ((baton, signal), own) = (&*pair, Arc::clone(&pair));
+        let mut held = baton.take();
+        let standby = spawn(move || {
+            let ((baton, signal), mut seen) = (&*own, 0);
+            for _ in 0..3 {
+                baton.stand_in(&mut seen, |()| {
+                    HAS_STOOD_IN.store(true, Ordering::Relaxed);
+                    signal.wait();
+                    true
+                });
+            }
+        });
+        for _ in 0..2 {
+            held = baton.put_down(held, loom::thread::yield_now, || signal.set());
+        }
+        drop(held);
+        standby.join().unwrap();
+    });
+    assert!(HAS_STOOD_IN.load(Ordering::Relaxed));
+}
