@@ -59,6 +59,7 @@ async fn members<S: StateMachine>(State(node): State<Handle<S>>) -> Json<Value> 
         json!({
             "id": member.id.value(),
             "address": member.address,
+            "incarnation": member.incarnation.map(|it| it.value()),
             "has_joined": member.has_joined,
             "is_voter": member.is_voter,
             "lag": member.lag,

@@ -1,5 +1,5 @@
 //! What the three services share: the command line, the life cycle of the process, the admin
-//! routes, and the HTTP status of each error. Copy it together with the service that you start from.
+//! routes, and the HTTP status of each error. Copy it with the service that you start from.
 
 mod admin;
 mod http;

@@ -30,7 +30,7 @@ pub struct Options {
     /// Create a cluster of this one node from a backup.
     #[arg(long, group = "start", value_name = "FILE")]
     restore: Option<PathBuf>,
-    /// Give up this cluster, whose majority is lost, and create one of this node from its directory.
+    /// Give up this cluster, whose majority is lost, and create one from this node's directory.
     #[arg(long, group = "start", value_name = "CLUSTER-ID", value_parser = cluster_id)]
     recover: Option<GroupId>,
     /// Print the cluster id and the end of the log of a stopped node, and exit.

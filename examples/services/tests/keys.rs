@@ -179,6 +179,23 @@ fn redb_gets_its_commits_without_a_sync_back_from_the_log_after_a_crash() {
     assert_eq!(node.call("GET /keys/unsynced", "").body, "2");
 }
 
+/// The commands in its state are committed, although no majority can confirm that yet.
+#[test]
+fn a_restarted_leader_whose_state_is_ahead_of_its_commit_index_sends_a_snapshot() {
+    let mut nodes = nodes::<3>(REDB, &[SMALL_LOG]);
+    let members = bootstrap(&mut nodes);
+    assert_eq!(nodes[0].operate("POST /transfer?to=1", "").status, 204);
+    nodes[1].terminate();
+    fill(&nodes[2]);
+    nodes[2].call("PUT /keys/a", "latest").text().unwrap();
+    nodes[2].terminate();
+    nodes[0].kill();
+    nodes[1].start("--bootstrap", &members);
+    nodes[2].start("--bootstrap", &members);
+    assert_eq!(nodes[1].call("GET /keys/a", "").body, "latest");
+    assert!(nodes[1].log().contains("installed the leader's snapshot"));
+}
+
 #[test]
 fn redb_refuses_a_damaged_or_missing_file() {
     let mut nodes = nodes::<1>(REDB, &[SMALL_LOG]);

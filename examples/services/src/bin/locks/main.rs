@@ -44,8 +44,8 @@ impl Service {
         respond(services::execute(&self.node, headers, &command).await?)
     }
 
-    /// The cluster's clock moves only with commands, and loses the time from a leader's last command
-    /// to the next leader's first. Ticks keep that loss small, and end leases that no client asks for.
+    /// The cluster's clock moves only with commands, and loses the time from a leader's last
+    /// command to the next leader's first. Ticks keep that loss small, and end abandoned leases.
     async fn tick(self) {
         loop {
             let status = self.node.status();

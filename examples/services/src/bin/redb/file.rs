@@ -9,22 +9,24 @@ use std::panic;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use anyhow::{Context as _, Result, anyhow, bail};
 use redb::backends::FileBackend;
-use redb::{Database, StorageBackend};
+use redb::{Database, Error, StorageBackend};
+
+pub(crate) type Result<T> = std::result::Result<T, Error>;
 
 /// The default of redb is 1 GiB.
 const CACHE_BYTES: usize = 64 << 20;
 
 /// Returns the database, and a lock that keeps other processes away from it.
 pub(crate) fn open(path: &Path) -> Result<(Database, File)> {
-    fs::create_dir_all(path.parent().context("it has no directory")?)?;
+    fs::create_dir_all(path.with_file_name(""))?;
     let lock = File::create(path.with_extension("lock"))?;
     match lock.try_lock() {
         Err(TryLockError::WouldBlock) => {
-            bail!("it is in use by another process; stop that one, or choose another directory")
+            let why = "it is in use by another process; stop that one, or choose another directory";
+            return Err(io::Error::other(why).into());
         }
-        locked => locked?,
+        locked => locked.map_err(io::Error::from)?,
     }
     match path.try_exists()? {
         true => verify(path)?,
@@ -48,9 +50,9 @@ fn create(path: &Path) -> Result<()> {
 fn verify(path: &Path) -> Result<()> {
     let file = FileBackend::new(File::open(path)?)?;
     let len = file.len()?;
-    let check = move || -> Result<bool, redb::Error> {
+    let check = move || -> Result<bool> {
         if len == 0 {
-            return Err(redb::Error::Corrupted("it is empty".into()));
+            return Err(Error::Corrupted("it is empty".into()));
         }
         let changes = Mutex::new(Changes {
             len,
@@ -68,25 +70,24 @@ fn verify(path: &Path) -> Result<()> {
     let why = match result {
         Ok(Ok(true)) => return Ok(()),
         Ok(Ok(false)) => "it fails redb's integrity check".into(),
-        Ok(Err(redb::Error::Io(error))) if error.raw_os_error().is_some() => bail!(error),
+        Ok(Err(Error::Io(error))) if error.raw_os_error().is_some() => return Err(error.into()),
         Ok(Err(error)) => error.to_string(),
         Err(_) => "redb cannot read its pages".into(),
     };
-    Err(anyhow!(
-        "it is damaged ({why}); start the node with an empty directory, and it joins again"
-    ))
+    let cure = "start the node with an empty directory, and it joins again";
+    Err(io::Error::other(format!("it is damaged ({why}); {cure}")).into())
 }
 
 /// Adds the path to an error, and the cure if the disk is full.
-pub(crate) fn explain(path: &Path, error: anyhow::Error) -> io::Error {
-    let mut causes = error
-        .chain()
-        .filter_map(|it| it.downcast_ref::<io::Error>());
-    let cure = match causes.any(|it| it.kind() == ErrorKind::StorageFull) {
-        true => "; free some space, and restart the node",
-        false => "",
+pub(crate) fn explain(path: &Path, error: Error) -> io::Error {
+    let why = match error {
+        Error::Io(error) if error.kind() == ErrorKind::StorageFull => {
+            format!("{error}; free some space, and restart the node")
+        }
+        Error::Io(error) => error.to_string(),
+        error => error.to_string(),
     };
-    io::Error::other(format!("{}: {error}{cure}", path.display()))
+    io::Error::other(format!("{}: {why}", path.display()))
 }
 
 /// A file as it would be after some writes.
@@ -143,4 +144,14 @@ impl StorageBackend for DryRun {
         self.changes().writes.push((offset, data.to_vec()));
         Ok(())
     }
+}
+
+#[test]
+fn a_full_disk_under_a_commit_is_reported_with_its_cure() {
+    let full = redb::StorageError::Io(ErrorKind::StorageFull.into());
+    let error = explain(
+        Path::new("state.redb"),
+        redb::CommitError::Storage(full).into(),
+    );
+    assert!(error.to_string().contains("free some space"), "{error}");
 }

@@ -70,12 +70,13 @@ async fn list(node: Node, page: Query<Page>, how: Query<Consistency>) -> Reply<J
 async fn look<T: Send + 'static>(
     node: &Handle<Store>,
     how: Consistency,
-    query: impl FnOnce(View) -> anyhow::Result<T> + Send + 'static,
+    query: impl FnOnce(View) -> file::Result<T> + Send + 'static,
 ) -> Reply<T> {
     let view = how.read(node, Store::view).await?;
     let result = tokio::task::spawn_blocking(|| query(view?)).await;
-    let result = result.unwrap_or_else(|panic| Err(panic.into()));
-    result.map_err(|error| Failure::new(StatusCode::INTERNAL_SERVER_ERROR, error))
+    let failed = StatusCode::INTERNAL_SERVER_ERROR;
+    let result = result.map_err(|panic| Failure::new(failed, panic))?;
+    result.map_err(|error| Failure::new(failed, error))
 }
 
 fn missing() -> Failure {

@@ -7,7 +7,6 @@
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use anyhow::Result;
 use bytes::Bytes;
 use raft_driver::server::{Context, StateMachine, Streamed};
 use redb::{
@@ -16,7 +15,7 @@ use redb::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::file;
+use crate::file::{self, Result};
 
 const VALUES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("values");
 const APPLIED: TableDefinition<'_, (), u64> = TableDefinition::new("applied");
@@ -90,8 +89,8 @@ impl Store {
         transaction.delete_table(VALUES)?;
         let mut values = transaction.open_table(VALUES)?;
         for _ in 0..count {
-            let (key, value) = (String::from_utf8(read_bytes(from)?)?, read_bytes(from)?);
-            values.insert(key.as_str(), &value[..])?;
+            let key = String::from_utf8(read_bytes(from)?).map_err(io::Error::other)?;
+            values.insert(key.as_str(), &read_bytes(from)?[..])?;
         }
         drop(values);
         self.commit(transaction, applied)
@@ -106,10 +105,8 @@ impl StateMachine for Store {
 
     fn apply(&mut self, command: Command, context: &Context) -> bool {
         // A failure is no answer: the other members have applied the command. So the node stops.
-        self.write(command, context.index).unwrap_or_else(|error| {
-            let why = file::explain(&self.path, error).to_string();
-            std::panic::resume_unwind(Box::new(why))
-        })
+        let written = self.write(command, context.index);
+        written.unwrap_or_else(|error| context.fail(file::explain(&self.path, error)))
     }
 
     fn freeze(&self) -> Streamed {
