@@ -8,7 +8,16 @@ use crate::tools::{self, Context, skip};
 use crate::unit;
 
 /// The harness, and the programs of its columns, which it finds beside itself.
-const PROGRAMS: [&str; 5] = ["mishaps", "mishaps-service", "kv", "mesh", "treasury"];
+const PROGRAMS: [&str; 8] = [
+    "mishaps",
+    "mishaps-service",
+    "kv",
+    "mesh",
+    "treasury",
+    "service-kv",
+    "service-redb",
+    "service-locks",
+];
 
 /// The harness's exit code if no cell has failed, but some could not run.
 const SKIPPED: i32 = 3;

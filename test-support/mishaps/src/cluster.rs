@@ -153,7 +153,13 @@ impl<'a> Cluster<'a> {
             let prepared = self.prepare(node)?.then_some(());
             Ok(prepared.with_context(|| node.log_tail()).into())
         })?;
-        self.program.start(node)
+        self.program.start(node)?;
+        let Entry::Joins(member) = node.entry else {
+            return Ok(());
+        };
+        self.cell.until("a new node is added", || {
+            Ok(self.program.add(member, node.contact).into())
+        })
     }
 
     pub(crate) fn await_exit(&self, node: &Node) -> Result<ExitStatus> {

@@ -3,6 +3,7 @@
 //! To add a server, implement [`Program`] in a new module and add a line to [`COLUMNS`]. A server
 //! that speaks RESP takes its `write` and `read` from [`redis`].
 
+mod examples;
 mod kv;
 mod mesh;
 mod redis;
@@ -18,7 +19,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use crate::node::Node;
+use crate::node::{Contact, Node};
 
 /// How long one request may take before the harness tries another.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -29,6 +30,9 @@ pub(crate) const COLUMNS: &[Column] = &[
     kv::PAXOS,
     mesh::COLUMN,
     treasury::COLUMN,
+    examples::KV,
+    examples::REDB,
+    examples::LOCKS,
 ];
 
 pub(crate) struct Column {
@@ -99,6 +103,11 @@ pub(crate) trait Program: Sync {
 
     /// Starts the node's process, with the same command line each time.
     fn start(&self, node: &Node) -> Result<()>;
+
+    /// Does at `member` what an operator has to do so that a running node is let in.
+    fn add(&self, _member: Contact, _new: Contact) -> Result<()> {
+        Ok(())
+    }
 
     /// Succeeds only if the write was acknowledged.
     fn write(&self, node: &Node, write: Write) -> Result<()>;

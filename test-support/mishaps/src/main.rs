@@ -34,7 +34,7 @@ use table::Table;
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/mishaps.md");
 
 /// The number of parts that CI takes turns with.
-const PARTS: usize = 4;
+const PARTS: usize = 8;
 
 /// The exit code if no cell has failed, but some could not run.
 const SKIPPED: u8 = 3;
@@ -110,7 +110,7 @@ fn run(options: &Options) -> Result<ExitCode> {
     })
 }
 
-/// The cells that the names choose. A part is every fourth diagonal of the table.
+/// The cells that the names choose. A part is every eighth diagonal of the table.
 fn select(names: &[String], part: Option<usize>) -> Result<Vec<Place>> {
     let rows: Vec<_> = ROWS.iter().map(|row| row.name).collect();
     let columns: Vec<_> = COLUMNS.iter().map(|column| column.name).collect();

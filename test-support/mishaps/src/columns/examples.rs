@@ -1,0 +1,175 @@
+//! The columns of the three services in `examples/services`, which use `raft_driver::server`.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+use mishaps::http::Client;
+use serde_json::Value;
+
+use super::{Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Write};
+use crate::node::{Contact, Entry, Node};
+
+/// A lock stands for a write, so its lease outlasts any cell. It is shorter than a clock's jump.
+const LEASE_MS: u32 = 12 * 60 * 60 * 1000;
+
+pub(super) const KV: Column = Column {
+    name: "service-kv",
+    program: "service-kv",
+    nodes: 3,
+    bootstrap: Bootstrap::Either,
+    is_ordered: true,
+    has_snapshots: true,
+    open: |path| Ok(Box::new(Example(path, Data::Keys))),
+};
+
+pub(super) const REDB: Column = Column {
+    name: "service-redb",
+    program: "service-redb",
+    ..KV
+};
+
+pub(super) const LOCKS: Column = Column {
+    name: "service-locks",
+    program: "service-locks",
+    open: |path| Ok(Box::new(Example(path, Data::Locks))),
+    ..KV
+};
+
+#[derive(Clone, Copy)]
+enum Data {
+    /// A write is a key whose value is that key, followed by dots.
+    Keys,
+    /// A write is a lock that is granted.
+    Locks,
+}
+
+struct Example(PathBuf, Data);
+
+impl Program for Example {
+    fn start(&self, node: &Node) -> Result<()> {
+        let own = node.contact;
+        let mut command = Command::new(&self.0);
+        command.arg("--dir").arg(&node.directory);
+        command.args([format!("--id={}", own.id), format!("--listen={}", own.peer)]);
+        command.args([
+            format!("--http={}", own.client),
+            format!("--admin={}", own.metrics),
+        ]);
+        // A small log, so that even locks fill it soon.
+        command.args(["--snapshot-log-bytes=1048576", "--exit-with-stdin"]);
+        if let Data::Locks = self.1 {
+            command.arg(format!("--lease-ms-max={LEASE_MS}"));
+        }
+        let (flag, members) = match &node.entry {
+            Entry::Listed(members) => ("--bootstrap", members.clone()),
+            Entry::Alone => ("--bootstrap", vec![own]),
+            Entry::Joins(member) => ("--join", vec![*member]),
+        };
+        let flag = |it: &Contact| format!("{flag}={}={}", it.id, it.peer);
+        node.spawn(command.args(members.iter().map(flag)))
+    }
+
+    fn add(&self, member: Contact, new: Contact) -> Result<()> {
+        let (request, address) = (format!("PUT /members/{}", new.id), new.peer.to_string());
+        let mut client = Client::connect(member.metrics, REQUEST_TIMEOUT)?;
+        client.send(&request, &[], &address)?.text().map(drop)
+    }
+
+    fn write(&self, node: &Node, write: Write) -> Result<()> {
+        let name = format!("{}-{}", write.cluster, write.number);
+        let (request, body) = match self.1 {
+            Data::Keys => (
+                format!("PUT /keys/{name}"),
+                name + &".".repeat(write.padding),
+            ),
+            Data::Locks => {
+                let request = format!("POST /locks/{name}?owner=1&lease_ms={LEASE_MS}");
+                (request, String::new())
+            }
+        };
+        let mut client = Client::connect(node.contact.client, REQUEST_TIMEOUT)?;
+        client.send(&request, &[], &body)?.text().map(drop)
+    }
+
+    /// Items are only added. So a node that is catching up cannot seem to have foreign ones if they
+    /// are counted first, nor to have a gap if the newest are read first.
+    fn read(&self, node: &Node, cluster: &str, numbers: RangeInclusive<u32>) -> Result<Contents> {
+        let mut client = Client::connect(node.contact.client, REQUEST_TIMEOUT)?;
+        let names = self.names(&mut client)?;
+        let mut writes = Vec::new();
+        for number in numbers.rev() {
+            let name = format!("{cluster}-{number}");
+            if let Data::Locks = self.1 {
+                writes.extend(names.contains(&name).then_some((number, None)));
+                continue;
+            }
+            let response = client.send(&format!("GET /keys/{name}?local=true"), &[], "")?;
+            if response.status != 404 {
+                let value = response.text()?;
+                let padding = value.strip_prefix(&name);
+                let padding = padding.filter(|it| *it == ".".repeat(it.len()));
+                writes.extend(padding.map(|it| (number, Some(it.len()))));
+            }
+        }
+        Ok(Contents {
+            writes: writes.into_iter().collect(),
+            count: names.len(),
+        })
+    }
+
+    fn members(&self, node: &Node) -> Result<Vec<String>> {
+        let members = ask(node, "GET /members")?;
+        let members = members.as_array().context("the members are no list")?;
+        let voters = members.iter().filter(|it| it["is_voter"] == true);
+        Ok((voters.map(|it| format!("{}/{}", it["id"], it["incarnation"]))).collect())
+    }
+
+    fn term(&self, node: &Node) -> Result<u64> {
+        ask(node, "GET /status")?["term"]
+            .as_u64()
+            .context("no term")
+    }
+
+    fn ports(&self, node: &Node) -> Result<Vec<Port>> {
+        let own = node.contact;
+        Ok(vec![
+            Port::Tcp(own.peer),
+            Port::Clients(own.client),
+            Port::Clients(own.metrics),
+        ])
+    }
+}
+
+impl Example {
+    /// The names of all keys or locks that the node itself holds.
+    fn names(&self, client: &mut Client) -> Result<BTreeSet<String>> {
+        let (mut names, mut after) = (BTreeSet::new(), String::new());
+        loop {
+            let request = match self.1 {
+                Data::Keys => format!("GET /keys?local=true{after}"),
+                Data::Locks => format!("GET /locks?local=true{after}"),
+            };
+            let page = client.send(&request, &[], "")?.json()?;
+            let page = page.as_array().context("a page is no list")?;
+            if page.is_empty() {
+                return Ok(names);
+            }
+            for item in page {
+                let (name, cursor) = match self.1 {
+                    Data::Keys => (item, item),
+                    Data::Locks => (&item["lock"], &item["token"]),
+                };
+                names.insert(name.as_str().context("a name is no text")?.to_owned());
+                after = format!("&after={}", cursor.to_string().trim_matches('"'));
+            }
+        }
+    }
+}
+
+fn ask(node: &Node, request: &str) -> Result<Value> {
+    let mut client = Client::connect(node.contact.metrics, REQUEST_TIMEOUT)?;
+    client.send(request, &[], "")?.json()
+}
