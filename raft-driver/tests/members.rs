@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read as _};
-use std::net::{TcpListener, UdpSocket};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::net::TcpListener;
 
-use raft_core::Change;
-use raft_driver::{Entry, Member, NodeId, Outcome, Sink, Source, State, Why, tcp, udp};
+use raft_driver::{Change, Entry, Member, NodeId, Outcome, Sink, Source, State, Why, tcp, udp};
 
 #[derive(Clone, Default)]
 struct Map(BTreeMap<Vec<u8>, u32>);
@@ -30,16 +28,10 @@ impl State for Map {
     }
 }
 
-/// Free addresses that no other test gets. They are below the range that port 0 draws from, where
-/// another socket could take one while its node is down.
+/// The ids from 1, each with a free address.
 pub(crate) fn addresses(count: u64) -> Vec<(u64, String)> {
-    static GIVEN: AtomicU32 = AtomicU32::new(0);
-    // Test programs that run at the same time begin far apart.
-    let begin = std::process::id().wrapping_mul(7919);
-    let next = || 10_000 + begin.wrapping_add(GIVEN.fetch_add(1, Ordering::Relaxed)) % 22_000;
-    let all = std::iter::repeat_with(next).map(|port| format!("127.0.0.1:{port}"));
-    let free = all.filter(|it| TcpListener::bind(it).is_ok() && UdpSocket::bind(it).is_ok());
-    (1..=count).zip(free).collect()
+    let address = |id| (id, harness::ports::free_address().to_string());
+    (1..=count).map(address).collect()
 }
 
 /// The group goes on without one member, which comes back with what it has stored, and with a member that it did not know.
