@@ -202,8 +202,11 @@ trait Service {
         self.check(index);
     }
 
-    /// Restarts a node so that it needs a snapshot from the others, if the program can take one.
-    fn restart_far_behind(&mut self, index: usize, program: &str) {
+    /// Writes until both other nodes have a snapshot beyond this node's log, if the program can.
+    fn outrun(&mut self, _index: usize) {}
+
+    /// Restarts a node that needs a snapshot, if the others have made one.
+    fn restart_for_snapshot(&mut self, index: usize, program: &str) {
         self.restart(index, program);
     }
 }
@@ -222,17 +225,20 @@ fn upgrade<S: Service>(released: &str, today: &str, [first, second, last]: [usiz
     let mut service = S::start(released);
     // The leader is sure to run the release.
     service.kill_under_writes(first);
-    service.restart_far_behind(first, today);
+    service.outrun(first);
+    service.restart_for_snapshot(first, today);
     // This node migrates a snapshot of the release, and catches up from the log.
     service.kill_under_writes(second);
     service.restart(second, today);
-    // The leader is sure to run today's program.
+    // The leader is sure to run today's program. If it led before, it has kept its journal for this
+    // node, and sends the entries from there.
     service.kill_under_writes(last);
-    service.restart_far_behind(last, released);
+    service.outrun(last);
+    service.restart(last, released);
     // While the leader replaces its incarnation, all remaining members run today's program.
     service.kill_under_writes(last);
     service.group().wipe(last);
-    service.restart(last, released);
+    service.restart_for_snapshot(last, released);
 
     service.kill_under_writes(last);
     service.restart(last, today);
@@ -287,20 +293,6 @@ impl Map {
         });
     }
 
-    /// Writes large values until both other nodes have compacted their logs beyond this node's.
-    fn outrun(&mut self, index: usize) {
-        let before = others(index).map(|other| (other, self.group.snapshots(other)));
-        let (mut count, padding) = (0, "p".repeat(60_000));
-        repeat_until("new snapshots", || {
-            // With three such keys a snapshot is sent in several chunks.
-            count += 1;
-            let command = format!("large{}={count}{padding}", count % 3);
-            self.execute(others(index)[0], &command);
-            let mut before = before.iter();
-            before.all(|(other, old)| !self.group.snapshots(*other).is_subset(old))
-        });
-    }
-
     fn wait_for_snapshot_of_another_node(&self, index: usize) {
         repeat_until("a snapshot from the other release", || {
             let own = self.group.snapshots(index);
@@ -339,8 +331,20 @@ impl Service for Map {
         }
     }
 
-    fn restart_far_behind(&mut self, index: usize, program: &str) {
-        self.outrun(index);
+    fn outrun(&mut self, index: usize) {
+        let before = others(index).map(|other| (other, self.group.snapshots(other)));
+        let (mut count, padding) = (0, "p".repeat(60_000));
+        repeat_until("new snapshots", || {
+            // These keys make a snapshot of 3 MB, which is sent in about fifty chunks.
+            count += 1;
+            let command = format!("large{}={count}{padding}", count % 50);
+            self.execute(others(index)[0], &command);
+            let mut before = before.iter();
+            before.all(|(other, old)| !self.group.snapshots(*other).is_subset(old))
+        });
+    }
+
+    fn restart_for_snapshot(&mut self, index: usize, program: &str) {
         self.group.restart(index, program);
         self.wait_for_snapshot_of_another_node(index);
         self.check(index);
