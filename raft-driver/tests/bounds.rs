@@ -34,6 +34,8 @@ fn a_full_queue_of_commands_is_busy() {
         let sender = sender.clone();
         member.submit(&[0; 64_000], move |it| sender.send(it).unwrap());
     }
+    // Calls are taken in order, so the refusals have been made when this one returns.
+    member.operate(|_, _| ());
     drop((member, sender));
     let outcomes: Vec<_> = outcomes.iter().collect();
     let busy = outcomes.iter().filter(|it| **it == Outcome::Not(Why::Busy));

@@ -1,5 +1,10 @@
 //! Members over UDP and TCP on this machine, with files.
 
+mod calls;
+mod cluster;
+mod large_states;
+mod membership;
+
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read as _};
 use std::net::TcpListener;
