@@ -1,5 +1,7 @@
 //! The settings of a journal.
 
+use super::Journal;
+
 /// How a journal uses the disk. Options may differ from one start to the next.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
@@ -27,5 +29,13 @@ impl Options {
 impl Default for Options {
     fn default() -> Self {
         Self::new()
+    }
+}
+
+impl<D> Journal<D> {
+    /// Changes [`Options::spare_bytes`] from the next drop on. Where it covers all that is dropped
+    /// at once, no segment has to be zeroed again.
+    pub const fn set_spare_bytes(&mut self, bytes: u64) {
+        self.options.spare_bytes = bytes;
     }
 }

@@ -322,8 +322,12 @@ impl Store {
     }
 
     fn drop_until(&mut self, index: LogIndex) {
-        let position = self.index.drop_until(index);
-        self.chores.drop_before = position.or(self.chores.drop_before);
+        if let Some(position) = self.index.drop_until(index) {
+            self.chores.drop_before = Some(position);
+            // A state on disk is due for a checkpoint long before its log is that large.
+            let snapshot = self.snapshot.filter(|_| self.contained.is_none());
+            self.chores.cycle_bytes = snapshot.map_or(0, |kept| kept.name.size);
+        }
     }
 
     /// Drops what neither this node nor a member needs: the log up to `needed`, and all snapshots

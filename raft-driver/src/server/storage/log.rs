@@ -2,7 +2,7 @@
 
 use std::mem;
 
-use node_io::journal::{BLOCK_BYTES, Batch, Position};
+use node_io::journal::{BLOCK_BYTES, Batch, Options, Position};
 use node_io::{Error, Journal};
 use raft_core::{RECORD_HEADER_BYTES_MAX, Ticket, Write};
 
@@ -29,6 +29,8 @@ pub(crate) struct Append {
 #[derive(Clone, Copy, PartialEq, Default)]
 pub(crate) struct Chores {
     pub(crate) drop_before: Option<Position>,
+    /// With `drop_before`: the log that is expected until the next snapshot.
+    pub(crate) cycle_bytes: u64,
     pub(crate) release_space: bool,
 }
 
@@ -79,6 +81,11 @@ impl Log {
     pub(crate) fn run(&mut self) -> Result<(), Error> {
         let chores = mem::take(&mut self.chores);
         if let Some(position) = chores.drop_before {
+            // The log grows back to this length in any case, and new segments are written twice.
+            let spare_bytes = chores
+                .cycle_bytes
+                .saturating_add(Options::new().spare_bytes);
+            self.journal.set_spare_bytes(spare_bytes);
             self.journal.drop_before(position)?;
         }
         if chores.release_space {
