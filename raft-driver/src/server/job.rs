@@ -62,6 +62,11 @@ impl Job {
         }
     }
 
+    /// Whether it has applied commands or served reads, and brings nothing back.
+    pub(crate) fn has_only_applied(&self) -> bool {
+        matches!(&self.work, Work::Apply(applier) if applier.outputs.is_empty())
+    }
+
     pub(crate) fn run(&mut self) {
         // After a panic the node stops, and the worker is only dropped.
         let run = AssertUnwindSafe(|| {

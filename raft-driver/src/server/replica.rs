@@ -90,6 +90,15 @@ impl Replica {
         self.membership.poll_addresses(self.machine.raft()?)
     }
 
+    /// Whether nothing waits for the state. The end of a job that has only applied commands then
+    /// gives [`serve`](Self::serve) nothing to do.
+    pub(crate) fn has_applied_all(&self) -> bool {
+        let deliverable = |raft: &Machine| raft.commit().min(raft.durable());
+        self.applying.applied >= self.raft().map_or(LogIndex::ZERO, deliverable)
+            && self.applying.batch.items.is_empty()
+            && self.closing.is_none()
+    }
+
     pub(crate) fn poll_job(&mut self) -> Option<Job> {
         self.env.jobs.pop_front()
     }

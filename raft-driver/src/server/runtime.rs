@@ -30,6 +30,8 @@ use crate::network::{Inbound, Network, Protocol, Setup};
 
 /// Jobs of a kind run on the loop's thread while they take less than this on average.
 const QUICK: Duration = Duration::from_millis(2);
+/// The wall clock is read again after this long. In between it follows the monotonic clock.
+const WALL_CLOCK_INTERVAL: clocks::Duration = clocks::Duration::from_millis(1);
 /// Serde recurses, and so may a state.
 const STACK_BYTES: usize = 8 << 20;
 
@@ -92,6 +94,9 @@ pub(crate) fn start(
         network,
         data,
         began: time::Instant::now(),
+        now: Instant::ZERO,
+        next_wall_clock: Instant::ZERO,
+        is_served: false,
         inbound: Inbound::default(),
         mail: Vec::new(),
         quick: VecDeque::new(),
@@ -115,10 +120,13 @@ struct Lane {
     is_measured: bool,
 }
 
-fn timed(job: &mut Job) {
+/// Runs a job, and returns when it ended.
+fn timed(job: &mut Job) -> time::Instant {
     let began = time::Instant::now();
     job.run();
-    job.took = began.elapsed();
+    let ended = time::Instant::now();
+    job.took = ended.saturating_duration_since(began);
+    ended
 }
 
 struct Loop {
@@ -127,6 +135,11 @@ struct Loop {
     network: Network,
     data: Data,
     began: time::Instant,
+    /// The clock is read after each wait and each quick job, so no input is newer than this.
+    now: Instant,
+    next_wall_clock: Instant,
+    /// Nothing that needs [`Replica::serve`] has happened since its last call.
+    is_served: bool,
     inbound: Inbound,
     mail: Vec<Mail>,
     /// Jobs for the loop's own thread.
@@ -140,8 +153,17 @@ fn network_error(error: io::Error) -> Stop {
 }
 
 impl Loop {
-    fn now(&self) -> Instant {
-        Instant::ZERO.saturating_add(self.began.elapsed().into())
+    fn instant(&self, at: time::Instant) -> Instant {
+        Instant::ZERO.saturating_add(at.saturating_duration_since(self.began).into())
+    }
+
+    fn read_clock(&mut self) -> Instant {
+        self.now = self.instant(time::Instant::now());
+        if self.now >= self.next_wall_clock {
+            self.replica.set_wall_clock(self.now, SystemTime::now());
+            self.next_wall_clock = self.now.saturating_add(WALL_CLOCK_INTERVAL);
+        }
+        self.now
     }
 
     /// Does one step, unless the node has stopped. After an error or a panic it halts the node.
@@ -199,8 +221,17 @@ impl Loop {
 
     /// Serves the replica, and waits for input unless there is a quick job.
     fn turn(&mut self) -> Result<(), Stop> {
-        let now = self.now();
-        self.replica.set_wall_clock(now, SystemTime::now());
+        if !self.is_served {
+            self.serve()?;
+        }
+        match self.quick.is_empty() {
+            true => self.wait(),
+            false => Ok(()),
+        }
+    }
+
+    fn serve(&mut self) -> Result<(), Stop> {
+        let now = self.now;
         self.network
             .follow(now, self.replica.raft())
             .map_err(network_error)?;
@@ -229,10 +260,8 @@ impl Loop {
                 false => self.quick.push_back(job),
             }
         }
-        match self.quick.is_empty() {
-            true => self.wait(),
-            false => Ok(()),
-        }
+        self.is_served = true;
+        Ok(())
     }
 
     fn wait(&mut self) -> Result<(), Stop> {
@@ -240,7 +269,7 @@ impl Loop {
             true => self
                 .replica
                 .poll_timeout()
-                .saturating_since(self.now())
+                .saturating_since(self.instant(time::Instant::now()))
                 .into(),
             false => Duration::ZERO,
         };
@@ -248,7 +277,8 @@ impl Loop {
             .wait(timeout, &mut self.inbound)
             .map_err(network_error)?;
         self.check_peers()?;
-        let now = self.now();
+        self.is_served = false;
+        let now = self.read_clock();
         for (from, frame) in self.inbound.iter() {
             self.replica
                 .handle_frame(now, from, frame, &mut self.network)?;
@@ -256,6 +286,12 @@ impl Loop {
         self.inbound.clear();
         let mut mail = std::mem::take(&mut self.mail);
         self.shared.collect(&mut mail);
+        // A command must not get a time from before its call, since leases count from it.
+        let now = if mail.is_empty() {
+            now
+        } else {
+            self.read_clock()
+        };
         // Every call has to reach the replica, which ends it, even after a job has failed.
         let handled = mail.drain(..).map(|mail| self.handle(now, mail));
         let result = handled.fold(Ok(()), Result::and);
@@ -270,7 +306,9 @@ impl Loop {
             // One very slow job should not keep later ones away from the loop for long.
             lane.usual = (lane.usual * 7 + job.took.min(QUICK * 16)) / 8;
         }
+        let has_only_applied = matches!(&mail, Mail::Done(job) if job.has_only_applied());
         let handled = catch_unwind(AssertUnwindSafe(|| self.replica.handle_mail(now, mail)));
+        self.is_served &= has_only_applied && self.replica.has_applied_all();
         handled.unwrap_or_else(|panic| Err(Stop::panicked(&*panic)))
     }
 
@@ -331,17 +369,21 @@ fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
         });
     }
     held.attempt(Loop::listen_for_members);
+    held.read_clock();
     while held.stop.is_none() {
         held.attempt(Loop::turn);
         let Some(mut job) = held.quick.pop_front() else {
             continue;
         };
         if held.stop.is_none() {
-            held = baton.put_down(held, || timed(&mut job), wake);
+            let mut ended = held.began;
+            held = baton.put_down(held, || ended = timed(&mut job), wake);
+            // The standby thread may have read the clock since.
+            held.now = held.now.max(held.instant(ended));
         }
         match held.stop {
             Some(_) => held.quick.push_back(job),
-            None => held.attempt(|it| it.handle(it.now(), Mail::Done(job))),
+            None => held.attempt(|it| it.handle(it.now, Mail::Done(job))),
         }
     }
     drop(held);
@@ -369,6 +411,7 @@ fn stand_by(baton: &Baton<Loop>, is_over: &AtomicBool, tick: Duration) {
                 while let Some(job) = it.quick.pop_front() {
                     it.send(job)?;
                 }
+                it.read_clock();
                 it.turn()
             });
             held.stop.is_none()
