@@ -61,8 +61,10 @@ impl<H: Hooks> State for Store<H> {
     fn load(from: &mut Source<'_>) -> Option<Self> {
         H::load().then_some(())?;
         let (keys, lengths): (_, Vec<(u32, usize)>) = from.value()?;
-        let mut store = Store::default();
-        store.keys = keys;
+        let mut store = Store {
+            keys,
+            ..Store::default()
+        };
         for (key, len) in lengths {
             from.take(store.values.entry(key).or_insert(vec![0; len]))?;
         }
