@@ -161,6 +161,9 @@ where
 
     /// Runs an administrative call on the Raft state machine: to get its status, remove a member or
     /// transfer leadership. Returns `None` if the node is in no group yet, or has stopped.
+    ///
+    /// Do not call `compact`, or the `poll_` and `handle_` methods. They are the node's own, and
+    /// calling them can lose data.
     #[doc(alias = "admin")]
     pub fn operate<R: Send + 'static>(
         &self,

@@ -127,6 +127,13 @@ impl StateMachine for Locks {
 
 impl Locks {
     fn acquire(&mut self, lock: Name, owner: Owner, lease: Duration) -> Answer {
+        // A lease keeps its length, or a late request could shorten what a later one was granted.
+        if let Some(Status::Holding(token)) = self.table.status(lock, owner)
+            && let Ok(grant) = self.table.renew(token)
+        {
+            let lease = grant.time.into();
+            return Answer::Granted { token, lease };
+        }
         match (self.table).acquire(lock, owner, Mode::Exclusive, lease.into()) {
             Ok(Standing::Granted(grant)) => Answer::Granted {
                 token: grant.token,
@@ -202,6 +209,22 @@ mod tests {
         let first = token(apply(locks, 1, 100, acquire(1)));
         assert_eq!(apply(locks, 1, 109, acquire(2)), Answer::Waiting);
         assert!(token(apply(locks, 1, 110, acquire(2))) > first);
+    }
+
+    #[test]
+    fn a_late_request_shortened_a_granted_lease() {
+        let locks = &mut Locks::default();
+        let token = token(apply(locks, 1, 0, acquire(1)));
+        let (lock, owner, lease) = ([1; 32], Owner(1), Duration::from_secs(1));
+        let late = apply(locks, 1, 1, Action::Acquire { lock, owner, lease });
+        assert_eq!(
+            late,
+            Answer::Granted {
+                token,
+                lease: LEASE
+            }
+        );
+        assert_eq!(apply(locks, 1, 9, acquire(2)), Answer::Waiting);
     }
 
     #[test]

@@ -19,7 +19,10 @@ const CACHE_BYTES: usize = 64 << 20;
 
 /// Returns the database, and a lock that keeps other processes away from it.
 pub(crate) fn open(path: &Path) -> Result<(Database, File)> {
-    fs::create_dir_all(path.with_file_name(""))?;
+    // Unlike `create_dir_all`, this makes the name of a new directory durable.
+    if !path.with_file_name("").exists() {
+        drop(raft_driver::files::Folder::open(path.with_file_name(""))?);
+    }
     let lock = File::create(path.with_extension("lock"))?;
     match lock.try_lock() {
         Err(TryLockError::WouldBlock) => {
