@@ -88,3 +88,27 @@ fn every_bit_of_the_manifest_and_of_a_batch_is_checked() {
     }
     counters.assert_reached(&["refused", "harmless"]);
 }
+
+#[test]
+fn zeros_after_the_manifest_were_taken_for_damage() {
+    use node_io::journal::{Batch, Journal};
+
+    for (padding, is_opened) in [(0, true), (1, false)] {
+        let directory = node_io::testing::SimulatedDirectory::new();
+        let (mut journal, _) =
+            Journal::open(directory.clone(), small_options(), |_, _| {}).unwrap();
+        let mut batch = Batch::new();
+        batch.push(0, &[b"kept"]);
+        journal.append(&mut batch).unwrap();
+        let padded = [directory.files()["journal"].clone(), vec![padding; 5000]].concat();
+        directory.put("journal", &padded);
+        let mut records = Vec::new();
+        let opened = Journal::open(directory, small_options(), |_, it| {
+            records.push(it.bytes.to_vec())
+        });
+        assert_eq!(
+            (opened.is_ok(), records == [b"kept"]),
+            (is_opened, is_opened)
+        );
+    }
+}

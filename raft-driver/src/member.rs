@@ -15,7 +15,7 @@ use clocks::Instant;
 use raft_core::Raft;
 
 use crate::data::{Data, PROGRAM};
-use crate::network::Setup;
+use crate::network::{Protocol, Setup};
 use crate::server::applier::Look;
 use crate::server::call::Slot;
 use crate::server::prelude::*;
@@ -66,6 +66,8 @@ fn outcome<A>(result: std::result::Result<A, server::Error>) -> Outcome<A> {
         Err(
             server::Error::Unavailable(Waiting::Backlog | Waiting::Storage) | server::Error::Busy,
         ) => Why::Busy,
+        // Trying again would not help.
+        Err(server::Error::Unavailable(Waiting::Removed)) => Why::Stopped,
         Err(server::Error::Unavailable(_)) => Why::NoLeader,
         Err(_) => Why::Stopped,
     })
@@ -86,7 +88,11 @@ where
         }
         let parts = Parts {
             id: setup.id,
-            settings: SETTINGS,
+            settings: Settings {
+                // Over UDP a member may be a `Node` that holds fewer members.
+                are_members_alike: matches!(setup.protocol, Protocol::Tcp),
+                ..SETTINGS
+            },
             listed: setup
                 .seeds()
                 .into_iter()

@@ -91,7 +91,9 @@ impl Manifest {
         let bytes = file::read(directory, FILE)?;
         let bytes = bytes.ok_or_else(|| Error::damaged(FILE, 0, "it is missing"))?;
         file::check_header(FILE, FILE, &bytes)?;
-        if bytes.len() != 3 * BLOCK {
+        // Some file systems and copying tools pad a file with zeros.
+        let padding = bytes.get(3 * BLOCK..);
+        if padding.is_none_or(|padding| padding.iter().any(|byte| *byte != 0)) {
             return Err(Error::damaged(FILE, 0, "its length is wrong"));
         }
         match [1, 2].map(|copy| Self::decode(&bytes[copy * BLOCK..], copy as u64)) {

@@ -37,6 +37,8 @@ pub struct Settings {
     pub(crate) queue_bytes_max: usize,
     pub(crate) window_bytes: Option<usize>,
     pub(crate) snapshot_log_bytes_min: u64,
+    /// All members hold as many members as this one, so a voter that is down blocks no newcomer.
+    pub(crate) are_members_alike: bool,
 }
 
 impl Default for Settings {
@@ -58,6 +60,7 @@ impl Settings {
             queue_bytes_max: 64 << 20,
             window_bytes: None,
             snapshot_log_bytes_min: 16 << 20,
+            are_members_alike: true,
         }
     }
 

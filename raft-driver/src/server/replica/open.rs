@@ -314,8 +314,9 @@ impl Replica {
     fn build(parts: Parts, storage: &Storage, found: Found, seed: u64) -> io::Result<Self> {
         let (settings, format, now) = (parts.settings, parts.format, Instant::ZERO);
         let mut config = settings.raft(parts.id).frame_bytes_max(parts.frame_bytes);
-        if format.has_envelopes {
-            config = config.commands_version(format.version).members_alike();
+        config = config.commands_version(format.version);
+        if settings.are_members_alike {
+            config = config.members_alike();
         }
         let config = config
             .build()
