@@ -2,6 +2,7 @@
 
 mod admission;
 mod amnesia;
+mod authority;
 mod bounds;
 mod contract;
 mod cuts;
@@ -16,6 +17,7 @@ mod options;
 mod outcomes;
 mod peers;
 mod read_back;
+mod server;
 mod sizes;
 mod snapshots;
 mod source;

@@ -1,15 +1,14 @@
 //! Listen addresses, names with several addresses, and mutual TLS.
 
-use std::fs;
 use std::io::{ErrorKind, Read as _};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
 
 use raft_driver::tcp::{self, Options};
 use raft_driver::{Member, udp};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
-use tempfile::{TempDir, tempdir};
+use tempfile::tempdir;
 
+use crate::authority::Authority;
 use crate::log::{capture, wait_for_line};
 use crate::members::addresses;
 use crate::peers::{numbers, write};
@@ -71,35 +70,6 @@ fn udp_tries_every_address_of_a_member() {
     let first = udp::start::<List>(1, &first, root.path().join("1")).unwrap();
     let _second = udp::start::<List>(2, &second, root.path().join("2")).unwrap();
     write(&first, 1);
-}
-
-struct Authority {
-    issuer: Issuer<'static, KeyPair>,
-    directory: TempDir,
-}
-
-impl Authority {
-    fn new(name: &str) -> Self {
-        let (directory, key) = (tempdir().unwrap(), KeyPair::generate().unwrap());
-        let mut params = CertificateParams::new([]).unwrap();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let certificate = params.self_signed(&key).unwrap();
-        fs::write(directory.path().join("ca.pem"), certificate.pem()).unwrap();
-        let issuer = Issuer::new(params, key);
-        Authority { issuer, directory }
-    }
-
-    /// Options with a new certificate for this node.
-    fn options(&self, id: u64) -> Options {
-        let path = |name: &str| self.directory.path().join(name);
-        let params = CertificateParams::new([format!("node-{id}.raft-driver")]).unwrap();
-        let key = KeyPair::generate().unwrap();
-        let certificate = params.signed_by(&key, &self.issuer).unwrap();
-        fs::write(path("node.pem"), certificate.pem()).unwrap();
-        fs::write(path("node.key"), key.serialize_pem()).unwrap();
-        Options::new().tls(path("node.pem"), path("node.key"), path("ca.pem"))
-    }
 }
 
 #[test]

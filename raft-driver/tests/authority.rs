@@ -1,0 +1,43 @@
+//! A certificate authority for tests of TLS.
+
+use std::fs;
+use std::path::PathBuf;
+
+use raft_driver::tcp::Options;
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use tempfile::{TempDir, tempdir};
+
+pub(crate) struct Authority {
+    issuer: Issuer<'static, KeyPair>,
+    directory: TempDir,
+}
+
+impl Authority {
+    pub(crate) fn new(name: &str) -> Self {
+        let (directory, key) = (tempdir().unwrap(), KeyPair::generate().unwrap());
+        let mut params = CertificateParams::new([]).unwrap();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let certificate = params.self_signed(&key).unwrap();
+        fs::write(directory.path().join("ca.pem"), certificate.pem()).unwrap();
+        let issuer = Issuer::new(params, key);
+        Authority { issuer, directory }
+    }
+
+    /// The files of a new certificate with this DNS name, of its key, and of the authority.
+    pub(crate) fn issue(&self, name: &str) -> [PathBuf; 3] {
+        let path = |name: &str| self.directory.path().join(name);
+        let params = CertificateParams::new([name.to_owned()]).unwrap();
+        let key = KeyPair::generate().unwrap();
+        let certificate = params.signed_by(&key, &self.issuer).unwrap();
+        fs::write(path("node.pem"), certificate.pem()).unwrap();
+        fs::write(path("node.key"), key.serialize_pem()).unwrap();
+        ["node.pem", "node.key", "ca.pem"].map(path)
+    }
+
+    /// Options with a new certificate for this node.
+    pub(crate) fn options(&self, id: u64) -> Options {
+        let [certificate, key, authority] = self.issue(&format!("node-{id}.raft-driver"));
+        Options::new().tls(certificate, key, authority)
+    }
+}

@@ -1,0 +1,18 @@
+//! `raft_driver::server` on real threads, sockets and directories.
+
+mod backups;
+mod builder;
+mod calls;
+mod cluster;
+mod failures;
+mod fixtures;
+mod keys;
+mod ledger;
+mod membership;
+mod on_disk;
+mod snapshots;
+mod status;
+mod switch;
+mod transports;
+mod values;
+mod versions;

@@ -1,0 +1,161 @@
+//! Directories and a backup as the first version of the server wrote them. The current code reads
+//! all of them and keeps writing. `tests/specimens/README.md` says how they were made.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use raft_driver::server::{Event, inspect};
+use raft_driver::{Files, Member, Origin, Outcome, tcp};
+
+use super::cluster::{
+    Cluster, SETTINGS, Site, copy_directory, event, files, lines, numbers, push, snapshot,
+    status_when,
+};
+use super::ledger::{Command, Ledger, Line};
+use crate::members::addresses;
+use crate::stored::{self, fixtures};
+use crate::world::List;
+
+/// The lines of the stored cluster, with their contexts. The backup has the first three.
+fn known() -> Vec<Line> {
+    serde_json::from_slice(&fs::read(fixtures().join("server/lines.json")).unwrap()).unwrap()
+}
+
+#[test]
+fn the_stored_cluster_opens_with_its_contexts_keys_and_members() {
+    let mut cluster = Cluster::<Ledger>::planned(Site::switched(), 1);
+    copy_directory(&fixtures().join("server/1"), &cluster.site.path(1));
+    let survivor = inspect(cluster.site.path(1)).unwrap();
+    cluster.start(1);
+    let known = known();
+    assert_eq!(lines(&cluster[1]), known);
+    for (key, line) in [("in the snapshot", known[2]), ("in the log", known[5])] {
+        let call = cluster[1].execute_once(key, &Command::Push(0));
+        assert_eq!(call.wait(), Ok(line));
+    }
+    let status = status_when(&cluster[1], |status| status.is_ready());
+    assert_eq!(status.cluster, Some(survivor.group));
+    let addresses = status.members.iter().map(|it| it.address.as_deref());
+    assert!(addresses.eq(["port 1", "port 2", "port 3"].map(Some)));
+
+    // Both were added before, node 2 as a voter.
+    (2..=3).for_each(|id| cluster.start(id));
+    cluster.settle(&[1, 2], &[3]);
+    push(&cluster[3], 7..=8);
+    snapshot(&cluster[1]);
+    cluster.restart(1);
+    cluster.assert_holds(1..=8);
+    assert!(lines(&cluster[3]).starts_with(&known));
+}
+
+#[test]
+fn the_stored_backup_is_restored() {
+    let (site, known) = (Site::switched(), known());
+    let backup = fixtures().join("server/backup");
+    let node = site.builder(4).restore(backup, Ledger::default()).unwrap();
+    assert_eq!(lines(&node), known[..3]);
+    let call = node.execute_once("in the snapshot", &Command::Push(0));
+    assert_eq!(call.wait(), Ok(known[2]));
+    push(&node, 4..=4);
+    assert_eq!(numbers(&node), [1, 2, 3, 4]);
+}
+
+fn execute(member: &Member<List>, number: u32) {
+    let outcome = member.execute(&number.to_le_bytes());
+    assert_eq!(outcome, Outcome::Done(number as usize));
+}
+
+#[test]
+fn a_directory_of_tcp_start_with_cuts_is_opened_by_tcp_start_and_by_files() {
+    let root = tempfile::tempdir().unwrap();
+    let with_tcp = |path: &Path, last: u32| {
+        let member = tcp::start::<List>(1, &addresses(1), path).unwrap();
+        assert_eq!(member.read(List::clone), Some(List((1..=last).collect())));
+        execute(&member, last + 1);
+    };
+    let with_files = |path: &Path, last: u32| {
+        let mut cluster =
+            stored::Cluster::start(&[1], Origin::Before, |_| Files::open(path).unwrap());
+        cluster.settle(last);
+        cluster.execute(last + 1..=last + 1);
+    };
+    let orders: [[&dyn Fn(&Path, u32); 2]; 2] =
+        [[&with_tcp, &with_files], [&with_files, &with_tcp]];
+    for (name, [first, second]) in ["a", "b"].into_iter().zip(orders) {
+        let path = root.path().join(name);
+        copy_directory(&fixtures().join("member-cuts"), &path);
+        first(&path, 8);
+        second(&path, 9);
+        first(&path, 10);
+    }
+}
+
+fn destination(name: &str) -> PathBuf {
+    PathBuf::from(std::env::var_os("SPECIMENS").expect("where to write them")).join(name)
+}
+
+/// Copies a directory without its reserve, which holds only zeros.
+fn keep(from: &Path, to: &Path) {
+    copy_directory(from, to);
+    fs::remove_file(to.join("reserve")).unwrap();
+}
+
+#[test]
+#[ignore = "writes the fixtures, which never change"]
+fn server_fixtures_are_written() {
+    let settings = SETTINGS.command_bytes_max(2048).window_bytes(16 << 10);
+    let mut cluster: Cluster = Cluster::on(Site::switched().with(settings), 1);
+    let (to, pad) = (destination("server"), Command::Pad("x".repeat(2000)));
+    fs::create_dir(&to).unwrap();
+    let once = |cluster: &Cluster, key, number| {
+        cluster[1]
+            .execute_once(key, &Command::Push(number))
+            .wait()
+            .unwrap();
+    };
+    push(&cluster[1], 1..=2);
+    once(&cluster, "in the snapshot", 3);
+    drop(cluster[1].add(2, cluster.site.address(2)));
+    cluster[1].backup(to.join("backup")).wait().unwrap();
+    let mut events = cluster[1].events();
+    while cluster[1].status().log_bytes < 128 << 10 && cluster[1].status().snapshot_index == 0 {
+        push_padding(&cluster, &pad);
+    }
+    event(&mut events, |it| matches!(it, Event::SnapshotSaved { .. }));
+    // A restart begins a second term.
+    cluster.restart(1);
+    push(&cluster[1], 4..=4);
+    drop(cluster[1].add_learner(3, cluster.site.address(3)));
+    // These fill half the window twice, so two cuts follow the snapshot.
+    (0..10).for_each(|_| push_padding(&cluster, &pad));
+    push(&cluster[1], 5..=5);
+    once(&cluster, "in the log", 6);
+    let lines = serde_json::to_string_pretty(&lines(&cluster[1])).unwrap();
+    fs::write(to.join("lines.json"), lines + "\n").unwrap();
+    cluster.stop(1);
+    assert_eq!(files(&cluster.site.path(1), "snapshot-").len(), 1);
+    keep(&cluster.site.path(1), &to.join("1"));
+}
+
+/// The pause lets the status catch up, so that the fixture has no more entries than it needs.
+fn push_padding(cluster: &Cluster, pad: &Command) {
+    cluster[1].execute(pad).wait().unwrap();
+    std::thread::sleep(std::time::Duration::from_millis(50));
+}
+
+#[test]
+#[ignore = "writes the fixtures, which never change"]
+fn member_fixture_is_written() {
+    let directory = tempfile::tempdir().unwrap();
+    let member = tcp::start::<List>(1, &addresses(1), &directory).unwrap();
+    for number in 1..=8 {
+        execute(&member, number);
+        if [3, 6].contains(&number) {
+            // A cut is a compaction whose snapshot has this size.
+            let cut = member.operate(|raft, _| raft.compact(raft.delivered(), u64::MAX, 0));
+            cut.unwrap().unwrap();
+        }
+    }
+    drop(member);
+    keep(directory.path(), &destination("member-cuts"));
+}

@@ -1,0 +1,122 @@
+//! TLS, listen addresses, cluster names on the wire, and custom transports.
+
+use std::net::TcpStream;
+
+use raft_driver::server::{Builder, Error, Waiting};
+
+use super::cluster::{Client, Cluster, NAME, Site, assert_says, ids, push, status_when};
+use super::ledger::{Command, Hook, Ledger};
+use crate::authority::Authority;
+use crate::log::{capture, wait_for_line};
+
+#[test]
+fn with_tls_only_nodes_with_a_certificate_of_the_cluster_join() {
+    capture();
+    let (ours, theirs) = (Authority::new("ours"), Authority::new("theirs"));
+    let (site, state) = (Site::tcp(), Ledger::default);
+    let secured = |id, authority: &Authority, name: &str| {
+        let [certificate, key, authority] = authority.issue(name);
+        site.builder(id).tls(certificate, key, authority)
+    };
+    let own = |id| secured(id, &ours, &format!("node-{id}.cluster-{NAME}"));
+    let [first, second] = [1, 2].map(|id| own(id).bootstrap(&site.all[..2], state()).unwrap());
+    push(&second, 1..=1);
+    let added = first.add(3, site.address(3));
+
+    let join = |builder: Builder, seed: usize| builder.join(&site.all[seed..=seed], state());
+    for name in ["node-2.cluster-test", "node-3.cluster-other"] {
+        assert_says(
+            join(secured(3, &ours, name), 0).unwrap_err(),
+            "node 3 cannot use",
+        );
+    }
+    let [_, key, authority] = ours.issue("node-3.cluster-test");
+    let missing = site
+        .builder(3)
+        .tls(site.path("missing.pem"), key, authority);
+    assert_says(join(missing, 0).unwrap_err(), "missing.pem");
+    for (builder, seed) in [
+        (site.builder(3), 0),
+        (secured(3, &theirs, "node-3.cluster-test"), 1),
+    ] {
+        let stranger = join(builder, seed).unwrap();
+        wait_for_line(&[&site.all[seed].1, "refuse"]);
+        assert!(stranger.status().cluster.is_none() && !added.is_finished());
+    }
+    let third = join(own(3), 0).unwrap();
+    added.wait().unwrap();
+    assert_eq!(third.execute(&Command::Push(2)).wait().unwrap().position, 1);
+}
+
+#[test]
+fn outside_loopback_a_node_needs_tls_or_an_opt_out() {
+    let site = Site::tcp();
+    let wildcard = site.address(2).replace("127.0.0.1", "0.0.0.0");
+    let start = |builder: Builder| builder.bootstrap(&site.all[..1], Ledger::default());
+    assert_says(
+        start(site.builder(1).listen(&wildcard)).unwrap_err(),
+        "configure TLS",
+    );
+    let _node = start(site.builder(1).listen(&wildcard).insecure()).unwrap();
+    TcpStream::connect(site.address(2)).expect("it listens there, and not where it announces");
+}
+
+#[test]
+fn a_node_of_a_cluster_with_another_name_is_refused_and_logged() {
+    capture();
+    for (site, part) in [(Site::tcp(), "staging"), (Site::switched(), "another name")] {
+        let cluster: Cluster = Cluster::on(site, 1);
+        let (site, added) = (&cluster.site, cluster[1].add(2, cluster.site.address(2)));
+        let stranger = site
+            .named("staging", 2)
+            .join(&site.all[..1], Ledger::default());
+        let stranger = stranger.unwrap();
+        wait_for_line(&[part]);
+        let waiting = Waiting::Discovery { silent: ids(&[1]) };
+        assert_eq!(stranger.status().waiting, Some(waiting));
+        push(&cluster[1], 1..=1);
+        assert!(!added.is_finished());
+    }
+}
+
+#[test]
+fn a_transport_may_lose_frames() {
+    let cluster = Cluster::switched(3);
+    let mut count = 0;
+    cluster.site.switch().filter(move |_, _, _| {
+        count += 1;
+        count % 11 != 0
+    });
+    let client = Client::start(&cluster[cluster.roles()[1]], 1);
+    (0..3).for_each(|_| _ = client.advance());
+    cluster.assert_holds(client.finish());
+}
+
+#[test]
+fn a_transport_with_the_shortest_frames_carries_commands_and_snapshots() {
+    let mut cluster = Cluster::<Ledger>::planned(Site::switched(), 0);
+    let narrow = |site: &Site, id| {
+        let mut port = site.switch().port(id, site.address(id));
+        port.frame_bytes_max = 1024;
+        site.builder(id).transport(port)
+    };
+    let first = narrow(&cluster.site, 1).bootstrap(&cluster.site.all[..1], Ledger::default());
+    cluster.adopt(first.unwrap());
+    cluster[1].execute(&Command::Resize(20_000)).wait().unwrap();
+    push(&cluster[1], 1..=70);
+    cluster[1].snapshot().wait().unwrap();
+    status_when(&cluster[1], |status| status.log_bytes < 32 << 10);
+    let second = narrow(&cluster.site, 2).join(&cluster.site.all[..1], cluster.state(2));
+    cluster.adopt(second.unwrap());
+    cluster[1].add(2, cluster.site.address(2)).wait().unwrap();
+    for id in [1, 2] {
+        let pad = |len| cluster[id].execute(&Command::Pad("x".repeat(len))).wait();
+        let Err(Error::TooLarge { bytes_max }) = pad(1024) else {
+            panic!("a frame cannot hold this command");
+        };
+        // The variant and the length take eight bytes.
+        pad(bytes_max - 8).unwrap();
+    }
+    cluster.assert_holds(1..=70);
+    assert!(cluster.probe(2).calls(Hook::Restore) > 0);
+}
