@@ -3,7 +3,7 @@
 //! The files below are compiled a second time here, where `sync` names loom's types. So the models
 //! run the shipped code, and need no build of their own. Loom reports a lost wake-up as a deadlock.
 
-#![allow(dead_code, clippy::duplicate_mod)]
+#![allow(dead_code, unreachable_pub, clippy::duplicate_mod)]
 
 #[path = "baton.rs"]
 mod baton;
