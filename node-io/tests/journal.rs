@@ -318,6 +318,24 @@ fn compaction_bounds_the_space_on_disk() {
 }
 
 #[test]
+fn too_few_spares_made_each_cycle_zero_its_segments_again() {
+    let zeroed_blocks = |spare_bytes| {
+        let (directory, mut journal) = with(&[]);
+        journal.set_spare_bytes(spare_bytes);
+        let last = (0..200).map(|_| append(&mut journal, b"a")).last();
+        journal.drop_before(last.unwrap()).unwrap();
+        let used = || directory.files().values().map(Vec::len).sum::<usize>();
+        let before = used();
+        for _ in 0..150 {
+            append(&mut journal, b"b");
+        }
+        (used() - before) / BLOCK
+    };
+    assert!(zeroed_blocks(small_options().spare_bytes) > 100);
+    assert_eq!(zeroed_blocks(400 * BLOCK_BYTES), 0);
+}
+
+#[test]
 fn batches_of_any_size_come_back_with_the_default_options() {
     let directory = SimulatedDirectory::new();
     let sizes = [100, 255 << 10, 256 << 10, 100, 130 << 10, 9 << 20, 0, 100];
