@@ -210,10 +210,6 @@ fn catch_up(cluster: &mut Cluster, leader: u64, lost: u64) -> Result<()> {
         reads.push(read(cluster)?.as_secs_f64() * 1e3);
     }
     let pause = cluster.stop(leader)?.as_millis();
-    ensure!(
-        cluster.status(leader)?.term == before.term,
-        "the leader has changed"
-    );
     println!("### An empty member, {} ms away\n", ROUND_TRIP.as_millis());
     println!(
         "| peak writes a second | meanwhile | longest pause ms | caught up after s | MB sent | \
@@ -225,6 +221,10 @@ fn catch_up(cluster: &mut Cluster, leader: u64, lost: u64) -> Result<()> {
         cluster.status(4)?.snapshots_installed,
         quantile(&mut reads, 0.5),
         quantile(&mut reads, 1.0),
+    );
+    ensure!(
+        cluster.status(leader)?.term == before.term,
+        "the leader has changed"
     );
     cluster.verify()
 }
