@@ -79,8 +79,8 @@ fn a_directory_of_tcp_start_with_cuts_is_opened_by_tcp_start_and_by_files() {
         cluster.settle(last);
         cluster.execute(last + 1..=last + 1);
     };
-    let orders: [[&dyn Fn(&Path, u32); 2]; 2] =
-        [[&with_tcp, &with_files], [&with_files, &with_tcp]];
+    type Opener<'a> = &'a dyn Fn(&Path, u32);
+    let orders: [[Opener<'_>; 2]; 2] = [[&with_tcp, &with_files], [&with_files, &with_tcp]];
     for (name, [first, second]) in ["a", "b"].into_iter().zip(orders) {
         let path = root.path().join(name);
         copy_directory(&fixtures().join("member-cuts"), &path);
