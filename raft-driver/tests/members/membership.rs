@@ -55,7 +55,7 @@ fn voter_that_the_leader_had_never_heard_kept_a_newcomer_out() {
     let cluster = Cluster::new(3);
     drop(cluster.start_all());
     let _running: [Member<Store>; 2] = [1, 2].map(|id| cluster.start(id));
-    wait_for_vote(&cluster.start(4));
+    wait_for_vote(&cluster.start::<()>(4));
 }
 
 #[test]
