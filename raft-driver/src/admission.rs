@@ -164,6 +164,16 @@ impl<const N: usize> Admission<N> {
         self.was_let_in
     }
 
+    /// What a leader tells a member that may not know where to ask.
+    #[cfg(feature = "std")]
+    pub(crate) fn invitation(&self, group: GroupId, now: Instant) -> Letter<'static> {
+        Letter::Member {
+            group,
+            stamp: stamp(self.seed, second(now)),
+            leader: self.id,
+        }
+    }
+
     pub(crate) const fn note_stored(&mut self) {
         self.is_stored = true;
     }

@@ -311,6 +311,7 @@ impl Replica {
             let proposals = &mut self.proposals;
             self.membership
                 .review(env, raft, &self.admission, proposals);
+            self.membership.invite(env, raft, link, &self.admission);
             let needed = self.outgoing.review(env, raft, &self.store);
             self.store.review(needed, self.outgoing.snapshots());
         }

@@ -155,6 +155,22 @@ impl Membership {
             .filter(|_| raft.is_leader() && delivered.term == raft.term())
     }
 
+    /// At the leader: tells the listed nodes that do not answer where to ask, because all their
+    /// seeds may have been replaced.
+    pub(super) fn invite(
+        &self,
+        env: &mut Env,
+        raft: &Machine,
+        link: &mut dyn Link,
+        admission: &Admission<MEMBERS_MAX>,
+    ) {
+        for (node, _) in self.current_list(raft).into_iter().flat_map(Roster::iter) {
+            if !env.is_heard(raft, node) {
+                env.send(link, node, admission.invitation(raft.group(), env.now));
+            }
+        }
+    }
+
     /// At the leader: a node asks to be let in, or for a vote.
     pub(super) fn admit(
         &mut self,
