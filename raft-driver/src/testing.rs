@@ -36,6 +36,13 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+#![allow(
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    clippy::panic,
+    reason = "a mistake in a test is reported by a panic"
+)]
+
 mod check;
 mod cluster;
 mod host;

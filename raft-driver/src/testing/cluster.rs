@@ -1,5 +1,7 @@
 //! The cluster that a test drives.
 
+mod probes;
+
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
@@ -16,7 +18,7 @@ use quorum::NodeId;
 
 use super::check::contrast;
 use super::host::{Host, Node};
-use super::network::{Chaos, Network, micros};
+use super::network::{Network, micros};
 use crate::Machine;
 use crate::server::prelude::*;
 use crate::server::replica::open::{Begin, Parts};
@@ -62,7 +64,7 @@ pub struct Cluster<S> {
     host: Host,
     make: Box<dyn Fn(u64) -> S>,
     settings: Settings,
-    /// The nodes from 1 to this one bootstrap, and all others join.
+    /// The nodes from 1 to this one are the list with which the cluster was bootstrapped.
     initial: u64,
     handles: BTreeMap<u64, Handle<S>>,
     time_limit: Duration,
@@ -246,10 +248,10 @@ impl<S: StateMachine> Cluster<S> {
         if self.node(id).is_running() {
             self.kill(id);
         }
-        let all = self.host.nodes.iter().map(|node| node.id);
-        let seeds = all.filter(|seed| match (1..=self.initial).contains(&id) {
-            true => (1..=self.initial).contains(&seed.value()),
-            false => seed.value() != id,
+        let (all, joins) = (self.host.nodes.iter().map(|it| it.id), self.node(id).joins);
+        let seeds = all.filter(|seed| match joins {
+            true => seed.value() != id,
+            false => (1..=self.initial).contains(&seed.value()),
         });
         let parts = Parts {
             id: NodeId::new(id),
@@ -278,15 +280,20 @@ impl<S: StateMachine> Cluster<S> {
         self.host.nodes[position].wipe();
     }
 
-    /// Starts a new node, as [`Builder::join`](crate::server::Builder::join) does. It becomes a
-    /// member through [`Handle::add`] or [`Handle::add_learner`].
+    /// Starts a new or [wiped](Self::wipe) node, as [`Builder::join`](crate::server::Builder::join)
+    /// does. It becomes a member through [`Handle::add`] or [`Handle::add_learner`].
     #[track_caller]
     pub fn join(&mut self, id: u64) {
+        if self.host.nodes.iter().all(|node| node.id.value() != id) {
+            self.host.add(NodeId::new(id));
+        }
+        let position = self.position(id);
+        let node = &mut self.host.nodes[position];
         assert!(
-            self.host.nodes.iter().all(|node| node.id.value() != id),
-            "there is a node {id} already; to let it join again, call `wipe` and `restart`"
+            !node.is_running() && node.directory.files().is_empty(),
+            "there is a node {id} already; to let it join again, call `wipe({id})` first"
         );
-        self.host.add(NodeId::new(id));
+        node.joins = true;
         self.restart(id);
     }
 
@@ -329,11 +336,6 @@ impl<S: StateMachine> Cluster<S> {
     /// After how much virtual time one wait panics: an hour by default.
     pub const fn set_time_limit(&mut self, limit: Duration) {
         self.time_limit = limit;
-    }
-
-    #[doc(hidden)]
-    pub const fn set_chaos(&mut self, chaos: Chaos) {
-        self.host.network.chaos = chaos;
     }
 
     /// Runs until all running members have applied the leader's whole log, and panics unless their

@@ -25,6 +25,9 @@ pub(super) const WALL_CLOCK_START: Duration = Duration::from_secs(1_704_067_200)
 /// A replica that asks this often in a row to be served at once would keep a real CPU busy.
 const SPINS_MAX: u32 = 10_000;
 
+/// How long each kind of job takes at least, in microseconds.
+type JobDelays = [u64; Job::KINDS.len()];
+
 /// A job that was given out, and is not back yet.
 struct Away {
     job: Job,
@@ -51,7 +54,7 @@ impl Process {
         Instant::from_micros(now - self.began)
     }
 
-    fn turn(&mut self, network: &mut Network) -> Result<(), Stop> {
+    fn turn(&mut self, network: &mut Network, delays: &JobDelays) -> Result<(), Stop> {
         let now = self.clock(network.now);
         if self.has_mail.swap(false, Ordering::Relaxed) {
             self.shared.collect(&mut self.mail);
@@ -67,7 +70,8 @@ impl Process {
         while mem::take(&mut has_news) {
             self.replica.serve(now, network)?;
             while let Some(mut job) = self.replica.poll_job() {
-                if network.chaos.job_delay_max.is_zero() {
+                let delay = delays[job.kind()];
+                if delay == 0 && network.chaos.job_delay_max.is_zero() {
                     job.run();
                     self.replica.handle_mail(now, Mail::Done(job))?;
                     has_news = true;
@@ -75,7 +79,7 @@ impl Process {
                     self.away.push(Away {
                         job,
                         since: network.now,
-                        due: job_due(network),
+                        due: job_due(network).saturating_add(delay),
                         has_run: false,
                     });
                 }
@@ -120,6 +124,9 @@ fn job_due(network: &mut Network) -> u64 {
 pub(super) struct Node {
     pub(super) id: NodeId,
     pub(super) directory: SimulatedDirectory,
+    /// Whether it is started to join, and not to bootstrap.
+    pub(super) joins: bool,
+    pub(super) job_delays: JobDelays,
     /// Why its last process has ended, unless one runs.
     pub(super) stop: Option<Stop>,
     /// A real node leaves a file that keeps it from starting again.
@@ -221,6 +228,8 @@ impl Host {
         self.nodes.push(Node {
             id,
             directory: SimulatedDirectory::new(),
+            joins: false,
+            job_delays: JobDelays::default(),
             stop: None,
             has_amnesia: false,
             process: None,
@@ -257,7 +266,7 @@ impl Host {
         for node in &mut self.nodes {
             if let Some(process) = node.process.as_mut().filter(|it| it.due <= network.now) {
                 network.sender = node.id;
-                if let Err(stop) = process.turn(network) {
+                if let Err(stop) = process.turn(network, &node.job_delays) {
                     node.end(stop);
                 }
             }

@@ -45,6 +45,7 @@ impl Random {
         self.up_to(most) >> self.up_to(10)
     }
 
+    #[allow(clippy::float_arithmetic, reason = "users give shares as floats")]
     pub(super) fn happens(&mut self, share: f64) -> bool {
         share > 0.0 && ((self.next() >> 11) as f64) < share * (1u64 << 53) as f64
     }
@@ -78,7 +79,7 @@ pub(super) struct Network {
     /// The node whose turn it is.
     pub(super) sender: NodeId,
     pub(super) is_congested: bool,
-    in_flight: BinaryHeap<Reverse<Frame>>,
+    pub(super) in_flight: BinaryHeap<Reverse<Frame>>,
     sent: u64,
     /// Buffers of frames that have arrived.
     spare: Vec<Vec<u8>>,

@@ -1,0 +1,152 @@
+//! `testing::Cluster` as a user meets it.
+
+mod check;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use raft_driver::serde::{Deserialize, Serialize};
+use raft_driver::server::{Context, Error, InMemory, Settings, Stop};
+use raft_driver::testing::Cluster;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
+#[serde(crate = "raft_driver::serde")]
+struct Sum(u64);
+
+impl InMemory for Sum {
+    type Command = u64;
+    type Answer = u64;
+
+    fn apply(&mut self, amount: u64, _: &Context) -> u64 {
+        self.0 = self.0.checked_add(amount).expect("the sum is too large");
+        self.0
+    }
+}
+
+fn trio() -> Cluster<Sum> {
+    Cluster::new(3, |_| Sum::default())
+}
+
+fn add(cluster: &mut Cluster<Sum>, id: u64, amount: u64) -> Result<u64, Error> {
+    cluster.block_on(cluster.handle(id).execute(&amount))
+}
+
+#[test]
+fn a_power_cut_of_all_nodes_loses_no_acknowledged_command() {
+    for nodes in [1, 2, 3, 7] {
+        let mut cluster = Cluster::new(nodes, |_| Sum::default());
+        assert_eq!(add(&mut cluster, nodes, 5), Ok(5));
+        let old = cluster.handle(1);
+        (1..=nodes).for_each(|id| cluster.kill(id));
+        assert!(matches!(old.execute(&1).wait(), Err(Error::Stopped(_))));
+        (1..=nodes).for_each(|id| cluster.restart(id));
+        assert_eq!(cluster.assert_converged_by(|sum| sum.0), 5);
+    }
+}
+
+#[test]
+fn a_leader_that_is_cut_off_is_replaced_and_its_command_waits_for_the_healing() {
+    let mut cluster = trio();
+    let old = cluster.leader();
+    cluster.partition(&[old]);
+    let waiting = cluster.handle(old).execute(&1);
+    let new = cluster.leader();
+    assert_ne!(new, old);
+    assert_eq!(add(&mut cluster, new, 10), Ok(10));
+    assert!(!waiting.is_finished());
+    cluster.heal();
+    assert_eq!(cluster.block_on(waiting), Ok(11));
+    cluster.assert_converged();
+}
+
+#[test]
+fn nodes_join_are_wiped_shut_down_and_removed() {
+    let mut cluster = trio();
+    cluster.join(4);
+    let (first, fourth) = (cluster.handle(1), cluster.handle(4));
+    let sum = cluster.block_on(async {
+        first.execute(&2).await?;
+        first.add(4, "anywhere").await?;
+        first.remove(2).await?;
+        fourth.execute(&3).await
+    });
+    assert_eq!(sum, Ok(5));
+    cluster.run_until(|cluster| cluster.running() == [1, 3, 4]);
+    assert_eq!(cluster.stop_reason(2), Some(Stop::Removed));
+    cluster.wipe(3);
+    cluster.restart(3);
+    assert_eq!(add(&mut cluster, 3, 1), Ok(6));
+    assert_eq!(cluster.block_on(first.shutdown()), Ok(()));
+    cluster.restart(1);
+    assert_eq!(cluster.assert_converged_by(|sum| sum.0), 6);
+}
+
+#[test]
+fn the_seed_decides_the_run_on_a_slow_and_lossy_network() {
+    let run = |seed| {
+        let mut cluster = Cluster::with_settings(3, Settings::new(), seed, |_| Sum::default());
+        cluster.set_latency(SECOND / 100, SECOND / 20);
+        cluster.set_loss(0.2);
+        let times = (1..=20).map(|count| {
+            let before = cluster.elapsed();
+            assert_eq!(add(&mut cluster, count % 3 + 1, 1), Ok(count));
+            assert!(cluster.elapsed() >= before + SECOND / 50);
+            (count, cluster.elapsed())
+        });
+        times.collect::<BTreeMap<_, _>>()
+    };
+    assert_eq!(run(1), run(1));
+    assert_ne!(run(1), run(2));
+}
+
+#[test]
+fn calls_end_when_the_cluster_is_dropped() {
+    let cluster = trio();
+    let call = cluster.handle(1).execute(&1);
+    drop(cluster);
+    assert!(matches!(call.wait(), Err(Error::Stopped(_))));
+}
+
+#[test]
+#[should_panic(expected = "the states of nodes 1 and 2 differ")]
+fn different_states_are_reported() {
+    Cluster::new(3, Sum).assert_converged();
+}
+
+#[test]
+#[should_panic(expected = "waited in vain for the future")]
+fn a_future_that_never_ends_is_a_panic() {
+    trio().block_on(std::future::pending::<()>());
+}
+
+#[test]
+#[should_panic(expected = "no majority votes for this node")]
+fn waiting_for_a_leader_without_a_majority_says_why_there_is_none() {
+    let mut cluster = trio();
+    cluster.kill(1);
+    cluster.kill(2);
+    cluster.leader();
+}
+
+#[test]
+#[should_panic(expected = "use `cluster.block_on(call)`")]
+fn a_blocking_wait_is_a_panic() {
+    let cluster = trio();
+    let _ = cluster.handle(1).execute(&1).wait();
+}
+
+#[test]
+#[should_panic(expected = "node 1: stopped: the node's thread has panicked with \"the sum is too")]
+fn the_handle_of_a_stopped_node_says_why_it_has_stopped() {
+    let mut cluster = Cluster::new(1, |_| Sum(u64::MAX));
+    assert_eq!(add(&mut cluster, 1, 1), Err(Error::Unknown));
+    let _ = cluster.handle(1);
+}
+
+#[test]
+#[should_panic(expected = "there is no node 0")]
+fn an_unknown_node_is_a_panic() {
+    trio().kill(0);
+}
