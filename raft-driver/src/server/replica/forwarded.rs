@@ -85,3 +85,21 @@ impl Forwarded {
             .filter(|_| is_remembered)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restarts_of_one_sender_made_the_leader_forget_another() {
+        let (mut forwarded, answer) = (Forwarded::default(), Fate::Answered(LogIndex::new(7)));
+        let (steady, restless) = (NodeId::new(2), NodeId::new(3));
+        let first = |start| Number { start, count: 0 };
+        *forwarded.fate(steady, first(0)).unwrap() = answer;
+        for start in 0..3 * SENDERS_MAX as u32 {
+            *forwarded.fate(restless, first(start)).unwrap() = Fate::Queued;
+        }
+        assert!(forwarded.fate(steady, first(0)).copied() == Some(answer));
+        assert_eq!(forwarded.senders.len(), SENDERS_MAX);
+    }
+}

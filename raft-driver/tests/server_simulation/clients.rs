@@ -1,0 +1,207 @@
+//! Makes calls at any node, and checks each result against the history.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use proof_kit::Random;
+use raft_driver::server::{Call, Error};
+
+use super::Invariant;
+use super::ledger::Tally;
+use super::run::World;
+
+/// A node looks for expired calls at most about once per millisecond.
+const LATE_MAX: Duration = Duration::from_millis(5);
+
+/// A call, and when it has to have ended.
+pub(super) struct Timed<T> {
+    call: Call<T>,
+    pub(super) node: u64,
+    deadline: Duration,
+}
+
+impl<T> Timed<T> {
+    pub(super) fn new(world: &World, node: u64, timeout: Duration, call: Call<T>) -> Self {
+        Timed {
+            call,
+            node,
+            deadline: world.cluster.elapsed() + timeout + LATE_MAX,
+        }
+    }
+
+    pub(super) fn poll(&mut self, world: &World) -> Option<Result<T, Error>> {
+        match Pin::new(&mut self.call).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(result) => Some(result),
+            Poll::Pending if world.cluster.elapsed() <= self.deadline => None,
+            Poll::Pending => Invariant::Deadline.broken(format!(
+                "a call at node {} was due at {:?}\n{:?}",
+                self.node, self.deadline, world.cluster
+            )),
+        }
+    }
+}
+
+pub(super) struct Clients {
+    random: Random,
+    /// With the command's id and key.
+    commands: Vec<(Timed<u64>, u64, Option<u64>)>,
+    /// With the least count that each may see.
+    reads: Vec<(Timed<Tally>, u64)>,
+    last_id: u64,
+    last_key: u64,
+    /// The highest position that a finished call has shown.
+    seen: u64,
+    refused: Vec<(u64, Error)>,
+    unknown: Vec<u64>,
+}
+
+impl Clients {
+    pub(super) fn new(random: Random) -> Self {
+        Clients {
+            random,
+            commands: Vec::new(),
+            reads: Vec::new(),
+            last_id: 0,
+            last_key: 0,
+            seen: 0,
+            refused: Vec::new(),
+            unknown: Vec::new(),
+        }
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.commands.is_empty() && self.reads.is_empty()
+    }
+
+    pub(super) fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    /// Makes one call, or now and then a burst of them.
+    pub(super) fn call(&mut self, world: &World) {
+        let running = world.cluster.running();
+        if running.is_empty() || self.commands.len() > 200 {
+            return;
+        }
+        let node = self.random.pick(&running);
+        let timeout = Duration::from_millis(self.random.pick(&[3, 100, 1500, 10_000, 10_000]));
+        let handle = world.cluster.handle(node).with_timeout(timeout);
+        let burst = if self.random.chance(30) { 40 } else { 1 };
+        for _ in 0..self.random.between(1, burst) {
+            if self.random.chance(250) {
+                let call = handle.read(|ledger| ledger.tally);
+                (self.reads).push((Timed::new(world, node, timeout, call), self.seen));
+                continue;
+            }
+            let key = self.random.chance(300).then(|| {
+                self.last_key += self.random.below(2);
+                let age = self.random.below(64) >> self.random.below(7);
+                self.last_key.saturating_sub(age)
+            });
+            let longest = world.plan.padding_max >> self.random.pick(&[0, 0, 3, 6]);
+            let padding = "x".repeat(self.random.index(longest + 1));
+            let command = (self.next_id(), key, padding);
+            let call = match key {
+                Some(key) => handle.execute_once(key.to_le_bytes(), &command),
+                None => handle.execute(&command),
+            };
+            (self.commands).push((Timed::new(world, node, timeout, call), command.0, key));
+        }
+    }
+
+    pub(super) fn collect(&mut self, world: &mut World) {
+        let mut commands = std::mem::take(&mut self.commands);
+        commands.retain_mut(|(call, id, key)| {
+            let result = call.poll(world);
+            let ended = result.map(|result| self.check_command(world, *id, *key, result));
+            ended.is_none()
+        });
+        self.commands = commands;
+        self.reads.retain_mut(|(call, least)| {
+            match call.poll(world) {
+                None => return true,
+                Some(Err(Error::Busy | Error::Unavailable(_) | Error::Stopped(_))) => {}
+                Some(Err(error)) => Invariant::HonestError.broken(format!("a read: {error:?}")),
+                Some(Ok(tally)) => {
+                    check_read(world, call.node, tally, *least);
+                    self.seen = self.seen.max(tally.count);
+                    world.coverage.add("read", 1);
+                }
+            }
+            false
+        });
+    }
+
+    fn check_command(
+        &mut self,
+        world: &mut World,
+        id: u64,
+        key: Option<u64>,
+        result: Result<u64, Error>,
+    ) {
+        let history = world.oracle.history();
+        match result {
+            Ok(position) => {
+                let applied = history.applied.get(position as usize - 1);
+                let how =
+                    || format!("command {id} with the key {key:?} is answered by {applied:?}");
+                match (applied, key) {
+                    (Some(applied), _) if applied.id == id => world.coverage.add("acknowledged", 1),
+                    (Some(applied), Some(_)) if applied.key == key => {
+                        world.coverage.add("repeated key", 1);
+                    }
+                    (_, Some(_)) => Invariant::OncePerKey.broken(how()),
+                    (_, None) => Invariant::Durable.broken(how()),
+                }
+                self.seen = self.seen.max(position);
+            }
+            Err(Error::AnswerLost)
+                if world.oracle.is_on_disk
+                    && key.is_some_and(|it| history.keys.contains_key(&it)) =>
+            {
+                world.coverage.add("answer lost", 1);
+            }
+            Err(Error::Unknown) => self.unknown.push(id),
+            Err(error @ (Error::Busy | Error::Unavailable(_) | Error::Stopped(_))) => {
+                self.refused.push((id, error));
+            }
+            Err(error) => Invariant::HonestError.broken(format!("command {id}: {error:?}")),
+        }
+    }
+
+    /// Once all members have this state, and no command is on its way.
+    pub(super) fn finish(&self, world: &mut World, tally: Tally) {
+        let history = world.oracle.history();
+        if Some(tally) != history.applied.last().map(|it| it.after) {
+            let last = history.applied.last();
+            Invariant::Durable.broken(format!("the members end with {tally:?}, after {last:?}"));
+        }
+        for (id, error) in &self.refused {
+            if let Some(position) = history.positions.get(id) {
+                let how = format!("command {id} is at position {position}, after {error:?}");
+                Invariant::HonestError.broken(how);
+            }
+        }
+        world.coverage.add("refused", self.refused.len() as u64);
+        world.coverage.add("expired key", history.expired_keys);
+        for id in &self.unknown {
+            match history.positions.contains_key(id) {
+                true => world.coverage.add("unknown and applied", 1),
+                false => world.coverage.add("unknown and not applied", 1),
+            }
+        }
+    }
+}
+
+fn check_read(world: &World, node: u64, tally: Tally, least: u64) {
+    if tally.count < least {
+        Invariant::Linearizable.broken(format!("node {node} reads {tally:?} after {least}"));
+    }
+    let position = (tally.count as usize).checked_sub(1);
+    let expected = position.map(|it| world.oracle.history().applied[it].after);
+    if tally != expected.unwrap_or_default() {
+        Invariant::Agreement.broken(format!("node {node} reads {tally:?}, not {expected:?}"));
+    }
+}

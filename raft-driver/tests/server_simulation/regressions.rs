@@ -1,0 +1,197 @@
+//! Faults of the engine that need an exact order of events, each named after its cause.
+
+use std::time::Duration;
+
+use raft_driver::raft_core::{Body, wire};
+use raft_driver::server::{Call, Settings, Stop};
+use raft_driver::testing::Cluster;
+
+use super::ledger::{Ledger, Oracle};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+struct Scene {
+    cluster: Cluster<Ledger>,
+    oracle: Oracle,
+    commands: u64,
+}
+
+impl Scene {
+    fn new(nodes: u64, settings: Settings, oracle: Oracle) -> Self {
+        let (settings, shared) = (settings.command_bytes_max(2048), oracle.clone());
+        let mut cluster = Cluster::with_settings(nodes, settings, 1, move |id| shared.open(id));
+        cluster.set_time_limit(60 * SECOND);
+        assert_eq!(cluster.leader(), 1);
+        Scene {
+            cluster,
+            oracle,
+            commands: 0,
+        }
+    }
+
+    fn plain(nodes: u64) -> Self {
+        Self::new(nodes, Settings::new(), Oracle::default())
+    }
+
+    /// Each command makes a snapshot due.
+    fn eager(oracle: Oracle) -> Self {
+        let settings = Settings::new().window_bytes(16 << 10);
+        Self::new(3, settings.snapshot_log_bytes_min(1), oracle)
+    }
+
+    fn submit(&mut self, node: u64) -> Call<u64> {
+        self.commands += 1;
+        let command = (self.commands, None, "x".repeat(2000));
+        self.cluster.handle(node).execute(&command)
+    }
+
+    /// Makes this many commands at node 1, with a pause after each.
+    fn load(&mut self, commands: u64, pause: Duration) {
+        for _ in 0..commands {
+            drop(self.submit(1));
+            self.cluster.run_for(pause);
+        }
+    }
+
+    fn complete<T>(&mut self, call: Call<T>) -> T {
+        let result = self.cluster.block_on(call);
+        result.unwrap_or_else(|error| panic!("{error}\n{:?}", self.cluster))
+    }
+
+    fn assert_serves(&mut self, node: u64) {
+        let call = self.submit(node);
+        self.complete(call);
+        self.cluster.assert_converged_by(|ledger| ledger.tally);
+        self.oracle.check();
+    }
+}
+
+#[test]
+fn checkpoint_replaced_the_snapshot_before_the_member_had_asked_again() {
+    let mut scene = Scene::eager(Oracle {
+        is_on_disk: true,
+        ..Oracle::default()
+    });
+    scene.load(100, SECOND / 100);
+    scene.cluster.join(4);
+    let added = scene.cluster.handle(1).add(4, "four");
+    scene.load(600, SECOND / 200);
+    assert!(added.is_finished(), "{:?}", scene.cluster);
+    scene.complete(added);
+    scene.assert_serves(4);
+}
+
+#[test]
+fn transfer_began_again_while_the_member_was_installing_it() {
+    let mut scene = Scene::eager(Oracle {
+        snapshot_bytes: 50_000,
+        ..Oracle::default()
+    });
+    scene.load(100, SECOND / 100);
+    scene.cluster.join(4);
+    scene.cluster.delay_jobs(4, "journal", 2 * SECOND);
+    let added = scene.cluster.handle(1).add_learner(4, "four");
+    scene.load(500, SECOND / 25);
+    scene.complete(added);
+    let counters = scene.cluster.handle(4).status().counters;
+    assert_eq!(counters.snapshots_installed, 1);
+    scene.cluster.delay_jobs(4, "journal", Duration::ZERO);
+    scene.assert_serves(4);
+}
+
+#[test]
+fn record_of_a_cut_made_the_next_snapshot_due() {
+    let (log_bytes, commands) = (100 << 10, 1000);
+    let settings = Settings::new().window_bytes(4 << 20);
+    let mut scene = Scene::new(
+        3,
+        settings.snapshot_log_bytes_min(log_bytes),
+        Oracle::default(),
+    );
+    // More than `log_bytes` is in flight at each cut, and is written again with it.
+    scene.cluster.set_latency(SECOND / 10, SECOND / 10);
+    scene.cluster.delay_jobs(1, "journal", SECOND / 100);
+    scene.load(commands, SECOND / 1000);
+    scene.cluster.run_for(5 * SECOND);
+    let saved = scene.cluster.handle(1).status().counters.snapshots_saved;
+    assert!(
+        (1..=commands * 2500 / log_bytes).contains(&saved),
+        "{saved}"
+    );
+    scene.assert_serves(1);
+}
+
+#[test]
+fn initial_member_took_a_cluster_with_one_voter_for_an_unfinished_bootstrap() {
+    let mut scene = Scene::plain(2);
+    scene.complete(scene.cluster.handle(1).demote(2));
+    scene.cluster.wipe(2);
+    scene.cluster.restart(2);
+    scene.assert_serves(2);
+    assert!(scene.cluster.handle(2).status().is_ready());
+}
+
+#[test]
+fn notice_for_the_earlier_incarnation_stopped_the_new_one() {
+    let mut scene = Scene::plain(3);
+    scene.load(200, SECOND / 1000);
+    scene.cluster.wipe(3);
+    scene.cluster.restart(3);
+    let mut notice = None;
+    scene.cluster.run_until(|cluster| {
+        let is_notice = |frame: &&[u8]| {
+            let body = wire::decode(frame).map(|message| message.body);
+            matches!(body, Ok(Body::PreVoteReply(reply)) if reply.removed_at.is_some())
+        };
+        let mut frames = cluster.frames().map(|(_, _, frame)| frame);
+        notice = frames.find(is_notice).map(<[u8]>::to_vec);
+        notice.is_some()
+    });
+    // Late copies arrive at each stage of catching up.
+    for _ in 0..10_000 {
+        scene.cluster.inject(1, 3, notice.as_deref().unwrap());
+        scene.cluster.run_for(SECOND / 10_000);
+    }
+    scene.assert_serves(3);
+}
+
+#[test]
+fn node_that_was_added_again_before_it_knew_of_its_removal_never_asked() {
+    let mut scene = Scene::plain(3);
+    scene.cluster.kill(3);
+    scene.complete(scene.cluster.handle(1).remove(3));
+    // No incarnation that node 3 knows is left to tell it.
+    scene.cluster.join(4);
+    scene.complete(scene.cluster.handle(1).add(4, "four"));
+    for id in [1, 2] {
+        scene.cluster.wipe(id);
+        scene.cluster.join(id);
+        scene.assert_serves(id);
+        scene.complete(scene.cluster.handle(4).promote(id));
+    }
+    let added = scene.cluster.handle(4).add(3, "three");
+    scene.cluster.run_for(SECOND);
+    scene.cluster.restart(3);
+    // It is let in, and finds its removal in the log. That stop names the cure.
+    scene
+        .cluster
+        .run_until(|it| it.stop_reason(3) == Some(Stop::Removed));
+    scene.cluster.wipe(3);
+    scene.cluster.join(3);
+    scene.complete(added);
+    scene.assert_serves(3);
+}
+
+#[test]
+fn wiped_member_asked_only_seeds_that_had_been_replaced() {
+    let mut scene = Scene::plain(3);
+    for (old, new) in [(1, 4), (2, 5)] {
+        scene.cluster.join(new);
+        scene.complete(scene.cluster.handle(3).add(new, "somewhere"));
+        scene.complete(scene.cluster.handle(3).remove(old));
+        scene.cluster.kill(old);
+    }
+    scene.cluster.wipe(3);
+    scene.cluster.restart(3);
+    scene.assert_serves(3);
+}

@@ -1,0 +1,383 @@
+//! One run: its plan, the time of faults, and the recovery.
+
+use std::fmt::Arguments;
+use std::time::Duration;
+
+use proof_kit::Random;
+use proof_kit::random::Stream;
+use raft_driver::node_io::journal::Options;
+use raft_driver::node_io::{Directory as _, Journal};
+use raft_driver::server::Settings;
+use raft_driver::testing::{Chaos, Cluster};
+use raft_driver::{LogIndex, Machine, NodeId};
+
+use super::clients::Clients;
+use super::ledger::{Ledger, Oracle};
+use super::operator::{Action, NODES_MAX, Operator};
+use super::{Coverage, Invariant};
+
+pub(super) const ELECTION_MIN: Duration = Duration::from_millis(500);
+/// No frame is on its way for longer, nor a copy of it.
+pub(super) const FRAME_DELAY_MAX: Duration = Duration::from_millis(1500);
+const FAULTS_TIME: Duration = Duration::from_secs(25);
+/// The longest pause after failed snapshots is 64 seconds, at the leader and at a member.
+const RECOVERY_TIME_MAX: Duration = Duration::from_secs(150);
+const COMMAND_BYTES_MAX: usize = 2048;
+
+#[derive(Debug)]
+pub(super) struct Plan {
+    pub(super) nodes: u64,
+    window_bytes: usize,
+    log_bytes_min: u64,
+    queue_bytes_max: usize,
+    pub(super) padding_max: usize,
+    /// What the operator chooses from.
+    pub(super) actions: Vec<Action>,
+    /// In thousandths of the steps.
+    action_rate: u64,
+    call_rate: u64,
+    is_on_disk: bool,
+    snapshot_bytes: usize,
+    key_retention: Duration,
+}
+
+impl Plan {
+    /// Each run leaves some kinds of faults out, so that the others get further.
+    fn draw(random: &mut Random) -> Self {
+        use Action::*;
+        let mut actions = vec![Heal, Heal, Weather];
+        for action in [
+            Kill, FailDisk, FillDisk, ShutDown, Wipe, Partition, CutLink, Change, Transfer,
+        ] {
+            actions.extend([action].repeat(random.pick(&[0, 0, 1, 1, 3])));
+        }
+        if random.chance(250) {
+            actions.extend([Change; 12]);
+        }
+        Plan {
+            nodes: random.pick(&[1, 2, 3, 3, 3, 3, 4, 5]),
+            window_bytes: random.pick(&[16 << 10, 16 << 10, 64 << 10]),
+            log_bytes_min: random.pick(&[1, 16 << 10, 100 << 10, 1 << 20]),
+            queue_bytes_max: random.pick(&[8 << 10, 1 << 20, 1 << 20]),
+            padding_max: random.pick(&[20, 500, COMMAND_BYTES_MAX - 32]),
+            actions,
+            action_rate: random.pick(&[5, 15, 40, 80]),
+            call_rate: random.pick(&[30, 200, 500]),
+            is_on_disk: random.chance(400),
+            snapshot_bytes: random.pick(&[0, 5000, 80_000]),
+            key_retention: Duration::from_secs(random.pick(&[1, 300])),
+        }
+    }
+}
+
+pub(super) struct World {
+    pub(super) cluster: Cluster<Ledger>,
+    pub(super) oracle: Oracle,
+    pub(super) plan: Plan,
+    pub(super) coverage: Coverage,
+    is_traced: bool,
+}
+
+impl World {
+    fn new(seed: u64, is_traced: bool) -> Self {
+        let plan = Plan::draw(&mut Random::new(seed, Stream::Swarm));
+        let settings = Settings::new()
+            .election_timeout(ELECTION_MIN, 2 * ELECTION_MIN)
+            .command_bytes_max(COMMAND_BYTES_MAX)
+            .window_bytes(plan.window_bytes)
+            .snapshot_log_bytes_min(plan.log_bytes_min)
+            .queue_bytes_max(plan.queue_bytes_max)
+            .key_retention(plan.key_retention);
+        let oracle = Oracle {
+            is_on_disk: plan.is_on_disk,
+            snapshot_bytes: plan.snapshot_bytes,
+            key_retention: plan.key_retention,
+            ..Oracle::default()
+        };
+        let shared = oracle.clone();
+        let mut cluster = Cluster::unstarted(plan.nodes, settings, seed, move |id| shared.open(id));
+        // So that each node that joins has all others as its seeds.
+        for id in plan.nodes + 1..=NODES_MAX {
+            cluster.join(id);
+            cluster.wipe(id);
+        }
+        World {
+            cluster,
+            oracle,
+            plan,
+            coverage: Coverage::default(),
+            is_traced,
+        }
+    }
+
+    pub(super) fn trace(&self, line: Arguments<'_>) {
+        if self.is_traced {
+            println!("{:>10.6} {line}", self.cluster.elapsed().as_secs_f64());
+        }
+    }
+
+    /// The leader, unless a running node has seen a later term.
+    pub(super) fn leader(&self) -> Option<&Machine> {
+        let rafts = self.cluster.running().into_iter();
+        let rafts = rafts.filter_map(|id| self.cluster.raft(id));
+        let latest = rafts.max_by_key(|raft| (raft.term(), raft.is_leader()));
+        latest.filter(|raft| raft.is_established())
+    }
+
+    pub(super) fn disk_bytes(&self, id: u64) -> u64 {
+        let files = self.cluster.directory(id).files();
+        files.values().map(|bytes| bytes.len() as u64).sum()
+    }
+
+    pub(super) fn change_weather(&mut self, random: &mut Random) {
+        let latency = Duration::from_micros(random.pick(&[100, 100, 2000, 30_000, 200_000]));
+        let loss = random.pick(&[0.0, 0.0, 0.01, 0.1, 0.3]);
+        let chaos = Chaos {
+            job_delay_max: Duration::from_millis(random.pick(&[0, 2, 30, 30, 300, 3000])),
+            duplication: random.pick(&[0.0, 0.02, 0.3]),
+            duplicate_delay_max: FRAME_DELAY_MAX - latency,
+            congestion: random.pick(&[0.0, 0.0, 0.3]),
+        };
+        self.trace(format_args!("latency {latency:?}, loss {loss}, {chaos:?}"));
+        self.cluster
+            .set_latency(latency / random.pick(&[1, 100]), latency);
+        self.cluster.set_loss(loss);
+        self.cluster.set_chaos(chaos);
+    }
+
+    fn note_coverage(&mut self) {
+        let Some(leader) = self.leader() else {
+            return;
+        };
+        let status = self.cluster.handle(leader.identity().node.value()).status();
+        let base = leader.base().index;
+        let is_lent = |id: NodeId| {
+            let matched = leader.matched(id).unwrap_or(base);
+            status.snapshot_index < matched.value() && matched < base
+        };
+        let is_lending = status.members.iter().any(|member| is_lent(member.id));
+        let is_cut =
+            status.snapshot_index == 0 && status.last_index > base.value() && base.value() > 0;
+        self.coverage
+            .add("served from the journal", is_lending.into());
+        self.coverage.add("cut without a snapshot", is_cut.into());
+    }
+}
+
+struct Run {
+    world: World,
+    clients: Clients,
+    operator: Operator,
+    random: Random,
+}
+
+pub(super) fn run(seed: u64, is_traced: bool) -> Coverage {
+    let world = World::new(seed, is_traced);
+    world.trace(format_args!("{:?}", world.plan));
+    let mut run = Run {
+        clients: Clients::new(Random::new(seed, Stream::Workload)),
+        operator: Operator::new(Random::new(seed, Stream::Faults), world.plan.nodes),
+        random: Random::new(seed, Stream::Hosts),
+        world,
+    };
+    run.disturb();
+    run.heal();
+    let mut members = run.recover();
+    run.serve(&members);
+    if run.random.chance(500) {
+        run.add_all();
+        members = run.recover();
+        run.serve(&members);
+    }
+    let tally = (run.world.cluster).assert_converged_by(|ledger| ledger.tally);
+    run.world.oracle.check();
+    run.clients.finish(&mut run.world, tally);
+    members.iter().for_each(|id| run.check_bounds(*id));
+    run.operator.finish(&mut run.world);
+    run.world.coverage
+}
+
+impl Run {
+    fn step(&mut self, pause: Duration) {
+        self.world.cluster.run_for(pause);
+        self.world.oracle.check();
+        self.clients.collect(&mut self.world);
+        self.operator.attend(&mut self.world);
+    }
+
+    fn disturb(&mut self) {
+        self.world.change_weather(&mut self.random);
+        while self.world.cluster.elapsed() < FAULTS_TIME {
+            let pause = self.random.below(100_000) >> self.random.below(8);
+            self.step(Duration::from_micros(pause));
+            if self.random.chance(self.world.plan.call_rate) {
+                self.clients.call(&self.world);
+            }
+            if self.random.chance(self.world.plan.action_rate) {
+                self.operator.act(&mut self.world);
+            }
+            if self.random.chance(50) {
+                self.world.note_coverage();
+            }
+        }
+    }
+
+    /// Ends all faults. The members have to catch up while calls go on.
+    fn heal(&mut self) {
+        self.world.trace(format_args!("the faults end"));
+        let cluster = &mut self.world.cluster;
+        cluster.heal();
+        cluster.set_loss(0.0);
+        cluster.set_latency(Duration::from_micros(100), Duration::from_millis(2));
+        cluster.set_chaos(Chaos {
+            job_delay_max: Duration::from_millis(5),
+            ..Chaos::default()
+        });
+        let mut mark = None;
+        loop {
+            self.step(Duration::from_millis(40));
+            if self.random.chance(self.world.plan.call_rate) {
+                self.clients.call(&self.world);
+            }
+            if let Some(leader) = self.world.leader() {
+                let mark = *mark.get_or_insert(leader.commit());
+                if self.members(mark).is_some() {
+                    return;
+                }
+            }
+            if self.world.cluster.elapsed() > FAULTS_TIME + RECOVERY_TIME_MAX {
+                self.stuck("the members do not catch up under load");
+            }
+        }
+    }
+
+    /// Whatever has happened to a node, `add` makes it a voter.
+    fn add_all(&mut self) {
+        let until = self.world.cluster.elapsed() + RECOVERY_TIME_MAX;
+        for id in self.world.cluster.running() {
+            let leader = self.world.cluster.leader();
+            self.world.trace(format_args!("add({id}) at node {leader}"));
+            let handle = self.world.cluster.handle(leader);
+            let call = handle.with_timeout(RECOVERY_TIME_MAX).add(id, "somewhere");
+            while !call.is_finished() && self.world.cluster.elapsed() <= until {
+                self.step(Duration::from_millis(100));
+            }
+            if !call.is_finished() || self.world.cluster.block_on(call).is_err() {
+                self.stuck(&format!("node {id} cannot be added"));
+            }
+        }
+    }
+
+    /// Waits until all calls have ended and all members have the whole log. Returns the members.
+    fn recover(&mut self) -> Vec<u64> {
+        let mut steady_since = self.world.cluster.elapsed();
+        let until = steady_since + RECOVERY_TIME_MAX;
+        loop {
+            self.step(Duration::from_millis(100));
+            let now = self.world.cluster.elapsed();
+            let (world, operator) = (&self.world, &self.operator);
+            let is_calm = self.clients.is_idle() && operator.is_idle() && operator.is_calm(world);
+            let leader = world.leader().filter(|_| is_calm);
+            match leader.and_then(|leader| self.members(leader.last().index)) {
+                Some(members) if now > steady_since + 2 * ELECTION_MIN => return members,
+                Some(_) => {}
+                None => steady_since = now,
+            }
+            if now > until {
+                self.stuck("the members do not catch up");
+            }
+        }
+    }
+
+    /// The members, if all of them have joined, are ready and have the log up to here.
+    fn members(&self, index: LogIndex) -> Option<Vec<u64>> {
+        let (world, leader) = (&self.world, self.world.leader()?);
+        let status = world
+            .cluster
+            .handle(leader.identity().node.value())
+            .status();
+        let members = status.members.iter().map(|member| {
+            let id = member.id.value();
+            let raft = world.cluster.raft(id)?;
+            let has_caught_up = member.incarnation == Some(raft.identity().incarnation)
+                && raft.delivered() >= index
+                && world.cluster.handle(id).status().is_ready();
+            has_caught_up.then_some(id)
+        });
+        members.collect()
+    }
+
+    fn stuck(&self, how: &str) -> ! {
+        let cluster = &self.world.cluster;
+        for id in cluster.running() {
+            let seats = cluster
+                .raft(id)
+                .map(|raft| (raft.identity(), raft.members().collect::<Vec<_>>()));
+            let (status, removed) = (
+                cluster.handle(id).status(),
+                self.operator.may_be_removed(id),
+            );
+            (self.world).trace(format_args!(
+                "{status:?}\n{seats:?}, may be removed: {removed}"
+            ));
+        }
+        Invariant::Recovery.broken(format!("{how}\n{cluster:?}"))
+    }
+
+    /// Each member takes commands and reads, and no leader is lost over that.
+    fn serve(&mut self, members: &[u64]) {
+        for id in members.iter().chain(members) {
+            let handle = self.world.cluster.handle(*id);
+            let command = (self.clients.next_id(), None, String::new());
+            let written = self.world.cluster.block_on(handle.execute(&command));
+            let read = self
+                .world
+                .cluster
+                .block_on(handle.read(|it| it.tally.count));
+            if written.is_err() || written != read {
+                self.stuck(&format!(
+                    "node {id} answers {written:?}, and reads {read:?}"
+                ));
+            }
+            self.step(Duration::from_millis(10));
+        }
+    }
+
+    /// A node may pause for a minute after snapshots have failed.
+    fn check_bounds(&mut self, id: u64) {
+        let until = self.world.cluster.elapsed() + RECOVERY_TIME_MAX;
+        loop {
+            let (plan, cluster) = (&self.world.plan, &self.world.cluster);
+            let (status, mut directory) =
+                (cluster.handle(id).status(), cluster.directory(id).fork());
+            let mut files = directory.names().expect("a healthy disk");
+            files.retain(|it| it.starts_with("snapshot"));
+            // The files of the journal say little, because it keeps spare segments.
+            let mut journal = Journal::new(directory, Options::new());
+            journal.recover(|_, _| ()).expect("a whole journal");
+            let (counted, stored) = (status.log_bytes, journal.bytes());
+            let log_max = plan.log_bytes_min.max(status.snapshot_bytes);
+            // The first record holds up to a window, and the end of a segment may be unused.
+            let stored_max = 2 * (log_max + plan.window_bytes as u64);
+            // A crash may leave a newer file, whose cut was not durable, until the next snapshot.
+            let index = |file: &String| file.split('-').nth(1)?.parse().ok();
+            let is_pruned = files
+                .iter()
+                .all(|it| index(it) >= Some(status.snapshot_index));
+            if is_pruned
+                && files.len() <= 3
+                && counted <= log_max + plan.window_bytes as u64
+                && stored <= stored_max
+            {
+                return;
+            }
+            if cluster.elapsed() > until {
+                Invariant::Bounded.broken(format!(
+                    "node {id} counts {counted} bytes of log and stores {stored}, where a snapshot \
+                     is due at {log_max}, and it has {files:?}"
+                ));
+            }
+            self.step(Duration::from_secs(2));
+        }
+    }
+}
