@@ -7,6 +7,7 @@
 //! |---|---|---|
 //! | [`raft_messages`] | operations on a running group | the rules of every node; the group's while nobody lies |
 //! | [`driver_letters`] | letters, clients and time for nodes of `raft-driver` | no node stops, and each client has one outcome |
+//! | [`server_frames`] | frames, forwarded commands and snapshot files for a cluster of `raft_driver::server` | no node panics, spins or floods its peers |
 //! | [`wire_decode`] | a frame | decoding is total, and accepts one encoding of each message |
 //! | [`raft_restore`] | a journal | it is refused or taken, and what is taken works |
 //! | [`raft_window`] | operations on a log | the ring is a list |
@@ -69,6 +70,7 @@ mod raft_window;
 mod replica_exchanges;
 mod replication_calls;
 mod saga_calls;
+mod server_frames;
 mod service_calls;
 mod session_table;
 mod snapshot_files;
@@ -93,6 +95,7 @@ pub use raft_values::raft_values;
 pub use raft_window::raft_window;
 pub use replica_exchanges::replica_exchanges;
 pub use replication_calls::replication_calls;
+pub use server_frames::server_frames;
 pub use service_calls::service_calls;
 pub use session_table::session_table;
 pub use snapshot_files::snapshot_files;
