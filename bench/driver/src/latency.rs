@@ -109,7 +109,7 @@ fn print_latency(sides: &[Side; 2]) -> Result<()> {
             for _ in 0..WRITES_PER_TURN {
                 samples.push(client.write()?);
             }
-            // The slower follower and the news of the last commit must not fall into the other's turn.
+            // The work that follows the last answer must not fall into the other's turn.
             thread::sleep(Duration::from_millis(5));
         }
     }
