@@ -18,6 +18,8 @@ pub(super) struct Transfer {
     pub(super) configuration: Vec<u8>,
     pub(super) chunk_bytes: usize,
     pub(super) acknowledged: u64,
+    /// What the member has said last. It is less if that came late, or the member has begun again.
+    reported: u64,
     /// The offset of the next chunk. `None` once the last one has left.
     pub(super) next: Option<u64>,
     /// In chunks.
@@ -36,6 +38,7 @@ impl Transfer {
             configuration,
             chunk_bytes,
             acknowledged: 0,
+            reported: 0,
             next: Some(0),
             window: 1,
             limit: WINDOW_MAX,
@@ -65,6 +68,7 @@ impl Transfer {
 
     /// The receiver has so many bytes.
     pub(super) fn handle_ack(&mut self, now: Instant, stored: u64) {
+        self.reported = stored;
         if stored > self.acknowledged && stored <= self.name.size {
             let chunks = (stored - self.acknowledged).div_ceil(self.chunk_bytes as u64);
             self.acks += chunks;
@@ -89,6 +93,7 @@ impl Transfer {
             if self.in_flight() > 1 {
                 self.limit = self.window.div_ceil(2);
             }
+            self.acknowledged = self.acknowledged.min(self.reported);
             // The member may be slow to install the snapshot. If it has restarted, it answers zero.
             if self.acknowledged == self.name.size {
                 self.acknowledged = self.name.size.saturating_sub(1);
