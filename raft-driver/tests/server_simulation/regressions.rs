@@ -1,5 +1,6 @@
 //! Faults of the engine that need an exact order of events, each named after its cause.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use raft_driver::raft_core::{Body, wire};
@@ -56,6 +57,24 @@ impl Scene {
     fn complete<T>(&mut self, call: Call<T>) -> T {
         let result = self.cluster.block_on(call);
         result.unwrap_or_else(|error| panic!("{error}\n{:?}", self.cluster))
+    }
+
+    /// Runs until a frame says that a member has this much of a snapshot, and returns that frame.
+    fn await_chunk_ack(&mut self, stored: Range<u64>) -> Vec<u8> {
+        let is_it = |frame: &&[u8]| match wire::decode(frame).map(|message| message.body) {
+            Ok(Body::Ack(ack)) => ack.chunk.is_some_and(|it| stored.contains(&it.stored)),
+            _ => false,
+        };
+        let mut found = None;
+        self.cluster.run_until(|cluster| {
+            found = cluster
+                .frames()
+                .map(|it| it.2)
+                .find(is_it)
+                .map(<[u8]>::to_vec);
+            found.is_some()
+        });
+        found.unwrap()
     }
 
     fn assert_serves(&mut self, node: u64) {
@@ -194,4 +213,23 @@ fn wiped_member_asked_only_seeds_that_had_been_replaced() {
     scene.cluster.wipe(3);
     scene.cluster.restart(3);
     scene.assert_serves(3);
+}
+
+#[test]
+fn late_acknowledgement_moved_a_transfer_beyond_what_the_member_had() {
+    let mut scene = Scene::eager(Oracle {
+        snapshot_bytes: 500_000,
+        ..Oracle::default()
+    });
+    scene.load(300, SECOND / 100);
+    scene.cluster.run_for(SECOND);
+    scene.cluster.join(4);
+    let added = scene.cluster.handle(1).add(4, "four");
+    let late = scene.await_chunk_ack(100_000..200_000);
+    scene.cluster.restart(4);
+    scene.await_chunk_ack(0..1);
+    scene.await_chunk_ack(1..10_000);
+    scene.cluster.inject(4, 1, &late);
+    scene.complete(added);
+    scene.assert_serves(4);
 }
