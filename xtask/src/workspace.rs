@@ -106,7 +106,10 @@ mod tests {
         others.retain(|it| !defaults.as_array().unwrap().contains(&it.metadata["id"]));
         let mut names: Vec<_> = others.iter().map(|it| it.name.as_str()).collect();
         names.sort_unstable();
-        assert_eq!(names, ["bench", "bench-nodes", "conformance", "driver-bench"]);
+        assert_eq!(
+            names,
+            ["bench", "bench-nodes", "conformance", "driver-bench"]
+        );
     }
 
     #[test]

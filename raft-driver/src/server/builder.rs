@@ -329,14 +329,25 @@ pub(crate) fn check_size(members: usize) -> io::Result<()> {
 fn prepare(data: &mut Data, found: &Found, begin: &Begin, announce: &str) -> io::Result<()> {
     match begin {
         Begin::Restore(_) if found.is_blank() => data.note_group(None)?,
-        Begin::Seeds | Begin::Restore(_) => return Ok(()),
+        Begin::Seeds => return Ok(()),
+        Begin::Restore(backup) => {
+            tracing::warn!(
+                "the backup {backup:?} is not used, because the directory has data; to go back to \
+                 it, stop all members and empty their directories"
+            );
+            return Ok(());
+        }
+        Begin::Recover(_) if found.is_blank() => {
+            let why = "it is empty, so it cannot be recovered from; start the node with `join`";
+            return Err(wrong(why.into()));
+        }
         Begin::Recover(lost) => {
             let marker = lost.value().to_le_bytes();
             let is_marked = file::load(&mut data.folder, RECOVERED)?.is_some_and(|it| it == marker);
             let unusable = |error| wrong(format!("it cannot be recovered from: {error}"));
             match found.recovered.survivor().map(|it| it.group) {
                 Ok(group) if group == *lost => file::store(&mut data.folder, RECOVERED, &marker)?,
-                _ if is_marked && !found.is_blank() => return Ok(()),
+                _ if is_marked => return Ok(()),
                 Ok(group) => {
                     let [group, lost] = [group, *lost].map(|it| it.value());
                     return Err(wrong(format!(

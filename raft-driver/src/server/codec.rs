@@ -41,6 +41,6 @@ pub(super) fn read<T: DeserializeOwned>(from: impl Read) -> io::Result<T> {
     use rmp_serde::decode::Error;
     rmp_serde::from_read(from).map_err(|error| match error {
         Error::InvalidMarkerRead(error) | Error::InvalidDataRead(error) => error,
-        error => invalid(error),
+        error => io::Error::new(ErrorKind::Unsupported, invalid(error).to_string()),
     })
 }

@@ -115,7 +115,7 @@ pub enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refusal::NotAMember(node) => write!(f, "node {node} is not a member; add it first"),
+            Refusal::NotAMember(node) => write!(f, "node {node} is not a member; check the id"),
             Refusal::NotAVoter(node) => write!(f, "node {node} has no vote; promote it first"),
             Refusal::TooManyMembers => {
                 let most = crate::member::MEMBERS_MAX;

@@ -4,6 +4,7 @@
 //! until [`poll_timeout`](Replica::poll_timeout). After an error the host [halts](Replica::halt) it.
 
 mod applying;
+mod clock;
 mod deadlines;
 mod env;
 mod forwarded;
@@ -55,6 +56,12 @@ use store::Store;
 enum Closing {
     Draining(Instant),
     Transferring(Instant),
+}
+
+/// A node without a vote has no election timer, so it still takes a node for the leader that has
+/// stepped down and asks for pre-votes in the same term.
+fn is_campaign(frame: &[u8]) -> bool {
+    raft_core::wire::decode(frame).is_ok_and(|it| matches!(it.body, raft_core::Body::PreVote(_)))
 }
 
 pub(crate) struct Replica {
@@ -223,10 +230,10 @@ impl Replica {
                     Ok(Some(piece)) => self.incoming.handle_piece(env, raft, piece)?,
                     Err(FrameError::Faulted(fault)) => Err(HandleError::Faulted(fault))?,
                 }
-                if raft.leader() == Some(from) {
-                    env.leader_heard = now;
-                } else {
+                if raft.leader() != Some(from) {
                     self.pacing.is_urgent |= raft.matched(from) == matched;
+                } else if raft.is_voter() || !is_campaign(frame) {
+                    env.leader_heard = now;
                 }
             }
             (

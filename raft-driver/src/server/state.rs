@@ -136,9 +136,10 @@ pub struct Context {
     pub term: u64,
     /// That leader's wall clock, for timestamps. It may jump in both directions.
     pub time: SystemTime,
-    /// The cluster's own clock, for leases and expiry. It adds up what each leader's monotonic clock
-    /// has measured between its own commands. So it never runs back or faster than that clock, and
-    /// it stands still from one leader's last command or change of members to the next one's first.
+    /// The cluster's own clock, for leases and expiry. It adds up what the leaders' monotonic clocks
+    /// have measured between commands. So it never runs back or faster than those clocks. It loses a
+    /// message delay at a change of leader, and the time before that leader's own start. Only commands
+    /// see it, so a state whose reads must notice expiry needs a command from time to time.
     #[doc(alias("lease", "stamp", "now"))]
     pub elapsed: Duration,
 }
@@ -279,7 +280,14 @@ impl SnapshotReader {
     /// The file is damaged, or the bytes are not of this type.
     pub fn value<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         codec::read(&mut self.bytes).map_err(|error| {
-            let why = format!("it is no {}: {error}", any::type_name::<T>());
+            if error.kind() != io::ErrorKind::Unsupported {
+                return error;
+            }
+            let why = format!(
+                "it is no {}: {error}; if that type has changed, raise `VERSION` and read the old \
+                 one in `upgrade`",
+                any::type_name::<T>()
+            );
             io::Error::new(error.kind(), why)
         })
     }

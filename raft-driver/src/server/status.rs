@@ -88,6 +88,8 @@ pub enum Waiting {
     Bootstrap,
     /// It has found the cluster, and is not a member yet.
     Admission,
+    /// It serves calls, and has not got the vote that it is to have. Do not stop another voter yet.
+    Promotion,
     /// The leader does not let it in, because nobody has added it or it was removed.
     NotAdded,
     /// The leader cannot let it in now: a voter is down, or the cluster is full.
@@ -147,7 +149,11 @@ impl fmt::Display for Waiting {
             Waiting::Bootstrap => {
                 f.write_str("the new cluster waits until all its initial members have joined")
             }
-            Waiting::Admission => f.write_str("it waits for the leader to let it in"),
+            Waiting::Admission => f.write_str(
+                "it is no member yet, and waits for a leader to let it in; if that lasts, look at \
+                 the status of a voter",
+            ),
+            Waiting::Promotion => f.write_str("it gets its vote once it has caught up"),
             Waiting::NotAdded => {
                 f.write_str("it is not on the cluster's list of members; add it at any member")
             }
@@ -163,7 +169,8 @@ impl fmt::Display for Waiting {
             } => write!(
                 f,
                 "no leader, since no majority votes for this node (granted: {}; refused, for a newer \
-                 log or a leader that they still hear: {}; silent: {}); {CHECK}",
+                 log or a leader that they still hear: {}; silent: {}); {CHECK}; if a majority has lost its \
+                 data, recover the cluster from a survivor",
                 list(granted),
                 list(refused),
                 list(silent)

@@ -35,7 +35,8 @@ struct Clock {
 impl Clock {
     fn advance(&mut self, id: EntryId, monotonic: u64) {
         if id.term.value() != self.term {
-            self.monotonic = monotonic;
+            // A leader's clock begins at a time when the command before had been accepted.
+            self.monotonic = 0;
         }
         let passed = monotonic.saturating_sub(self.monotonic);
         self.elapsed = self.elapsed.saturating_add(passed);

@@ -247,9 +247,9 @@ fn the_context_is_the_same_everywhere_and_its_clock_never_runs_back_or_ahead() {
         assert!(before.elapsed <= after.elapsed);
     }
     assert!(lines[3].term < lines[4].term && lines[7].term < lines[8].term);
-    assert_eq!(
-        lines[3].elapsed, lines[4].elapsed,
-        "it stands still between leaders"
+    assert!(
+        lines[3].elapsed < lines[4].elapsed,
+        "it goes on between leaders"
     );
     assert!(lines[0].elapsed < lines[11].elapsed && lines[11].elapsed <= began.elapsed());
     // The margin allows for a step of this machine's clock.

@@ -14,6 +14,7 @@ use quorum::NodeId;
 use raft_core::error::ProposeError;
 use raft_core::{Entry, EntryId, LogIndex, Term};
 
+use super::clock::LeaderClock;
 use super::env::Env;
 use super::forwarded::{FORGOTTEN, Fate, Forwarded, REFUSED, SPAN};
 use super::membership;
@@ -66,6 +67,7 @@ pub(super) struct Proposals {
     /// When the unanswered commands are sent again, and how often that has happened in a row.
     repeat: Option<(Instant, u32)>,
     forwarded: Forwarded,
+    clock: LeaderClock,
     /// The index of the last forwarded command that this node has proposed.
     pub(super) last_forwarded: LogIndex,
 }
@@ -104,6 +106,7 @@ impl Proposals {
         link: &mut dyn Link,
         is_open: bool,
     ) -> bool {
+        self.clock.observe(env.now, raft);
         while let Some(proposal) = self.retries.pop() {
             self.queue.push_front(Queued::Local(proposal));
         }
@@ -148,8 +151,8 @@ impl Proposals {
                 Queued::Local(Proposal { bytes, .. }) | Queued::Forwarded(_, _, bytes) => bytes,
             };
             if env.format.has_envelopes {
-                let now = env.now.as_micros();
-                envelope::set_clocks(bytes, now.saturating_add(env.wall_offset), now);
+                let wall = env.now.as_micros().saturating_add(env.wall_offset);
+                envelope::set_clocks(bytes, wall, self.clock.stamp(env.now).as_micros());
                 if envelope::is_change(bytes) {
                     let is_refused = membership::would_stall(env, raft, bytes);
                     envelope::set_verdict(bytes, raft.group(), is_refused);

@@ -125,6 +125,8 @@ impl Replica {
             let nodes = silent.map(|(node, _)| node);
             nodes.filter(|node| voters(raft).any(|voter| voter == *node))
         };
+        let listing = || self.membership.list(raft)?.get(raft.identity().node);
+        let is_listed_as_voter = || listing().is_some_and(|it| it.is_voter);
         Some(match raft.role() {
             _ if self.membership.is_removed => Waiting::Removed,
             _ if self.store.is_stalled(env) => Waiting::Storage,
@@ -156,6 +158,7 @@ impl Replica {
                 silent: silent().collect(),
             },
             _ if self.applying.is_full() => Waiting::Backlog,
+            Role::Follower if !raft.is_voter() && is_listed_as_voter() => Waiting::Promotion,
             Role::Follower | Role::Leader => return None,
         })
     }

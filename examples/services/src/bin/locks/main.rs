@@ -44,8 +44,8 @@ impl Service {
         respond(services::execute(&self.node, headers, &command).await?)
     }
 
-    /// The cluster's clock moves only with commands, and loses the time from a leader's last
-    /// command to the next leader's first. Ticks keep that loss small, and end abandoned leases.
+    /// Only commands see the cluster's clock, and a leader that has restarted cannot count the time
+    /// before that. Ticks let claims expire on time.
     async fn tick(self) {
         loop {
             let status = self.node.status();
