@@ -150,3 +150,54 @@ fn the_handle_of_a_stopped_node_says_why_it_has_stopped() {
 fn an_unknown_node_is_a_panic() {
     trio().kill(0);
 }
+
+#[test]
+fn the_clock_of_the_cluster_lost_the_idle_time_before_a_leader_died() {
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(crate = "raft_driver::serde")]
+    struct Clock;
+
+    impl InMemory for Clock {
+        type Command = ();
+        type Answer = Duration;
+
+        fn apply(&mut self, (): (), context: &Context) -> Duration {
+            context.elapsed
+        }
+    }
+
+    let mut cluster = Cluster::new(3, |_| Clock);
+    let (old, began) = (cluster.leader(), cluster.elapsed());
+    let before = cluster.block_on(cluster.handle(old).execute(&())).unwrap();
+    cluster.run_for(60 * SECOND);
+    cluster.kill(old);
+    let after = cluster.block_on(cluster.handle(old % 3 + 1).execute(&()));
+    let counted = after.unwrap() - before;
+    assert!(60 * SECOND <= counted && counted <= cluster.elapsed() - began);
+}
+
+#[test]
+fn a_wiped_member_was_ready_before_it_had_its_vote() {
+    let mut cluster = trio();
+    assert_eq!(add(&mut cluster, 1, 1), Ok(1));
+    let wiped = cluster.leader() % 3 + 1;
+    cluster.wipe(wiped);
+    cluster.restart(wiped);
+    cluster.run_until(|it| it.handle(wiped).status().is_ready());
+    assert!(cluster.raft(wiped).unwrap().is_voter());
+}
+
+#[test]
+fn a_learner_took_a_node_that_campaigns_for_its_leader() {
+    let mut cluster = Cluster::new(2, |_| Sum::default());
+    let leader = cluster.leader();
+    cluster.join(3);
+    let added = cluster.handle(leader).add_learner(3, "node-3");
+    assert_eq!(cluster.block_on(added), Ok(()));
+    cluster.kill(3 - leader);
+    cluster.run_for(10 * SECOND);
+    for _ in 0..20 {
+        cluster.run_for(SECOND / 4);
+        assert_eq!(cluster.handle(3).status().leader, None);
+    }
+}
