@@ -64,6 +64,8 @@ pub struct Connection {
     /// Whether a frame or a ping has arrived since the handshake and the last tick. The first frame
     /// after a tick counts as a ping, since a dialer that sends frames leaves its pings out.
     is_heard: bool,
+    /// This node's cluster when the peer was heard last.
+    heard_in: Option<crate::ClusterId>,
     /// Whether frames were sent since the last tick.
     has_sent: bool,
     /// The latest ping that was sent, and the latest challenge that arrived.
@@ -113,6 +115,7 @@ impl Connection {
             legacy: None,
             peer: None,
             is_heard: false,
+            heard_in: None,
             has_sent: false,
             pinged: None,
             challenge: 0,
@@ -273,10 +276,9 @@ impl Connection {
                 Some(_) => len += LENGTH_BYTES + size,
             }
         }
-        match (len, self.is_heard) {
-            (0, _) => {}
-            (_, true) => drop(self.check()?),
-            (_, false) => self.hear(None)?,
+        // A node that has just joined a cluster has to remember this peer before it acts on a frame.
+        if len > 0 && !(self.is_heard && self.check()?.cluster == self.heard_in) {
+            self.hear(None)?;
         }
         Ok(len)
     }
@@ -289,7 +291,7 @@ impl Connection {
             peer.start = ping.start;
             self.challenge = self.challenge.max(ping.challenge);
         }
-        self.check()?;
+        self.heard_in = self.check()?.cluster;
         let Some(peer) = &self.peer else {
             return Ok(());
         };

@@ -206,6 +206,17 @@ fn a_node_that_joins_remembers_a_dialer_that_sends_only_frames() {
 }
 
 #[test]
+fn a_node_that_had_just_joined_remembered_no_peer_until_the_next_tick() {
+    let (member, joiner) = (node(1, 1), node(0, 2));
+    let mut pair = Pair::connect(&member, &joiner);
+    assert!(pair.carries(b"frame"));
+    joiner.set_cluster(ClusterId::new(1));
+    assert!(pair.carries(b"frame"));
+    let back = Pair::connect(&joiner, &member);
+    assert!(back.acceptor.peer().unwrap().remembers.is_some());
+}
+
+#[test]
 fn a_large_frame_that_moves_slowly_keeps_its_connection() {
     let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
     let mut queue = Vec::new();
