@@ -1,5 +1,5 @@
 //! The handle of [`tcp`](crate::tcp) and [`udp`](crate::udp): a [`State`] with commands of bytes, on
-//! the engine of [`server`](crate::server).
+//! the engine of [`server`].
 
 mod bare;
 

@@ -40,7 +40,9 @@ fn identity(path: &Path) -> Identity {
 
 pub(crate) fn copy(from: &Path, to: &Path) {
     for file in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        fs::copy(file.path(), to.join(file.file_name())).unwrap();
+        // A running node may rename a temporary file meanwhile.
+        let copied = fs::copy(file.path(), to.join(file.file_name()));
+        assert!(copied.is_ok() || !file.path().exists(), "{copied:?}");
     }
 }
 

@@ -183,6 +183,7 @@ fn a_wiped_member_was_ready_before_it_had_its_vote() {
     let wiped = cluster.leader() % 3 + 1;
     cluster.wipe(wiped);
     cluster.restart(wiped);
+    cluster.delay_jobs(wiped, "journal", SECOND / 50);
     cluster.run_until(|it| it.handle(wiped).status().is_ready());
     assert!(cluster.raft(wiped).unwrap().is_voter());
 }

@@ -113,7 +113,7 @@ impl<S: StateMachine> Handle<S> {
 
     /// Adds a voter, and ends when it has caught up and votes. Start that node with
     /// [`Builder::join`](super::Builder::join), before or after this call. For a member it changes
-    /// the address.
+    /// the address, and a learner gets a vote.
     #[doc(alias = "change_membership")]
     pub fn add(&self, id: u64, address: &str) -> Call<()> {
         self.list(id, address, true)

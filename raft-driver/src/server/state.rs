@@ -137,8 +137,9 @@ pub struct Context {
     /// That leader's wall clock, for timestamps. It may jump in both directions.
     pub time: SystemTime,
     /// The cluster's own clock, for leases and expiry. It adds up what the leaders' monotonic clocks
-    /// have measured between commands. So it never runs back or faster than those clocks. It loses a
-    /// message delay at a change of leader, and the time before that leader's own start. Only commands
+    /// have measured between commands. So it never runs back or faster than those clocks. At a change of
+    /// leader it loses the time from the last command until the new leader's start or the last change
+    /// of its log. That is usually a message delay, but may be a whole idle period. Only commands
     /// see it, so a state whose reads must notice expiry needs a command from time to time.
     #[doc(alias("lease", "stamp", "now"))]
     pub elapsed: Duration,

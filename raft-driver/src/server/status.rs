@@ -92,7 +92,7 @@ pub enum Waiting {
     Promotion,
     /// The leader does not let it in, because nobody has added it or it was removed.
     NotAdded,
-    /// The leader cannot let it in now: a voter is down, or the cluster is full.
+    /// The leader cannot let it in now: too few voters answer, or the cluster is full.
     AdmissionBlocked,
     /// It was removed from the cluster.
     Removed,
@@ -158,7 +158,7 @@ impl fmt::Display for Waiting {
                 f.write_str("it is not on the cluster's list of members; add it at any member")
             }
             Waiting::AdmissionBlocked => f.write_str(
-                "the leader cannot let it in, because a voter is down or the cluster is full; \
+                "the leader cannot let it in, because voters are down or the cluster is full; \
                  restart or remove a member",
             ),
             Waiting::Removed => Stop::Removed.fmt(f),

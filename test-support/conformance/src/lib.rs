@@ -306,6 +306,7 @@ assert_all! { [Format]
     raft_core::HollowIter<'static>,
     raft_core::Outgoing<'static>,
     raft_core::Raft<Memory, 3>,
+    raft_core::Record<'static>,
     raft_core::Recovered<Memory, 3>,
     raft_core::session::Outcome<'static, 8>,
     raft_core::session::Place<'static, 8>,

@@ -158,6 +158,12 @@ impl Replica {
                 silent: silent().collect(),
             },
             _ if self.applying.is_full() => Waiting::Backlog,
+            // Its seat is in the log, and the list of members has not been delivered yet.
+            Role::Follower
+                if !raft.is_voter() && env.format.has_envelopes && listing().is_none() =>
+            {
+                Waiting::CatchingUp
+            }
             Role::Follower if !raft.is_voter() && is_listed_as_voter() => Waiting::Promotion,
             Role::Follower | Role::Leader => return None,
         })

@@ -80,7 +80,7 @@ impl Saver {
         writer.finish(&mut self.storage, CHECKED)?;
         if !self.has_checked || size <= CHECKED_BYTES_MAX {
             self.read_back(&self.storage, CHECKED, checksum)?;
-            self.has_checked = true;
+            self.has_checked |= size > CHECKED_BYTES_MAX;
         }
         let name = Snapshot {
             last,
