@@ -144,6 +144,11 @@ pub(super) fn write<H: Hooks>(member: &Member<Store<H>>, key: u32, len: usize) -
 pub(super) fn write_until_saved<H: Hooks>(member: &Member<Store<H>>, keys: u32, snapshots: u64) {
     let mut keys = (0..keys).cycle().take(5000);
     while member.status().counters.snapshots_saved < snapshots {
+        // A growing state must not outrun a snapshot that is being saved on a busy machine.
+        let status = member.status();
+        if status.members.len() == 1 && status.log_bytes > status.snapshot_bytes.max(8 << 20) {
+            std::thread::sleep(std::time::Duration::from_millis(50));
+        }
         write(
             member,
             keys.next().expect("a snapshot is saved"),
