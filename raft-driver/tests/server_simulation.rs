@@ -135,3 +135,9 @@ fn a_seed_gives_the_same_run_twice() {
         assert_eq!(run::run(seed, false), run::run(seed, false), "seed {seed}");
     }
 }
+
+/// In this run a member is wiped twice, and a request of its first new incarnation arrives late.
+#[test]
+fn late_request_of_a_replaced_incarnation_removed_its_successor() {
+    assert!(run::run(790, false).0.get("acknowledged") > Some(&0));
+}

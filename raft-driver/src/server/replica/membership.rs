@@ -26,6 +26,9 @@ use crate::server::{Error, Event, Refusal, Waiting};
 const NOT_LISTED: u8 = 1;
 const BLOCKED: u8 = 2;
 
+/// A request to be let in names a stamp of the leader, which is good for less than this.
+const REQUEST_AGE_MAX: clocks::Duration = clocks::Duration::from_secs(3);
+
 #[derive(Default)]
 pub(super) struct Membership {
     pub(super) roster: Roster,
@@ -43,6 +46,8 @@ pub(super) struct Membership {
     marks: ([LogIndex; 2], Instant),
     /// The leader's last refusal to let this node in, and until when it counts.
     refusal: Option<(u8, Instant)>,
+    /// Incarnations that this leader has replaced, and until when their late requests are ignored.
+    replaced: Vec<(Identity, Instant)>,
     /// What was reported last, so that it is not repeated.
     blocked: Option<(NodeId, ChangeError)>,
     pub(super) is_removed: bool,
@@ -180,6 +185,10 @@ impl Membership {
         newcomer: Identity,
         founders: &[NodeId],
     ) {
+        self.replaced.retain(|(_, until)| env.now < *until);
+        if self.replaced.iter().any(|(old, _)| *old == newcomer) {
+            return;
+        }
         let (node, [level, _]) = (newcomer.node, self.marks.0);
         let is_bootstrapping =
             founders.contains(&node) && self.list(raft).is_none() && voters(raft).count() == 1;
@@ -197,7 +206,9 @@ impl Membership {
                 .map(drop),
             // Its directory was emptied, and what its last incarnation has promised is forgotten.
             (Some(_), Some(old)) if old.identity != newcomer => {
-                raft.change(env.now, &[Step::Remove(node)]).map(drop)
+                let until = env.now.saturating_add(REQUEST_AGE_MAX);
+                let removed = raft.change(env.now, &[Step::Remove(node)]);
+                removed.map(|_| self.replaced.push((old.identity, until)))
             }
             (Some(_), Some(_)) => Ok(()),
         };
