@@ -81,7 +81,7 @@ fn a_queue_takes_one_probe_per_wait_edge_and_not_one_per_path() {
 #[test]
 fn one_probe_per_edge_and_round_finds_every_cycle() {
     let mut found = 0;
-    for seed in 0..500 {
+    for seed in harness::soak::seeds(0..500) {
         let mut random = Random::new(seed, Stream::Network);
         let members = 1 + random.index(10);
         let pairs = (0..members).flat_map(|from| (0..members).map(move |to| (from, to)));

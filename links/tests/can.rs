@@ -29,7 +29,8 @@ fn message(from: u64, to: u64, round: u64) -> Vec<u8> {
 }
 
 /// Three sealed nodes send to each other at the same moments, on a bus with 8% error frames.
-fn all_send_at_once<const FRAME: usize>(seed: u64) {
+/// Returns whether the bus duplicated a frame.
+fn all_send_at_once<const FRAME: usize>(seed: u64) -> bool {
     let (mut executor, mut bus) = (Executor::new(), Bus::<FRAME>::noisy(seed));
     let inboxes = [1, 2, 3].map(|node| {
         let sealed = Sealed::<_, 2, 200>::new(link(&mut bus, node), id(node), &KEY, fixed_start(1));
@@ -61,17 +62,25 @@ fn all_send_at_once<const FRAME: usize>(seed: u64) {
         assert_eq!(received, sent.collect::<Vec<_>>());
     }
     assert_eq!(bus.overruns, 0);
-    assert!(bus.contests > 0 && bus.error_frames > 0 && bus.duplicates > 0);
+    assert!(bus.contests > 0 && bus.error_frames > 0);
+    bus.duplicates > 0
+}
+
+/// Duplicates are rare, so a single seed may have none.
+fn check_seeds<const FRAME: usize>() {
+    let mut has_duplicated = false;
+    each_seed(3, |seed| has_duplicated |= all_send_at_once::<FRAME>(seed));
+    assert!(has_duplicated);
 }
 
 #[test]
 fn classic_can_loses_and_repeats_nothing_under_arbitration_and_error_frames() {
-    each_seed(3, all_send_at_once::<8>);
+    check_seeds::<8>();
 }
 
 #[test]
 fn can_fd_loses_and_repeats_nothing_under_arbitration_and_error_frames() {
-    each_seed(3, all_send_at_once::<64>);
+    check_seeds::<64>();
 }
 
 #[test]

@@ -328,7 +328,7 @@ fn a_bad_configuration_is_refused() {
 
 #[test]
 fn random_histories_with_forged_bytes_converge() {
-    for seed in 0..scaled(200) {
+    for seed in harness::soak::seeds(0..scaled(200)) {
         println!("seed {seed}");
         let mut random = clocks::Jitter::new(seed);
         let data: Vec<_> = (0..600).map(|_| random.next_u64() as u8).collect();

@@ -314,7 +314,7 @@ fn run<const K: usize>(seed: u64, routers: usize, fault: Fault) -> Result<Seen, 
 /// Of each key there are `K` copies.
 fn no_acknowledged_write_is_lost<const K: usize>() {
     let mut all = Seen::default();
-    for seed in 0..SEEDS {
+    for seed in harness::soak::seeds(0..SEEDS) {
         let seen = run::<K>(seed, 1 + seed as usize % 3, Fault::Nothing)
             .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         all.reads_of_two += seen.reads_of_two;

@@ -210,7 +210,7 @@ fn stored(chain: &Chain) -> Chain {
 #[test]
 fn what_counts_does_so_in_the_state_that_its_leader_had() {
     let (mut counted, mut passed, mut wrong) = (0, 0, 0);
-    for seed in 0..1_000 {
+    for seed in harness::soak::seeds(0..1_000) {
         let mut world = World::new(seed);
         for step in 0..4_000 {
             world.step(step % 1_000 > 700);

@@ -282,7 +282,7 @@ impl World {
 #[test]
 fn what_is_deleted_leaves_nothing_and_never_comes_back() {
     let mut forgotten = 0;
-    for seed in 0..1_500 {
+    for seed in harness::soak::seeds(0..1_500) {
         let mut world = World::new(seed);
         (0..3_000).for_each(|_| world.step(false));
         forgotten += world.forgotten;

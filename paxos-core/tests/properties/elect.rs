@@ -151,7 +151,7 @@ fn every_topology_that_can_have_a_leader_gets_one_and_keeps_it() {
 #[test]
 fn links_that_work_one_way_are_as_good_as_none() {
     let mut random = Jitter::new(7);
-    for seed in 0..4_000 {
+    for seed in harness::soak::seeds(0..4_000) {
         check(5, random.next_u64(), 4, seed);
     }
 }

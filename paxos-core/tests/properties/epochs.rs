@@ -298,7 +298,7 @@ impl World {
 #[test]
 fn members_change_and_every_change_happens_once() {
     let (mut epochs, mut told, mut undone, mut applied) = (0, 0, 0, 0);
-    for seed in 0..500 {
+    for seed in harness::soak::seeds(0..500) {
         let mut world = World::new(seed);
         (0..12_000).for_each(|_| world.step(false));
         let mut steps = 0;

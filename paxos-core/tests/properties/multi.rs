@@ -269,7 +269,7 @@ impl World {
 #[test]
 fn every_member_applies_the_same_whatever_happens() {
     let (mut most, mut reads) = (0, [0; 3]);
-    for seed in 0..2_000 {
+    for seed in harness::soak::seeds(0..2_000) {
         let count = 1 + seed as usize % 5;
         let promise = 1 + seed as usize / 5 % count;
         let mut world = World::new(count, promise, seed);

@@ -267,7 +267,7 @@ fn every_change_happens_once_among_members_and_a_witness() {
 /// Each of many worlds, where at least so many have to accept.
 fn play(new: fn(usize, usize, u64) -> World, accept_min: usize) {
     let (mut fast, mut unknown, mut applied) = (0, 0, 0);
-    for seed in 0..3_000 {
+    for seed in harness::soak::seeds(0..3_000) {
         let count = accept_min + seed as usize % (6 - accept_min);
         let promise = 1 + seed as usize / 5 % (count + 1 - accept_min);
         let mut world = new(count, promise, seed);

@@ -104,7 +104,7 @@ impl World {
 
 #[test]
 fn one_value_is_chosen_and_stays_so_whatever_happens() {
-    for seed in 0..3_000 {
+    for seed in harness::soak::seeds(0..3_000) {
         let count = 1 + seed as usize % 5;
         let promise = 1 + seed as usize / 5 % count;
         let mut world = World::new(count, promise, seed);

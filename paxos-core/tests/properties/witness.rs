@@ -147,7 +147,7 @@ fn a_witness_that_is_asked_too_early_hides_what_nobody_keeps() {
 #[test]
 fn only_the_owner_of_a_ballot_is_waited_for() {
     let (mut decided, mut missed) = (0, 0);
-    for seed in 0..5_000 {
+    for seed in harness::soak::seeds(0..5_000) {
         let mut group = Group::<Tied<OneValue>>::new(counting(2, MemberSet::first(3)), seed);
         group.loss = 50;
         for _ in 0..seed % 500 {

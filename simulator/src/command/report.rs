@@ -90,7 +90,7 @@ fn print(slices: &[Slice]) -> usize {
     let seconds = |slice: &Slice| slice.head("seconds").parse::<u64>().unwrap_or(0);
     let total: u64 = slices.iter().map(seconds).sum();
     println!(
-        "- {} slices, {} h {:02} min on one core each\n",
+        "- {} slices, {} h {:02} min in all\n",
         slices.len(),
         total / 3600,
         total / 60 % 60

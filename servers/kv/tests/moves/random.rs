@@ -157,8 +157,9 @@ impl World {
 
 #[test]
 fn the_invariants_hold() {
-    for seed in 0..std::env::var("SEEDS").map_or(3, |seeds| seeds.parse().unwrap()) {
-        println!("SEEDS={} ends with this run", seed + 1);
+    let count = std::env::var("SEEDS").map_or(3, |seeds| seeds.parse().unwrap());
+    for seed in harness::soak::seeds(0..count) {
+        println!("seed {seed}");
         let mut world = World {
             maps: Maps::new(),
             chance: Random::new(seed, Stream::Swarm),
