@@ -88,6 +88,26 @@ impl Dialer {
         }
     }
 
+    /// No socket could connect to `address`. This is logged only after several attempts, because
+    /// it is normal while a peer starts.
+    #[cfg(any(feature = "tcp", feature = "tokio"))]
+    pub(super) fn unreachable(
+        &self,
+        now: Instant,
+        address: impl std::fmt::Display,
+        error: &std::io::Error,
+    ) -> Closed {
+        const QUIET_ATTEMPTS: u32 = 8;
+        if self.failures >= QUIET_ATTEMPTS {
+            let name = self.to.map_or("the node".into(), |to| format!("node {to}"));
+            let text = format!(
+                "cannot connect to {name} at {address}: {error}; check that it runs and listens there"
+            );
+            self.peers.complaints().report(now, &text);
+        }
+        Closed::Lost(error.kind())
+    }
+
     /// The peer has hung up on a handshake. Says whether the legacy one is to be tried now.
     pub(super) fn fall_back(&mut self) -> bool {
         let is_next = self.attempt == Attempt::Current && self.peers.legacy().is_some();

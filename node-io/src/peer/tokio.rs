@@ -80,13 +80,14 @@ pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Res
     }
     let found = lookup_host(address).await;
     let mut failure = Closed::Lost(io::ErrorKind::NotFound);
-    for remote in found.map_err(|error| Closed::Lost(error.kind()))? {
+    let unresolved = |error| dialer.unreachable(Instant::now(), address.escape_debug(), &error);
+    for remote in found.map_err(unresolved)? {
         loop {
             let connected = timeout(peers.settings().dial_time_max(), TcpStream::connect(remote));
             let stream = match connected.await.map_err(io::Error::from).flatten() {
                 Ok(stream) => stream,
                 Err(error) => {
-                    failure = Closed::Lost(error.kind());
+                    failure = dialer.unreachable(Instant::now(), remote, &error);
                     break;
                 }
             };

@@ -365,6 +365,10 @@ fn prepare(data: &mut Data, found: &Found, begin: &Begin, announce: &str) -> io:
                 Err(error) => return Err(unusable(error)),
             }
             data.forget_group()?;
+            tracing::warn!(
+                "recovering from cluster {}: this node becomes the only member of a new cluster",
+                lost.value()
+            );
         }
     }
     if data.was_displaced()? {

@@ -168,9 +168,10 @@ impl fmt::Display for Waiting {
                 silent,
             } => write!(
                 f,
-                "no leader, since no majority votes for this node (granted: {}; refused, for a newer \
-                 log or a leader that they still hear: {}; silent: {}); {CHECK}; if a majority has lost its \
-                 data, recover the cluster from a survivor",
+                "no leader, since no majority votes for this node (granted: {}; refused, for \
+                 a newer log or a leader that they still hear: {}; silent: {}); {CHECK}; the log has \
+                 connection errors; only if half of the voters or more have lost their data, recover \
+                 the cluster from a survivor",
                 list(granted),
                 list(refused),
                 list(silent)

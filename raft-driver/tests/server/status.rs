@@ -157,6 +157,14 @@ fn a_new_cluster_names_the_members_that_it_waits_for() {
 }
 
 #[test]
+fn a_failed_tcp_connect_is_logged_with_the_address() {
+    capture();
+    let mut cluster = Cluster::<Ledger>::planned(Site::tcp(), 2);
+    cluster.start(1);
+    wait_for_line(&["cannot connect to node 2 at", cluster.site.address(2)]);
+}
+
+#[test]
 fn a_node_without_a_leader_says_which_voters_are_silent_or_refuse() {
     let mut cluster = Cluster::switched(3);
     cluster.add_learner(4);

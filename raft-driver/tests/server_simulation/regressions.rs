@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use raft_driver::server::{Call, Settings, Stop};
+use raft_driver::server::{Call, Settings, Stop, Waiting};
 use raft_driver::testing::Cluster;
 
 use super::ledger::{Ledger, Oracle};
@@ -265,4 +265,22 @@ fn fixed_admission_timers_kept_a_cluster_from_forming_on_a_slow_network() {
     (1..=3).for_each(|id| cluster.restart(id));
     let call = cluster.handle(2).execute(&(1, None, String::new()));
     assert_eq!(cluster.block_on(call), Ok(1));
+}
+
+#[test]
+fn each_new_pre_vote_called_a_healthy_voter_silent() {
+    let mut cluster = Scene::plain(4).cluster;
+    cluster.run_for(10 * SECOND);
+    cluster.set_latency(SECOND / 50, SECOND / 50);
+    cluster.kill(1);
+    cluster.kill(4);
+    cluster.run_for(10 * SECOND);
+    for _ in 0..1_000 {
+        cluster.run_for(SECOND / 100);
+        let waiting = cluster.handle(2).status().waiting;
+        let Some(Waiting::Election { silent, .. }) = waiting else {
+            panic!("{waiting:?}");
+        };
+        assert_eq!(silent, [1, 4].map(raft_driver::NodeId::new));
+    }
 }

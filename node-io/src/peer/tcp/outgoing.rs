@@ -158,11 +158,11 @@ impl Outgoing {
                 }
                 Err(TryRecvError::Disconnected) => Err(unknown),
             },
-            Step::Connecting(socket, _) if !socket.is_writable => match now < self.deadline {
+            Step::Connecting(socket, remote) if !socket.is_writable => match now < self.deadline {
                 true => Ok(()),
-                false => Err(Closed::Lost(ErrorKind::TimedOut)),
+                false => Err((self.dialer).unreachable(now, remote, &ErrorKind::TimedOut.into())),
             },
-            Step::Connecting(socket, _) => {
+            Step::Connecting(socket, remote) => {
                 let connected = match socket.stream.take_error() {
                     Ok(None) => socket.stream.peer_addr(),
                     Ok(Some(error)) | Err(error) => Err(error),
@@ -176,7 +176,7 @@ impl Outgoing {
                         socket.is_writable = false;
                         Ok(())
                     }
-                    Err(error) => Err(Closed::Lost(error.kind())),
+                    Err(error) => Err(self.dialer.unreachable(now, remote, &error)),
                 }
             }
             Step::Connected(socket, connection) => {
@@ -235,7 +235,8 @@ impl Outgoing {
             .last()
             .ok_or(Closed::Lost(ErrorKind::NotFound))?;
         let socket = TcpStream::connect(remote).and_then(|stream| Socket::new(stream, context));
-        self.step = Step::Connecting(socket.map_err(|error| Closed::Lost(error.kind()))?, remote);
+        let socket = socket.map_err(|error| self.dialer.unreachable(now, remote, &error))?;
+        self.step = Step::Connecting(socket, remote);
         self.deadline = now + context.peers.settings().dial_time_max();
         Ok(())
     }

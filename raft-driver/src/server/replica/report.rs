@@ -29,6 +29,28 @@ fn view(raft: Option<&Machine>) -> View {
     Some((index, index <= raft.commit(), raft.is_established()))
 }
 
+/// The voters' latest answers to a pre-vote, and when each last held. An attempt begins without
+/// answers, and that must not make a healthy voter look silent.
+#[derive(Default)]
+struct PreVotes(BTreeMap<NodeId, (Instant, bool)>);
+
+impl PreVotes {
+    fn note(&mut self, env: &Env, raft: Option<&Machine>) {
+        let Some(raft) = raft.filter(|raft| raft.role() == Role::PreCandidate) else {
+            return self.0.clear();
+        };
+        let answer = |voter| Some((voter, (env.now, raft.support(voter)?)));
+        self.0
+            .retain(|_, (at, _)| env.since(*at) < env.election_min);
+        self.0.extend(voters(raft).filter_map(answer));
+    }
+
+    fn support(&self, raft: &Machine, voter: NodeId) -> Option<bool> {
+        let earlier = self.0.get(&voter).map(|(_, answer)| *answer);
+        raft.support(voter).or(earlier)
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Report {
     pub(super) next_review: Instant,
@@ -39,6 +61,7 @@ pub(super) struct Report {
     /// The voters and the learners.
     members: (Vec<NodeId>, Vec<NodeId>),
     unreachable: BTreeSet<NodeId>,
+    pre_votes: PreVotes,
     /// Since when the node has waited, and the reason that was reported.
     waiting: Option<(Instant, Option<Waiting>)>,
 }
@@ -144,7 +167,8 @@ impl Replica {
             Role::Follower if !is_seated => Waiting::Admission,
             _ if self.membership.is_bootstrapping(raft, &self.admission) => Waiting::Bootstrap,
             Role::PreCandidate | Role::Candidate => {
-                let with = |answer| voters(raft).filter(move |it| raft.support(*it) == answer);
+                let support = |voter| self.report.pre_votes.support(raft, voter);
+                let with = |answer| voters(raft).filter(move |it| support(*it) == answer);
                 Waiting::Election {
                     granted: with(Some(true)).collect(),
                     refused: with(Some(false)).collect(),
@@ -197,6 +221,7 @@ impl Replica {
     }
 
     pub(super) fn publish(&mut self) {
+        self.report.pre_votes.note(&self.env, self.machine.raft());
         let mut status = Status::new(self.env.shared.id);
         status.waiting = self.waiting();
         status.applied_index = self.applying.applied.value();
