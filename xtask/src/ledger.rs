@@ -24,12 +24,12 @@ use page::Table;
 pub(crate) use program::Size;
 
 const PAGE: &str = "docs/ledger.md";
-const COMMAND: &str = "cargo xtask ledger --write";
+const COMMAND: &str = "cargo xtask size-report --write";
 
 const INTRODUCTION: &str = "\
 # Flash, RAM and stack
 
-What the core crates cost on a microcontroller. `cargo xtask ledger --write` writes this page; `cargo xtask bare-metal boards`
+What the core crates cost on a microcontroller. `cargo xtask size-report --write` writes this page; `cargo xtask bare-metal boards`
 fails when a figure changes, for better or worse.
 
 The compiler is `COMPILER`, with `opt-level = \"s\"` and `lto = \"fat\"`. With another compiler, CI
@@ -78,7 +78,7 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
             println!("   {PAGE} is written");
             Ok(())
         }
-        _ => bail!("`cargo xtask ledger` compares, `{COMMAND}` accepts"),
+        _ => bail!("`cargo xtask size-report` compares, `{COMMAND}` accepts"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The bug museum: `cargo xtask museum`.
+//! Mutation testing with hand-written mutants: `cargo xtask mutation`.
 //!
 //! A check that never failed proves nothing. `simulator/museum` holds mutants, each of which removes one rule of the
 //! protocol or of the proof room. They are applied to a copy of the workspace, where a function that mutants change

@@ -1,4 +1,4 @@
-//! The compatibility check: `cargo xtask promises`.
+//! The compatibility check: `cargo xtask compat`.
 //!
 //! `xtask/promises` lists the public API of every released library, one line per item, and the
 //! command line of every released program. Each line must still hold. Deprecating or adding an item
@@ -58,7 +58,7 @@ const SECOND_PATHS: [(&str, &str); 1] = [(
 /// Libraries that were in no release yet, and so have no list.
 const UNRELEASED: [&str; 4] = ["links", "node-io", "paxos-driver", "replication-driver"];
 const LISTS: &str = "xtask/promises";
-const USAGE: &str = "`cargo xtask promises` compares, `--write` adds what is new, before a release";
+const USAGE: &str = "`cargo xtask compat` compares, `--write` adds what is new, before a release";
 
 /// The CI step.
 pub(crate) fn gate(context: &Context) -> Result<()> {

@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "cargo xtask promises: needs the rustdoc JSON of one compiler version"]
+    #[ignore = "cargo xtask compat: needs the rustdoc JSON of one compiler version"]
     fn crate_in_any_kind_of_signature_must_be_reexported() {
         let compiler = Compiler::new("usable-signatures");
         for text in [
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "cargo xtask promises: needs the rustdoc JSON of one compiler version"]
+    #[ignore = "cargo xtask compat: needs the rustdoc JSON of one compiler version"]
     fn private_uses_and_optional_impls_need_no_reexport_but_bounds_do() {
         let compiler = Compiler::new("usable-optional");
         let silent = "pub struct S(other::Thing); impl S { fn f(_: other::Thing) {} }
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "cargo xtask promises: needs the rustdoc JSON of one compiler version"]
+    #[ignore = "cargo xtask compat: needs the rustdoc JSON of one compiler version"]
     fn own_type_needs_a_public_path_but_a_seal_does_not() {
         let found = Compiler::new("usable-paths").findings(
             "mod m { pub struct Hidden; pub trait Seal {} }
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "cargo xtask promises: needs the rustdoc JSON of one compiler version"]
+    #[ignore = "cargo xtask compat: needs the rustdoc JSON of one compiler version"]
     fn types_without_std_have_format_and_generic_ones_are_listed() {
         let compiler = Compiler::new("usable-format");
         let bare = compiler.describe("pub enum Bare {}");

@@ -17,7 +17,7 @@ Bytes on a Cortex-M4F, of whole programs with a state of one byte and the defaul
 the runners also remove a member and transfer leadership. Their drivers do nothing. The stack is an upper bound: the longest
 chain of calls, where a pointer may lead to any callback that is not in the chain yet. Starting replays the journal, builds the
 node and seals the link. The executor, the drivers and the link's constructor are not counted. No program links a panic, except
-the compiler's own for polling a finished future. `cargo xtask ledger --runner` measures only this table.";
+the compiler's own for polling a finished future. `cargo xtask size-report --runner` measures only this table.";
 
 const MANIFEST: &str = r#"[package]
 name = "runners"

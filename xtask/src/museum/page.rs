@@ -160,7 +160,7 @@ impl Page {
              checker: what it looked at until it noticed, how long that took, and which oracle, invariant, counter or test \
              noticed; medians of the trials. `–` means not within some seconds, an empty cell that it was not tried. The last \
              column is the length of the shrunk counterexample from `worlds`, which is the simulation.\n\n\
-             `cargo xtask museum --write` examines all mutants, or those that are chosen, and replaces their cells. It \
+             `cargo xtask mutation --write` examines all mutants, or those that are chosen, and replaces their cells. It \
              refuses when a checker misses what it noticed here; so does CI, for what is noticed quickly.\n\n\
              {} of {} mutants are noticed; of {} against safety {} by two checkers or more.\n",
             mutants
