@@ -162,3 +162,41 @@ mod transport {
         assert_eq!(node(2).read(|bank| bank.0[&1]).wait(), Ok(300));
     }
 }
+
+/// The adapter in the README of `links` is only compiled. The stub checks its use of our API, and
+/// says nothing about Espressif's.
+#[allow(dead_code, unreachable_pub)]
+mod esp_now {
+    include!(concat!(env!("OUT_DIR"), "/esp-now.rs"));
+
+    mod esp_radio {
+        pub mod esp_now {
+            pub const BROADCAST_ADDRESS: [u8; 6] = [0xff; 6];
+            pub const ESP_NOW_MAX_DATA_LEN_V1: usize = 250;
+            #[derive(Debug)]
+            pub struct EspNowError;
+            pub struct EspNow;
+            pub struct Received;
+
+            impl EspNow {
+                pub async fn send_async(
+                    &mut self,
+                    _: &[u8; 6],
+                    _: &[u8],
+                ) -> Result<(), EspNowError> {
+                    Ok(())
+                }
+
+                pub async fn receive_async(&mut self) -> Received {
+                    Received
+                }
+            }
+
+            impl Received {
+                pub fn data(&self) -> &[u8] {
+                    &[]
+                }
+            }
+        }
+    }
+}

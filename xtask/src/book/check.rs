@@ -9,7 +9,7 @@ const ONE_OTHER_BLOCK: [&str; 3] = [
     // raft-driver/tests/lines.rs compares these two with programs that CI builds.
     "README.md",
     "raft-driver/README.md",
-    // The ESP-NOW adapter needs Espressif's HAL. The page says that CI does not build it.
+    // test-support/manual compiles the ESP-NOW adapter against a stub of Espressif's HAL.
     "links/README.md",
 ];
 
