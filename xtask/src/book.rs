@@ -4,6 +4,7 @@
 //! repository, while mdBook sees one folder. So the book is built from a copy that has the layout of
 //! the repository, and only the pages and what they link to.
 
+pub(crate) mod blocks;
 mod check;
 mod markdown;
 
@@ -15,6 +16,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 
 use crate::tools::{self, Context};
+use crate::workspace;
 
 const SUMMARY: &str = "docs/SUMMARY.md";
 const MDBOOK_VERSION: &str = "0.5.2";
@@ -32,7 +34,7 @@ smart-punctuation = false
 /// The text of each file, by its path from the root. It is empty for binary files and symbolic links.
 type Files = BTreeMap<String, String>;
 
-pub(crate) fn gate(context: &Context) -> Result<()> {
+fn read(context: &Context) -> Result<Files> {
     let mut files = Files::new();
     for name in context.files()? {
         let path = context.root.join(&name);
@@ -42,7 +44,20 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
             files.insert(name, fs::read_to_string(path).unwrap_or_default());
         }
     }
-    let findings = check::findings(&files);
+    Ok(files)
+}
+
+pub(crate) fn gate(context: &Context) -> Result<()> {
+    let files = read(context)?;
+    let libraries = workspace::libraries(context)?.into_iter();
+    let readmes: Vec<_> = libraries.map(|it| it.folder + "/README.md").collect();
+    let plan = blocks::Plan::new(&files);
+    let findings = [
+        check::findings(&files),
+        plan.gaps(&files, &readmes),
+        plan.findings,
+    ]
+    .concat();
     ensure!(findings.is_empty(), "\n{}", findings.join("\n"));
 
     let book = context.target.join("book");

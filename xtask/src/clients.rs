@@ -8,6 +8,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
+use crate::book::blocks;
 use crate::install;
 use crate::tools::{self, Context};
 
@@ -41,8 +42,8 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     let scripts = context.root.join(SCRIPTS);
     let script = |name: &str| scripts.join(name).display().to_string();
     let probe = "import celery, django, limits, redis, rq, throttled";
-    let python = install::python(&home, &PYTHON, probe)?;
-    let python = python.display();
+    let interpreter = install::python(&home, &PYTHON, probe)?;
+    let python = interpreter.display();
     let probe = "require('bullmq'), require('ioredis'), require('redis'), require('redlock')";
     let modules = install::node(&home, &NODE, probe)?;
     tools::program("redis-benchmark", "redis-tools")?;
@@ -69,7 +70,10 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     let lost_jobs = format!("{python} -B {}", script("lost_jobs.py"));
     cargo.env("KV_LOST_JOBS", lost_jobs);
     cargo.env("KV_CLIENTS", commands.join("\n"));
-    context.stream(cargo.env("NODE_PATH", modules))
+    context.stream(cargo.env("NODE_PATH", &modules))?;
+    // That test has built kv.
+    let variables = [("PYTHON", &*interpreter), ("NODE_PATH", &*modules)];
+    blocks::run(context, "clients", &variables)
 }
 
 /// A program of its own: nobody else builds what the library needs.

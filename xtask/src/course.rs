@@ -2,6 +2,7 @@
 //!
 //! A remark in parentheses behind a command is that mark. Programs and tests are those that
 //! `cargo test` has built, so cargo's own options, such as `--release`, are left out.
+//! The step also runs those [`blocks`] of the manual that need only these programs.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,6 +11,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
+use crate::book::blocks;
 use crate::tools::{self, Context, Scratch};
 
 const PAGE: &str = "docs/curriculum.md";
@@ -57,7 +59,8 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
         );
     }
     println!("   {} commands of {PAGE} work", calls.len());
-    Ok(())
+    blocks::check_commands(context)?;
+    blocks::run(context, "course", &[])
 }
 
 /// The unmarked commands in the tables. In a column `command`, anything else is an error.

@@ -1,4 +1,4 @@
-//! Finds the inline links and the headings of a page, outside code.
+//! Finds the inline links, the headings and the code blocks of a page.
 
 use std::collections::BTreeSet;
 
@@ -78,4 +78,37 @@ pub(super) fn anchors(page: &str) -> BTreeSet<String> {
         }
     }
     anchors
+}
+
+/// A fenced block.
+#[derive(PartialEq)]
+pub(super) struct Block<'a> {
+    /// That of the opening fence, counted from 1.
+    pub(super) line: usize,
+    pub(super) language: &'a str,
+    /// Of a `console` block, only the commands.
+    pub(super) code: String,
+}
+
+pub(super) fn blocks(page: &str) -> Vec<Block<'_>> {
+    let (mut blocks, mut lines) = (Vec::new(), (1..).zip(page.lines()));
+    let is_fence = |(_, text): &(usize, &str)| text.trim_start().starts_with("```");
+    while let Some((line, fence)) = lines.find(is_fence) {
+        let (indent, info) = fence.split_once("```").unwrap_or_default();
+        let language = info.split([' ', ',']).next().unwrap_or_default();
+        let mut code = String::new();
+        for (_, text) in lines.by_ref().take_while(|it| !is_fence(it)) {
+            let has_prompt = language == "console" && !code.ends_with("\\\n");
+            let text = text.strip_prefix(indent).unwrap_or(text);
+            if let Some(text) = text.strip_prefix(if has_prompt { "$ " } else { "" }) {
+                code.extend([text, "\n"]);
+            }
+        }
+        blocks.push(Block {
+            line,
+            language,
+            code,
+        });
+    }
+    blocks
 }

@@ -1,0 +1,21 @@
+@page learn/lab/README.md
+@run partition
+@page learn/exercises/README.md
+# The exercise is unsolved.
+@replace -- clock => -- clock || test $? = 1
+@run exercises
+@page examples/treasury/README.md
+@run --lie thief
+
+# Each starts one node, which ends with its input. The crates' tests and `package` start three.
+@page raft-driver/README.md
+@run typed_map
+rm -r map-1
+@page paxos-driver/README.md
+@run paxos_map
+@page examples/leaderless/README.md
+@run init counters
+
+@page node-io/README.md
+@run openssl
+openssl verify -CAfile ca.pem -verify_hostname node-3.example node-3.pem

@@ -1,0 +1,33 @@
+PATH=$PROGRAMS:$PATH
+@page servers/kv/README.md
+@run $kv init
+
+# The server that takes the export.
+kv init --dir other --id 1 --listen 127.0.0.1:6379 --peer-listen 127.0.0.1:6380
+kv serve --dir other &
+eventually redis-cli -p 6379 set ready 1
+@page servers/kv/docs/operations.md
+@run kv backup
+prints hello redis-cli -p 6379 get greeting
+
+eventually prints '^3 +voter' kv status --member 127.0.0.1:7001
+eventually prints hello redis-cli -p 7003 get greeting
+stop
+rm -r n1 n2
+@page servers/kv/TROUBLE.md
+@replace serve --dir n3 => serve --dir n3 &
+@replace … => --listen 127.0.0.1:7001 --peer-listen 127.0.0.1:8001 --member 127.0.0.1:7003
+@run --accept-data-loss
+eventually redis-cli -p 7003 set recovered 1
+stop
+
+@page servers/kv/docs/operations.md
+# Only a node with a quota has the metric for it.
+@replace --metrics => --max-memory 1gb --metrics
+@run openssl
+# Prometheus is not run, but its targets answer, and have the metrics of its alerts.
+@save prometheus.yml scrape_configs
+for target in $(grep -o '127[0-9.:]*' prometheus.yml); do
+  curl --cacert ca.pem "https://$target/metrics" >> metrics
+done
+for name in $(grep -oE '(raft|kv)_\w+' prometheus.yml); do grep -m 1 -w "^$name" metrics; done

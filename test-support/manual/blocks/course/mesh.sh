@@ -1,0 +1,3 @@
+@page servers/mesh/README.md
+@run --bootstrap
+eventually prints '^1$' redis-cli -p 7003 get visits

@@ -1,0 +1,23 @@
+ready() { for id in "$@"; do eventually curl 127.0.0.1:900$id/ready; done; }
+
+@page examples/services/README.md
+@run cargo build
+@run --join
+prints 'hello world' curl 127.0.0.1:8004/keys/greeting
+@run --restore
+eventually prints 'hello world' curl 127.0.0.1:8005/keys/greeting
+stop
+@replace --recover ID => --recover "$(service-kv --dir n1 --inspect | cut -d ' ' -f 2)"
+@run --inspect
+eventually prints 'hello world' curl 127.0.0.1:8001/keys/greeting
+stop
+
+rm -r n[1-5]
+@run new_key
+ready 1 2 3
+stop
+
+service-locks --id 1 --dir locks --listen 127.0.0.1:7001 --http 127.0.0.1:8001 \
+  --admin 127.0.0.1:9001 --bootstrap 1=127.0.0.1:7001 &
+ready 1
+@run locks/printer

@@ -1,0 +1,25 @@
+# `simulate` and `shrink` exit with 1 when they find the injected bug.
+@page simulator/README.md
+@replace # 10,000 runs => --seeds 20
+@replace --differing => --differing --seeds 20
+@replace reports-early => reports-early && exit 1 || test $? = 1
+@run --differing
+@replace -o bug.txt => -o bug.txt || test $? = 1
+@run shrink
+test -s bug.svg
+@replace 100000 => 20
+@run determinism
+@page simulator/CONTRACT.md
+@run tickets
+
+@page docs/oracles.md
+@replace 10000 => 20
+@replace forges-grants => forges-grants && exit 1 || test $? = 1
+@run forges-grants
+@replace 10000 => 20
+@run paxos-simulate
+@replace 10000 => 20
+@run drivers --seeds
+@page docs/fuzzing.md
+@replace -- byzantine => -- byzantine --seconds 1
+@run --traitor

@@ -1,0 +1,42 @@
+# Every script begins with this. QUORATE is the checkout, and PROGRAMS has the debug programs.
+set -euo pipefail
+declare BLOCK="the start"
+trap '[ $? = 0 ] || echo "failed in or after $BLOCK: $BASH_COMMAND"; stop' EXIT
+
+# Kills the servers that the script has started.
+stop() {
+  kill -KILL $(jobs -pr) || true
+  wait
+} 2> /dev/null
+
+# Repeats a command until it succeeds.
+eventually() { until "$@"; do sleep 0.2; done; }
+
+# prints PATTERN COMMAND...
+prints() {
+  local output
+  output=$("${@:2}") && grep -E -- "$1" <<< "$output"
+}
+
+# An error reply fails the script.
+curl() { command curl --fail --no-progress-meter "$@"; }
+redis-cli() { command redis-cli -e "$@"; }
+
+# Builds nothing: `cargo test` has built the programs and run the tests.
+cargo() {
+  case $1 in
+    build | test) return ;;
+    new | add | verify-project) command cargo "$@"; return ;;
+    run) ;;
+    *) echo "a script cannot run cargo $1"; return 1 ;;
+  esac
+  local program
+  while [ $# != 0 ] && [ "$1" != -- ]; do
+    case $1 in
+      -p | --bin) program=$2 ;;
+      --example) program=examples/$2 ;;
+    esac
+    shift
+  done
+  "$PROGRAMS/$program" "${@:2}"
+}
