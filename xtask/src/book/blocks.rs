@@ -87,7 +87,7 @@ fn execute(context: &Context, script: &Script, variables: &[(&str, &Path)]) -> R
         command = isolated()?;
         command.env("HOME", home);
     }
-    // `timeout` kills the whole process group.
+    // `timeout` makes a process group, which is killed below with all servers that are left.
     command.args(["timeout", "--signal=KILL", SECONDS_MAX, "bash", "../script"]);
     command
         .current_dir(checkout)
@@ -101,7 +101,10 @@ fn execute(context: &Context, script: &Script, variables: &[(&str, &Path)]) -> R
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log);
-    let status = command.status()?;
+    let mut child = command.spawn()?;
+    let status = child.wait()?;
+    let kill = format!("kill -KILL -- -{}", child.id());
+    tools::succeeds(Command::new("bash").args(["-c", &kill]));
 
     let log = String::from_utf8_lossy(&fs::read(home.join("log"))?).into_owned();
     if context.verbose {

@@ -13,8 +13,13 @@
 rm -r map-1
 @page paxos-driver/README.md
 @run paxos_map
+
 @page examples/leaderless/README.md
+@replace run counters/0 => run counters/0 &
 @run init counters
+"$PROGRAMS/leaderless" run counters/1 &
+"$PROGRAMS/leaderless" run counters/2 <<< 'add a 5' > answers &
+eventually grep -x 5 answers
 
 @page node-io/README.md
 @run openssl

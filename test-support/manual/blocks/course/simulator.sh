@@ -10,6 +10,7 @@ test -s bug.svg
 @replace 100000 => 20
 @run determinism
 @page simulator/CONTRACT.md
+@replace tickets => tickets -- simulate --seeds 20
 @run tickets
 
 @page docs/oracles.md
@@ -21,5 +22,5 @@ test -s bug.svg
 @replace 10000 => 20
 @run drivers --seeds
 @page docs/fuzzing.md
-@replace -- byzantine => -- byzantine --seconds 1
+@replace -- byzantine => -- byzantine --inputs 20000
 @run --traitor
