@@ -1,10 +1,10 @@
-//! The family beside its peers and beside the floor, in one run.
+//! Benchmarks of the cores beside other libraries and a baseline, in one run.
 //!
-//! `cargo run --profile lto -p bench -- --instructions` prints every table of the README of this crate; that page says
-//! how each figure comes about.
+//! `bench/README.md` has the figures, with the command and the method of each.
 
 mod alloc;
 mod calls;
+mod charts;
 mod consensus;
 mod contender;
 mod driven;
@@ -74,6 +74,8 @@ enum Suite {
     /// Liveness: which message losses leave an entry undecided for ever?
     #[command(visible_alias = "liveness")]
     Stuck(stuck::Effort),
+    /// Draws the charts in bench/charts from the tables of the pages, and measures nothing
+    Charts,
     /// One cell, run and verified without measuring: what is started under callgrind
     #[command(hide = true)]
     Cell(CellArgs),
@@ -133,6 +135,7 @@ fn main() -> ExitCode {
             stuck::run(effort);
             Ok(())
         }
+        Some(Suite::Charts) => charts::write(),
         Some(Suite::Cell(cell)) => run_cell(&cell),
     };
     match done {
