@@ -5,6 +5,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
+use crate::book::blocks;
 use crate::tools::{self, Context};
 use crate::{install, workspace};
 
@@ -33,6 +34,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     context.stream(
         test(context)?
             .args(["clients::", "--", "--ignored"])
-            .env("FILES_PYTHON", python),
-    )
+            .env("FILES_PYTHON", &python),
+    )?;
+    blocks::run(context, "files", &[("PYTHON", &python)])
 }

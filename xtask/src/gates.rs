@@ -94,7 +94,7 @@ pub(crate) const GATES: &[Gate] = &[
     },
     Gate {
         word: "course",
-        what: "the commands of the course work as written",
+        what: "the commands of the course and the manual work",
         run: course::gate,
     },
     Gate {
@@ -104,7 +104,7 @@ pub(crate) const GATES: &[Gate] = &[
     },
     Gate {
         word: "book",
-        what: "links work, no page or Rust block is forgotten, and mdBook builds the manual",
+        what: "links work, no page or code block is forgotten, and mdBook builds the manual",
         run: book::gate,
     },
     Gate {

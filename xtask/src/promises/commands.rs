@@ -51,6 +51,10 @@ pub(super) fn check(context: &Context) -> Result<()> {
         lists.len()
     );
     println!("   {passed} command lines are as promised");
+    // Here, because no other step builds `bench`.
+    let passed = tools::passed_tests(&mut bench_tests(context, "charts::"))?;
+    ensure!(passed > 0, "the tests of the charts are gone");
+    println!("   the charts match their tables");
     Ok(())
 }
 
@@ -62,17 +66,21 @@ pub(super) fn write(context: &Context) -> Result<()> {
     Ok(())
 }
 
-/// `bench` is not a default member, because it depends on the libraries that it compares with.
-/// Those change the features of shared crates, so it is built apart, and without optimisation.
 fn tests(context: &Context) -> Result<[Command; 3]> {
-    let mut bench = context.cargo(&["test", "--release", "-p", "bench", "--bin", "bench", TEST]);
-    bench.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
-    bench.env("CARGO_TARGET_DIR", context.target.join("bench-unoptimised"));
     let mut files = crate::files::test(context)?;
     files.arg(TEST);
     Ok([
         context.cargo(&["test", "--lib", "--bins", TEST]),
-        bench,
+        bench_tests(context, TEST),
         files,
     ])
+}
+
+/// `bench` is not a default member, because it depends on the libraries that it compares with.
+/// Those change the features of shared crates, so it is built apart, and without optimisation.
+fn bench_tests(context: &Context, name: &str) -> Command {
+    let mut bench = context.cargo(&["test", "--release", "-p", "bench", "--bin", "bench", name]);
+    bench.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
+    bench.env("CARGO_TARGET_DIR", context.target.join("bench-unoptimised"));
+    bench
 }
