@@ -9,8 +9,13 @@ stop() {
   wait
 } 2> /dev/null
 
-# Repeats a command until it succeeds.
-eventually() { until "$@"; do sleep 0.2; done; }
+# Repeats a command until it succeeds. It gives up before the script is killed, so that the block is named.
+eventually() {
+  until "$@"; do
+    ((SECONDS < 240)) || return 1
+    sleep 0.2
+  done
+}
 
 # prints PATTERN COMMAND...
 prints() {

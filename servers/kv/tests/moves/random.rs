@@ -209,7 +209,8 @@ fn each_planted_bug_is_found() {
             "moves::random::the_invariants_hold",
             "--nocapture",
         ])
-        .env_remove("SEEDS");
+        .env_remove("SEEDS")
+        .env_remove("SOAK");
         let output = test
             .env("KV_PLANTED_BUG", bug)
             .env("RUST_BACKTRACE", "0")

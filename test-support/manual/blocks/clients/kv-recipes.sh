@@ -1,4 +1,5 @@
 @page servers/kv/README.md
+@replace redis-cli => eventually redis-cli
 @run $kv init
 eventually prints hello redis-cli -p 7003 get greeting
 

@@ -1,5 +1,6 @@
 PATH=$PROGRAMS:$PATH
 @page servers/kv/README.md
+@replace redis-cli => eventually redis-cli
 @run $kv init
 
 # The server that takes the export.
