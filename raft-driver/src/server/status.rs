@@ -169,9 +169,9 @@ impl fmt::Display for Waiting {
             } => write!(
                 f,
                 "no leader, since no majority votes for this node (granted: {}; refused, for \
-                 a newer log or a leader that they still hear: {}; silent: {}); {CHECK}; the log has \
-                 connection errors; only if half of the voters or more have lost their data, recover \
-                 the cluster from a survivor",
+                 a newer log or a leader that they still hear: {}; silent: {}); {CHECK}; see the log \
+                 for connection errors; only if half of the voters or more have lost their data, \
+                 recover the cluster from a survivor",
                 list(granted),
                 list(refused),
                 list(silent)
