@@ -46,6 +46,7 @@ struct World {
     reads: [u32; 3],
     /// Whether leaders are lent time.
     has_leases: bool,
+    is_proposing: bool,
 }
 
 fn member(index: usize) -> Member {
@@ -65,6 +66,7 @@ impl World {
             decided: Vec::new(),
             reads: [0; 3],
             has_leases: seed.is_multiple_of(10),
+            is_proposing: true,
         };
         for index in 0..count {
             let node = world.started(index, &[], 0);
@@ -248,7 +250,7 @@ impl World {
             15 => self.transfer(index),
             16 => self.read(index),
             17..=18 => {
-                if self.hosts[index].node.propose(self.commands).is_ok() {
+                if self.is_proposing && self.hosts[index].node.propose(self.commands).is_ok() {
                     self.commands += 1;
                 }
             }
@@ -266,36 +268,48 @@ impl World {
     }
 }
 
+fn converged(seed: u64) -> World {
+    let count = 1 + seed as usize % 5;
+    let promise = 1 + seed as usize / 5 % count;
+    let mut world = World::new(count, promise, seed);
+    // Long enough for leases to end.
+    let steps = if world.has_leases { 12_000 } else { 1_500 };
+    for _ in 0..steps {
+        world.step(false);
+    }
+    // After the faults, commands are decided. After the last one, every member catches up.
+    let mut steps = 0;
+    loop {
+        world.step(true);
+        steps += 1;
+        let decided = world.decided.len();
+        let is_level = world.hosts.iter().all(|host| host.applied.len() == decided);
+        world.is_proposing = steps <= 1_000 || decided <= 10;
+        if !world.is_proposing && is_level {
+            break;
+        }
+        if steps >= 200_000 {
+            let nodes = world.hosts.iter().map(|host| &host.node);
+            panic!(
+                "seed {seed}: nothing comes of it: {:#?}",
+                nodes.collect::<Vec<_>>()
+            );
+        }
+    }
+    world
+}
+
+#[test]
+fn a_leader_that_is_a_write_quorum_alone_stayed_ahead_while_commands_came() {
+    let world = converged(100_002_799);
+    assert!(world.hosts.iter().all(|host| host.applied == world.decided));
+}
+
 #[test]
 fn every_member_applies_the_same_whatever_happens() {
     let (mut most, mut reads) = (0, [0; 3]);
     for seed in harness::soak::seeds(0..2_000) {
-        let count = 1 + seed as usize % 5;
-        let promise = 1 + seed as usize / 5 % count;
-        let mut world = World::new(count, promise, seed);
-        // Long enough for leases to end.
-        let steps = if world.has_leases { 12_000 } else { 1_500 };
-        for _ in 0..steps {
-            world.step(false);
-        }
-        // The storm is over, and everything is decided and known to all.
-        let mut steps = 0;
-        loop {
-            world.step(true);
-            steps += 1;
-            let decided = world.decided.len();
-            let is_level = world.hosts.iter().all(|host| host.applied.len() == decided);
-            if steps > 1_000 && is_level && decided > 10 {
-                break;
-            }
-            if steps >= 200_000 {
-                let nodes = world.hosts.iter().map(|host| &host.node);
-                panic!(
-                    "seed {seed}: nothing comes of it: {:#?}",
-                    nodes.collect::<Vec<_>>()
-                );
-            }
-        }
+        let world = converged(seed);
         let commands = world.decided.iter().filter_map(|entry| match entry {
             Entry::Command(command) => Some(*command),
             Entry::Noop | Entry::Stop(_) => None,
