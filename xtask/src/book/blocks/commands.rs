@@ -200,10 +200,4 @@ mod tests {
             assert!(known.check(wrong).is_err(), "{wrong}");
         }
     }
-
-    #[test]
-    #[ignore = "the step `course` builds the programs, and does this"]
-    fn commands_of_the_manual_exist() {
-        check_commands(&Context::from_environment(false).unwrap()).unwrap();
-    }
 }
