@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write as _;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use server_kit::loopback::free_address;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
@@ -19,18 +18,6 @@ use crate::{Order, Status};
 
 /// Only a wait that would never end takes this long.
 const WAIT_MAX: Duration = Duration::from_secs(180);
-
-/// Below the range of outgoing connections, which could take a port while its server is down.
-fn free_address() -> Result<SocketAddr> {
-    static NEXT: OnceLock<AtomicU64> = OnceLock::new();
-    let next = NEXT.get_or_init(|| (u64::from(std::process::id()) * 7919).into());
-    let ports =
-        (0..22_000).map(|_| 10_000 + (next.fetch_add(1, Ordering::Relaxed) % 22_000) as u16);
-    let mut addresses = ports.map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
-    addresses
-        .find(|it| TcpListener::bind(it).is_ok())
-        .context("no port is free")
-}
 
 pub struct Server {
     pub directory: PathBuf,

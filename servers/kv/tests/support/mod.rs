@@ -250,6 +250,16 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         if let Some(mut process) = self.process.take() {
+            if std::thread::panicking() {
+                let log = self.log();
+                let lines: Vec<&str> = log.lines().collect();
+                let tail = lines[lines.len().saturating_sub(15)..].join("\n");
+                eprintln!(
+                    "n{}, exit status {:?}:\n{tail}",
+                    self.id,
+                    process.try_wait()
+                );
+            }
             let _ = process.kill();
             let _ = process.wait();
         }

@@ -3,17 +3,15 @@
 //! Everything goes through the command line that people use; nothing here knows how a node works inside.
 //! The processes are started by [`process::spawn`], so none outlives its parent.
 
-use core::net::{Ipv4Addr, SocketAddr};
-use core::sync::atomic::{AtomicU32, Ordering};
+use core::net::SocketAddr;
 use core::time::Duration;
 use std::fs::{self, File};
 use std::io;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Instant;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
@@ -21,16 +19,10 @@ use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
 use super::view::View;
-use crate::process;
+use crate::{loopback, process};
 
 /// How many nodes there are.
 pub const NODES: usize = 3;
-
-/// Where free ports are looked for: below those of which outgoing connections take one.
-const FIRST_PORT: u32 = 10_000;
-const PORTS: u32 = 22_000;
-/// A later group skips the ports of earlier ones, whose nodes may not be listening.
-static PORTS_TRIED: AtomicU32 = AtomicU32::new(0);
 
 /// How long founding, joining, or electing a leader may take before something must be wrong.
 pub const PATIENCE: Duration = Duration::from_secs(20);
@@ -78,19 +70,8 @@ impl Group {
             .prefix("kv-demo-")
             .tempdir()
             .context("cannot make a temporary directory")?;
-        // All at once, so that no port is given out twice.
-        let begin = std::process::id().wrapping_mul(7919);
-        let steps = (0..PORTS).map(|_| PORTS_TRIED.fetch_add(1, Ordering::Relaxed));
-        let ports = steps.map(|step| FIRST_PORT + begin.wrapping_add(step) % PORTS);
-        let listeners = ports.filter_map(|port| {
-            let port = u16::try_from(port).ok()?;
-            TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()
-        });
-        let listeners: Vec<TcpListener> = listeners.take(2 * NODES).collect();
-        ensure!(listeners.len() == 2 * NODES, "no free port on loopback");
-        let addresses: Vec<SocketAddr> = listeners
-            .iter()
-            .map(TcpListener::local_addr)
+        let addresses: Vec<SocketAddr> = (0..2 * NODES)
+            .map(|_| loopback::free_address())
             .collect::<io::Result<_>>()?;
         let nodes = addresses.chunks_exact(2).zip(1..).map(|(pair, id)| Node {
             id,

@@ -1,0 +1,84 @@
+//! Ports on loopback for the nodes of demos and tests.
+//!
+//! A node's port is unbound before the node starts and while it is down, so a probe does not show
+//! that it is taken. Each process therefore reserves whole blocks of ports, by keeping the first
+//! port of each block bound until it exits.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::ops::Range;
+use std::sync::{Mutex, PoisonError};
+
+/// The blocks lie below the range that port 0 and outgoing connections draw from.
+const FIRST_PORT: u16 = 10_000;
+const BLOCKS: u16 = 220;
+const BLOCK_LEN: u16 = 100;
+
+/// An address that is free for TCP and UDP. No other call gets it while this process runs, not
+/// even a call in another process.
+///
+/// # Errors
+///
+/// No port is free.
+pub fn free_address() -> io::Result<SocketAddr> {
+    static BLOCKS_HELD: Mutex<Blocks> = Mutex::new(Blocks::NONE);
+    let mut blocks = BLOCKS_HELD.lock().unwrap_or_else(PoisonError::into_inner);
+    blocks.free_address()
+}
+
+struct Blocks {
+    reservations: Vec<UdpSocket>,
+    unused: Range<u16>,
+}
+
+impl Blocks {
+    const NONE: Self = Self {
+        reservations: Vec::new(),
+        unused: 0..0,
+    };
+
+    fn free_address(&mut self) -> io::Result<SocketAddr> {
+        let is_free =
+            |it: &SocketAddr| TcpListener::bind(it).is_ok() && UdpSocket::bind(it).is_ok();
+        loop {
+            if let Some(found) = self.unused.by_ref().map(address).find(is_free) {
+                return Ok(found);
+            }
+            self.reserve()?;
+        }
+    }
+
+    fn reserve(&mut self) -> io::Result<()> {
+        // The nodes of the process that ran before this one may still be shutting down.
+        let begin = std::process::id() as usize % usize::from(BLOCKS);
+        let blocks = (0..BLOCKS).cycle().skip(begin).take(BLOCKS.into());
+        for first in blocks.map(|block| FIRST_PORT + block * BLOCK_LEN) {
+            if let Ok(reservation) = UdpSocket::bind(address(first)) {
+                self.reservations.push(reservation);
+                self.unused = first + 1..first + BLOCK_LEN;
+                return Ok(());
+            }
+        }
+        Err(io::Error::other("no free port on loopback"))
+    }
+}
+
+fn address(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_processes_chose_the_same_port_before_either_had_bound_it() {
+        let mut processes = [Blocks::NONE; 2];
+        let mut given = std::collections::BTreeSet::new();
+        for _ in 0..2 * BLOCK_LEN {
+            for process in &mut processes {
+                assert!(given.insert(process.free_address().unwrap()));
+            }
+        }
+    }
+}
