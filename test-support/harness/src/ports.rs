@@ -2,7 +2,7 @@
 
 // A dependency on server-kit would add tokio to the tests of the libraries.
 #[path = "../../../servers/server-kit/src/loopback.rs"]
-mod loopback;
+pub mod loopback;
 
 use std::fs::File;
 use std::net::SocketAddr;
