@@ -72,8 +72,9 @@ pub struct Journal<D = Folder> {
     /// Where the next batch belongs, and the name of that segment.
     end: Position,
     name: String,
-    /// The number of the first batch, as the newest batch has recorded it.
-    recorded_oldest: u64,
+    /// The number of the first batch, as the newest batch has recorded it. `None` if the newest
+    /// batch is a replacement, which counts only with its manifest.
+    recorded_oldest: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -130,7 +131,7 @@ impl<D: Directory> Journal<D> {
             segments: Vec::new(),
             end: START,
             name: String::new(),
-            recorded_oldest: 0,
+            recorded_oldest: Some(0),
         }
     }
 
@@ -194,7 +195,9 @@ impl<D: Directory> Journal<D> {
         self.manifest = Manifest::load(&mut self.directory)?;
         let scan = recovery::scan(&mut self.directory, &self.manifest, &mut each)?;
         let found = scan.report(&self.manifest);
-        self.recorded_oldest = scan.last.map_or(0, |last| last.oldest);
+        self.recorded_oldest = scan
+            .last
+            .map_or(Some(0), |last| (!last.replaces).then_some(last.oldest));
         (self.segments, self.end) = (scan.segments, scan.end);
         self.name = segments::name(self.end.generation);
         if self.manifest.revision == 0 {
@@ -316,8 +319,8 @@ impl<D: Directory> Journal<D> {
             return Err(Error::Misuse("the journal is still being created"));
         }
         self.check_open()?;
-        // Without a batch after the last drop, an older copy of the manifest could undo the drop.
-        if self.recorded_oldest < self.manifest.first.sequence {
+        // Without a batch after the last drop or replacement, an older manifest could undo that.
+        if self.recorded_oldest < Some(self.manifest.first.sequence) {
             match self.append(&mut Batch::new()) {
                 Err(error) if !error.is_full() => return Err(error),
                 Ok(_) | Err(_) => {}
@@ -350,7 +353,7 @@ impl<D: Directory> Journal<D> {
     /// The draft of the manifest is durable before any segment, and marks them as incomplete.
     fn begin_draft(&mut self) -> Result<(), Error> {
         (self.manifest.salt, self.manifest.first) = (crate::random()?, START);
-        (self.segments, self.end, self.recorded_oldest) = (Vec::new(), START, 0);
+        (self.segments, self.end, self.recorded_oldest) = (Vec::new(), START, Some(0));
         (self.manifest.revision, self.manifest.is_closed) = (0, false);
         for generation in segments::generations(&mut self.directory)? {
             segments::remove(&mut self.directory, generation)?;
@@ -406,7 +409,7 @@ impl<D: Directory> Journal<D> {
         }
         let position = self.end;
         self.write_at(position, batch, effect)?;
-        self.recorded_oldest = self.manifest.first.sequence;
+        self.recorded_oldest = (effect == Effect::Extend).then_some(self.manifest.first.sequence);
         self.end.sequence += 1;
         self.end.offset += bytes;
         Ok(position)

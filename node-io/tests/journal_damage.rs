@@ -75,6 +75,20 @@ fn an_older_copy_of_any_file_after_a_crash_costs_only_what_is_documented() {
 }
 
 #[test]
+fn an_older_manifest_undid_a_replacement_that_was_the_first_batch() {
+    for between in [Step::Start, Step::Kill] {
+        let counters = Counters::default();
+        let mut world = World::new(small_options(), Vec::new(), &counters);
+        world.run(&[Step::Start]);
+        let older = Damage::Older(world.directory.files()["journal"].clone());
+        // It is too large for the first segment.
+        world.run(&[Step::Replace(vec![(0, 30_000)]), between, Step::Close]);
+        world.check_damage("journal", &older);
+        counters.assert_reached(&["refused"]);
+    }
+}
+
+#[test]
 fn every_bit_of_the_manifest_and_of_a_batch_is_checked() {
     let counters = Counters::default();
     let mut world = World::new(small_options(), Vec::new(), &counters);
