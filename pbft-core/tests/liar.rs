@@ -136,7 +136,8 @@ impl Liar {
     fn side(&self, party: Party) -> usize {
         let view = self.twins[0].replica().view().to_le_bytes();
         let bit = match party {
-            Party::Member(member) => u32::from(member),
+            // A corrupted frame can name any member.
+            Party::Member(member) => u32::from(member) % u64::BITS,
             Party::Client(client) => return usize::from(client % 2),
         };
         (hash(self.sides, &[&view]) >> bit & 1) as usize

@@ -52,3 +52,22 @@ fn persist_before_promise() {
 fn bent_and_late_frames_break_no_law() {
     prove(Word::Hostile(seeds(20)));
 }
+
+#[test]
+fn broadcasts_of_thirteen_members_used_up_the_events_for_a_recovery() {
+    for history in [
+        proof_kit::storm::run::<Member, Laws>(100_002_684, Default::default()),
+        proof_kit::restarts::run::<Member, Laws>(100_000_098, Default::default()),
+    ] {
+        assert_eq!(history.breach, None);
+        println!("{} events after the faults", history.calm_events);
+    }
+}
+
+#[test]
+fn a_corrupted_member_number_overflowed_a_shift_of_the_byzantine_member() {
+    prove(Word::Hostile(Seeds {
+        first: 100_000_031,
+        ..Seeds::first(1)
+    }));
+}

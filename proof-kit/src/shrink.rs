@@ -18,6 +18,15 @@ impl<W: Clone> Story<W> {
         &self,
         group: &(usize, P::Plan),
     ) -> Result<Self, String> {
+        self.shrink_while::<P, J>(group, &|| true)
+    }
+
+    /// The same, but it returns the shortest trace so far once `has_time` is false.
+    pub(crate) fn shrink_while<P: Process<Wish = W>, J: Judge<P>>(
+        &self,
+        group: &(usize, P::Plan),
+        has_time: &dyn Fn() -> bool,
+    ) -> Result<Self, String> {
         let law = self.expected::<P, J>()?;
         // First with timers that end when they are due, then to the letter.
         let breaks = |story: &Self| {
@@ -33,14 +42,14 @@ impl<W: Clone> Story<W> {
         while best.lines.len() < before {
             before = best.lines.len();
             while size > 0 {
-                let has_shrunk = best.leave_out(size, &breaks);
+                let has_shrunk = best.leave_out(size, &breaks, has_time);
                 size = match size {
                     ..=NEAR if has_shrunk => NEAR,
                     ..=NEAR => size - 1,
                     _ => (size / 2).max(NEAR),
                 };
             }
-            best.simplify(&breaks);
+            best.simplify(&breaks, has_time);
             size = NEAR;
         }
         Ok(best)
@@ -59,9 +68,14 @@ impl<W: Clone> Story<W> {
     }
 
     /// Leaves out blocks of so many lines; says whether any could go.
-    fn leave_out(&mut self, size: usize, breaks: &impl Fn(&Self) -> Option<Self>) -> bool {
+    fn leave_out(
+        &mut self,
+        size: usize,
+        breaks: &impl Fn(&Self) -> Option<Self>,
+        has_time: &dyn Fn() -> bool,
+    ) -> bool {
         let (mut place, before) = (0, self.lines.len());
-        while place < self.lines.len() {
+        while place < self.lines.len() && has_time() {
             let mut fewer = self.clone();
             let end = (place + size).min(fewer.lines.len());
             fewer.lines.drain(place..end);
@@ -75,8 +89,8 @@ impl<W: Clone> Story<W> {
     }
 
     /// Packets arrive once, and waits get short and round.
-    fn simplify(&mut self, breaks: &impl Fn(&Self) -> Option<Self>) {
-        for place in 0..self.lines.len() {
+    fn simplify(&mut self, breaks: &impl Fn(&Self) -> Option<Self>, has_time: &dyn Fn() -> bool) {
+        for place in (0..self.lines.len()).take_while(|_| has_time()) {
             let mut once = self.clone();
             if let Some((_, Decision::Deliver(_, stays @ true))) = once.lines.get_mut(place) {
                 *stays = false;
@@ -146,5 +160,27 @@ impl<W: Clone> Story<W> {
         }
         let breach = go_on(world, &[])?;
         (breach.law == law).then_some(told)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[test]
+    fn a_long_trace_was_shrunk_without_a_limit() {
+        let mut story = Story::<()>::new(1);
+        story.lines = Vec::from_iter((1..=100).map(|at| (Moment::from_micros(at), Decision::Calm)));
+        let replays = Cell::new(0);
+        let breaks = |shorter: &Story<()>| {
+            replays.set(replays.get() + 1);
+            Some(shorter.clone())
+        };
+        let has_time = || replays.get() < 3;
+        story.leave_out(1, &breaks, &has_time);
+        story.simplify(&breaks, &has_time);
+        assert_eq!((replays.get(), story.lines.len()), (3, 97));
     }
 }

@@ -19,6 +19,9 @@ use crate::world::{CUT, World};
 
 /// Events within which all must be well after a storm.
 const CALM_EVENTS_MAX: u64 = 50_000;
+/// The same for each link, if that is more. In a large cluster, broadcasts alone would use up the
+/// events within a few timeouts.
+const CALM_EVENTS_PER_LINK: u64 = 1_000;
 /// Events after which a storm is said to go on for ever.
 const EVENTS_MAX: u64 = 1_000_000;
 /// Steps in a row in which nothing happens, after which nothing will.
@@ -303,14 +306,20 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// The next thing happens.
     pub fn step(&mut self) {
         let calm_events = self.events - self.calm_since;
+        let links = (self.world.hosts.len() as u64).pow(2);
         let too_long = match self.world.is_calm {
-            true => calm_events > CALM_EVENTS_MAX,
+            true => calm_events > CALM_EVENTS_MAX.max(links * CALM_EVENTS_PER_LINK),
             false => self.events > EVENTS_MAX,
         };
         let too_long = too_long || self.idle_steps > IDLE_STEPS_MAX;
         let Some((at, due)) = self.queue.pop().filter(|_| !too_long) else {
             self.is_stuck = true;
-            let words = || format!("no recovery after {calm_events} events without a fault");
+            let words = || match self.events > EVENTS_MAX && !self.world.is_calm {
+                true => format!(
+                    "more than {EVENTS_MAX} events before the faults ended; do packets multiply?"
+                ),
+                false => format!("no recovery after {calm_events} events without a fault"),
+            };
             return self.world.court.must(ENDS.name, false, words);
         };
         if !self.world.is_calm && at.as_micros() > self.weather.storm {

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use super::SmallWorld;
 use crate::decision::Decision;
@@ -20,6 +21,11 @@ const NOT_REPLAYED: &str = "\
 # A replay of this trace does not show the violation; run the seed again to see it.
 # Does `wish` return requests after `calm`, which keep `is_well` false? Is the run deterministic?
 ";
+
+/// Shrinking a long trace can take hours, during which a failed check would seem to hang.
+const SHRINK_TIME_MAX: Duration = Duration::from_secs(120);
+const PARTLY_SHRUNK: &str =
+    "# Shrinking took too long and was stopped; `shrink FILE` continues it.\n";
 
 /// Skipped lines that `replay` quotes.
 const QUOTED_MAX: usize = 3;
@@ -68,8 +74,11 @@ pub(crate) fn failure<P: Process, J: Judge<P>>(
 ) -> String {
     let whole = whole::<P, J>(schedule, seed, Options::default());
     let group = whole.group::<P>();
-    let (story, note) = match whole.shrink::<P, J>(&group) {
-        Ok(story) => (story, ""),
+    let began = Instant::now();
+    let has_time = || began.elapsed() < SHRINK_TIME_MAX;
+    let (story, note) = match whole.shrink_while::<P, J>(&group, &has_time) {
+        Ok(story) if has_time() => (story, ""),
+        Ok(story) => (story, PARTLY_SHRUNK),
         Err(_) => (until_calm(whole), NOT_REPLAYED),
     };
     // The shrunk trace may violate the invariant with other numbers.

@@ -1,6 +1,6 @@
 //! The faults of [`crate::restarts`]: immediate restarts, pauses, a crash of all, and partitions.
 
-use super::{KIND, MEND, Storm};
+use super::{EVENTS_MAX, KIND, MEND, Storm};
 use crate::clock::Moment;
 use crate::decision::{Decision, Members};
 use crate::injection::Injection;
@@ -10,6 +10,9 @@ use crate::process::Process;
 /// Pending events above which no node restarts at once. Where each start sends packets, and each
 /// packet may cause a restart, they would otherwise multiply without end.
 const PENDING_MAX: usize = 1_000;
+/// Events after which no node restarts at once. On a fast network, even few pending packets and
+/// their restarts can use up the events of a run before the faults end.
+const RESTART_EVENTS_MAX: u64 = EVENTS_MAX / 10;
 
 impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// Sometimes restarts a node at once, most often the one that has just done something.
@@ -17,7 +20,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         if self.world.is_calm || !self.chance.chance(self.weather.bounces) {
             return;
         }
-        if self.queue.len() > PENDING_MAX {
+        if self.queue.len() > PENDING_MAX || self.events > RESTART_EVENTS_MAX {
             return;
         }
         let members = self.world.hosts.len();
