@@ -26,6 +26,11 @@ fn no_letter_stops_a_node_and_each_client_has_one_outcome() {
     }
 }
 
+#[test]
+fn a_frame_to_node_zero_overflowed_the_simulated_network() {
+    driver_letters(&input(100_001_250));
+}
+
 /// Each answered the other at once, as fast as the network was.
 #[test]
 fn newcomer_asks_a_member_without_a_leader_no_faster_than_others() {

@@ -302,7 +302,8 @@ impl World {
     }
 
     fn arrive(&mut self, letter: &Letter) {
-        let place = letter.to.value() as usize - 1;
+        // A forged frame can make a node send to any id, even to 0.
+        let place = (letter.to.value() as usize).wrapping_sub(1);
         if let Some(node) = self.nodes.get_mut(place) {
             let mut out = |output: Output<'_, _, _>| self.given.take(place, output);
             let handled = node.handle(self.now, letter.from, &letter.bytes, &mut out);
@@ -459,7 +460,7 @@ impl World {
                     break;
                 };
                 self.arrive(&letter);
-                if letter.to.value() <= NODES as u64 {
+                if (1..=NODES as u64).contains(&letter.to.value()) {
                     self.serve(letter.to.value() as usize - 1);
                 }
             }
