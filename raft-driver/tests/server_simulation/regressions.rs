@@ -283,4 +283,29 @@ fn each_new_pre_vote_called_a_healthy_voter_silent() {
         };
         assert_eq!(silent, [1, 4].map(raft_driver::NodeId::new));
     }
+    // An earlier answer does not hide a voter's death.
+    cluster.kill(3);
+    cluster.run_for(10 * SECOND);
+    let waiting = cluster.handle(2).status().waiting;
+    let Some(Waiting::Election { silent, .. }) = waiting else {
+        panic!("{waiting:?}");
+    };
+    assert_eq!(silent, [1, 3, 4].map(raft_driver::NodeId::new));
+}
+
+#[test]
+fn a_learner_was_promoted_before_it_had_the_configuration() {
+    let mut cluster = Scene::plain(3).cluster;
+    cluster.run_for(10 * SECOND);
+    cluster.kill(3);
+    let handle = cluster.handle(1).with_timeout(60 * SECOND);
+    cluster.block_on(handle.demote(3)).unwrap();
+    let promotion = handle.promote(3);
+    cluster.run_for(2 * SECOND);
+    assert!(!promotion.is_finished());
+    cluster.restart(3);
+    cluster.block_on(promotion).unwrap();
+
+    // With Paxos, the second of two voters stopped at an earlier removal here.
+    super::run::run(100_001_311, false);
 }

@@ -302,7 +302,9 @@ impl Membership {
         let Some(list) = self.current_list(raft) else {
             return;
         };
-        let level = self.marks.0[0].max(LogIndex::new(1));
+        // A learner without the current configuration may yet apply an earlier removal, and stop.
+        let level = self.marks.0[0].max(raft.configuration_index());
+        let level = level.max(LogIndex::new(1));
         let step = |seat: Seat| {
             let (node, is_voter) = (seat.identity.node, seat.standing != Standing::Learner);
             match list.get(node).map(|listing| listing.is_voter) {

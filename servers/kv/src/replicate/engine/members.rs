@@ -318,7 +318,10 @@ fn promote(now: Instant, raft: &mut Machine, store: &Store) {
         .filter(|node| !stays(node.value()))
         .find(|node| {
             let matched = raft.matched(*node).unwrap_or(LogIndex::ZERO);
-            matched > LogIndex::ZERO && last.since(matched) <= PROMOTION_LAG_MAX
+            // Without the current configuration, it may yet apply an earlier removal and stop.
+            matched > LogIndex::ZERO
+                && matched >= raft.configuration_index()
+                && last.since(matched) <= PROMOTION_LAG_MAX
         });
     if let Some(learner) = learner {
         // Not possible while another change is on its way: tried again with the next turn.
