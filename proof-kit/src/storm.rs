@@ -2,12 +2,13 @@
 
 mod faults;
 mod hazards;
+mod limits;
 mod restarts;
 
 use crate::clock::Moment;
 use crate::decision::{Decision, Which};
 use crate::hazard::Hazard;
-use crate::law::{Breach, Court, ENDS, Fault, Judge};
+use crate::law::{Breach, Court, Fault, Judge};
 use crate::media::Fate;
 use crate::panics;
 use crate::process::Process;
@@ -16,16 +17,6 @@ use crate::random::{Random, Stream};
 use crate::story::Story;
 use crate::weather::Weather;
 use crate::world::{CUT, World};
-
-/// Events within which all must be well after a storm.
-const CALM_EVENTS_MAX: u64 = 50_000;
-/// The same for each link, if that is more. In a large cluster, broadcasts alone would use up the
-/// events within a few timeouts.
-const CALM_EVENTS_PER_LINK: u64 = 1_000;
-/// Events after which a storm is said to go on for ever.
-const EVENTS_MAX: u64 = 1_000_000;
-/// Steps in a row in which nothing happens, after which nothing will.
-const IDLE_STEPS_MAX: u32 = 1_000_000;
 
 /// What is due: its kind stands above these bits, and in them which packet or member.
 const KIND: u32 = 28;
@@ -305,22 +296,9 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
 
     /// The next thing happens.
     pub fn step(&mut self) {
-        let calm_events = self.events - self.calm_since;
-        let links = (self.world.hosts.len() as u64).pow(2);
-        let too_long = match self.world.is_calm {
-            true => calm_events > CALM_EVENTS_MAX.max(links * CALM_EVENTS_PER_LINK),
-            false => self.events > EVENTS_MAX,
-        };
-        let too_long = too_long || self.idle_steps > IDLE_STEPS_MAX;
+        let too_long = self.is_too_long();
         let Some((at, due)) = self.queue.pop().filter(|_| !too_long) else {
-            self.is_stuck = true;
-            let words = || match self.events > EVENTS_MAX && !self.world.is_calm {
-                true => format!(
-                    "more than {EVENTS_MAX} events before the faults ended; do packets multiply?"
-                ),
-                false => format!("no recovery after {calm_events} events without a fault"),
-            };
-            return self.world.court.must(ENDS.name, false, words);
+            return self.give_up();
         };
         if !self.world.is_calm && at.as_micros() > self.weather.storm {
             self.clear_up();

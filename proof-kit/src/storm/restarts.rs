@@ -1,6 +1,7 @@
 //! The faults of [`crate::restarts`]: immediate restarts, pauses, a crash of all, and partitions.
 
-use super::{EVENTS_MAX, KIND, MEND, Storm};
+use super::limits::EVENTS_MAX;
+use super::{KIND, MEND, Storm};
 use crate::clock::Moment;
 use crate::decision::{Decision, Members};
 use crate::injection::Injection;
