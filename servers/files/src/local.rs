@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use server_kit::loopback::free_address;
+use loopback::free_address;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 

@@ -3,7 +3,7 @@
 //! [`client`] is a pipelining RESP client, and [`process`] starts child processes. With the feature
 //! `kv`, the module of that name runs a local kv cluster and injects faults into it. [`glob`]
 //! matches the patterns of `SCAN`. The feature `port` adds a bounded port, a password for it, and
-//! a guard against HTTP requests. [`loopback`] finds free ports for local clusters.
+//! a guard against HTTP requests.
 
 #![forbid(unsafe_code)]
 
@@ -13,7 +13,6 @@ pub mod glob;
 pub mod http;
 #[cfg(feature = "kv")]
 pub mod kv;
-pub mod loopback;
 #[cfg(feature = "port")]
 pub mod password;
 #[cfg(feature = "port")]

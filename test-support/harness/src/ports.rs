@@ -1,9 +1,5 @@
 //! Free ports for tests, and locks for those that must listen on fixed ports.
 
-// A dependency on server-kit would add tokio to the tests of the libraries.
-#[path = "../../../servers/server-kit/src/loopback.rs"]
-pub mod loopback;
-
 use std::fs::File;
 use std::net::SocketAddr;
 use std::{env, io};

@@ -19,7 +19,7 @@ use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
 use super::view::View;
-use crate::{loopback, process};
+use crate::process;
 
 /// How many nodes there are.
 pub const NODES: usize = 3;

@@ -4,6 +4,8 @@
 //! that it is taken. Each process therefore reserves whole blocks of ports, by keeping the first
 //! port of each block bound until it exits.
 
+#![forbid(unsafe_code)]
+
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::Range;
