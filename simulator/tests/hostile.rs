@@ -81,8 +81,8 @@ fn seeded_faults_are_noticed_and_shrunk() {
 }
 
 /// Plays worlds with a traitor until one of these oracles is violated.
-fn betrayed(bench: Bench, seeds: u64) -> Option<Violation> {
-    (1..seeds).find_map(|seed| {
+fn betrayed(bench: Bench, mut seeds: std::ops::Range<u64>) -> Option<Violation> {
+    seeds.find_map(|seed| {
         let options = Options {
             bench,
             ..Options::default()
@@ -101,10 +101,15 @@ fn betrayed(bench: Bench, seeds: u64) -> Option<Violation> {
 
 #[test]
 fn a_traitor_breaks_agreement_and_no_rule_of_a_single_node() {
-    assert_eq!(betrayed(traitor::bench(), 150), None);
+    assert_eq!(betrayed(traitor::bench(), 1..150), None);
     // The lies do reach their hearers: these oracles rest on members that follow the protocol.
     for oracle in [Oracle::LogMatching, Oracle::StateMachineSafety] {
-        let violation = betrayed(Bench::only(oracle), 400);
+        let violation = betrayed(Bench::only(oracle), 1..400);
         assert!(violation.is_some(), "{oracle} held against a traitor");
     }
+}
+
+#[test]
+fn a_leader_was_blamed_for_repeating_the_false_acknowledgement_of_a_witness() {
+    assert_eq!(betrayed(traitor::bench(), 2274..2275), None);
 }

@@ -217,7 +217,8 @@ impl Oracles {
         self.sent_by_reference(from, to, message)?;
         let found = witness::check_frame(self.witnesses, from, to, message);
         self.court.judge(Oracle::Witness, found)?;
-        let found = persist_before_send::check(from, to, message, sender);
+        let has_liars = !self.court.bench().has(Oracle::LogMatching);
+        let found = persist_before_send::check(from, to, message, sender, has_liars);
         self.court.judge(Oracle::PersistBeforeSend, found)?;
         match &message.body {
             Body::PreVote(request) => {

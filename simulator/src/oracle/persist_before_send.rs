@@ -12,6 +12,7 @@ pub(super) fn check(
     to: usize,
     message: &Message<'_>,
     sender: &Host,
+    has_liars: bool,
 ) -> Result<(), String> {
     let durable = sender.disk.durable();
     let (hard, term) = (durable.hard, message.term);
@@ -40,7 +41,8 @@ pub(super) fn check(
         )),
         Body::Hollow(hollow) => {
             let end = hollow.prev.index.plus(hollow.entries.count());
-            if end <= durable.log.last().index {
+            // A heartbeat repeats what the witness has acknowledged, even if that was a lie.
+            if end <= durable.log.last().index || has_liars && hollow.entries.is_empty() {
                 return Ok(());
             }
             Err(words!(
