@@ -126,6 +126,8 @@ impl Watch<'_> {
             members.len() == cluster.nodes.len(),
             "its members are {members:?}"
         );
+        let log = self.node.log();
+        ensure!(!is_exiting(&log), "it is about to exit");
         if members.iter().any(|it| !self.members.contains(it)) {
             return Ok(Outcome::Rejoins);
         }
@@ -135,10 +137,22 @@ impl Watch<'_> {
             CarryOn::Freely | CarryOn::Never => false,
         };
         if must_notice {
-            let log = self.node.log();
             let mention = self.causes.iter().find_map(|cause| cause.mention(&log));
             (cluster.cell).note(mention.context("it carries on and has noticed nothing")?);
         }
         Ok(Outcome::Works)
     }
+}
+
+/// A file server still answers through its peers for a moment after its Raft node has stopped.
+fn is_exiting(log: &str) -> bool {
+    log.contains("the node has stopped: ")
+}
+
+#[test]
+fn a_server_that_was_about_to_exit_counted_as_working() {
+    assert!(is_exiting(
+        "ERROR the node has stopped: this node has lost entries"
+    ));
+    assert!(!is_exiting("WARN the journal was not closed"));
 }
