@@ -71,3 +71,11 @@ fn a_corrupted_member_number_overflowed_a_shift_of_the_byzantine_member() {
         ..Seeds::first(1)
     }));
 }
+
+#[test]
+fn a_packet_to_a_node_beyond_63_overflowed_a_shift_of_the_simulation() {
+    prove(Word::Hostile(Seeds {
+        first: 100_000_161,
+        ..Seeds::first(1)
+    }));
+}

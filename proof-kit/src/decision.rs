@@ -113,7 +113,7 @@ impl Members {
 
     /// Whether this one belongs to them.
     pub const fn contains(self, member: usize) -> bool {
-        self.0 >> member & 1 == 1
+        member < 64 && self.0 >> member & 1 == 1
     }
 
     /// Their numbers.
