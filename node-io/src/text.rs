@@ -23,6 +23,11 @@ pub fn read(path: &Path) -> Result<Vec<u8>> {
 ///
 /// As [`read`].
 pub fn read_unchanged(path: &Path) -> Result<Vec<u8>> {
+    if path.to_string_lossy().contains("-----BEGIN ") {
+        // Any other error would print the path, which may be a private key.
+        let why = "a PEM text was given in place of a file's name; save it, and name that file";
+        return Err(Error::new(ErrorKind::InvalidInput, why));
+    }
     let refuse =
         |kind, why: &str| Error::new(kind, format!("cannot read {}: {why}", path.display()));
     let mut bytes = Vec::new();

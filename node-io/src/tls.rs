@@ -5,26 +5,38 @@
 //! alternative names, both when it dials and when it is dialled. So the authority can create any
 //! node, and should sign nothing else.
 //!
-//! Nodes speak TLS 1.3. The files are read once, so new ones count after a restart. There are no
-//! revocation lists: a stolen certificate is good until it expires.
+//! Nodes speak TLS 1.3. A key is ECDSA P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits. There
+//! are no revocation lists: a stolen certificate is good until it expires.
+//!
+//! # Renewal
+//!
+//! Replace the files, in any order. A thread reads them every second, and new connections use them
+//! once they have stopped changing and pass the checks of [`Tls::load`]. Until then the old ones stay
+//! in use, with a warning. Open connections are kept. From 14 days before the [expiry](Tls::expiry)
+//! there is a warning every day, and in the last day every hour.
+//!
+//! To replace the authority, add the new one to every node's file of authorities, then renew the
+//! certificates, then remove the old one.
 
+mod loaded;
+mod pem;
 mod session;
+mod watcher;
 
 use std::io::{Error, ErrorKind, Result};
-use std::path::Path;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, PoisonError, RwLock, mpsc};
+use std::time::SystemTime;
 
 use quorum::NodeId;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::version::TLS13;
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
-use crate::text;
+use loaded::{Contents, Loaded};
+use pem::Pem;
 pub(crate) use session::Session;
 pub use session::explain;
 
@@ -39,14 +51,11 @@ pub struct Files<'a> {
     pub authority: &'a Path,
 }
 
-/// What a node needs to prove its id and to check those of its peers.
+/// What a node needs to prove its id and to check those of its peers. It follows
+/// [renewals](self#renewal) of its files, and so do its clones.
 #[derive(Clone)]
 pub struct Tls {
-    program: String,
-    acceptor: Arc<ServerConfig>,
-    dialer: Arc<ClientConfig>,
-    /// For a node whose id is known only from its answer.
-    joiner: Arc<ClientConfig>,
+    shared: Arc<Shared>,
     clients: Arc<ServerConfig>,
 }
 
@@ -57,89 +66,108 @@ impl std::fmt::Debug for Tls {
 }
 
 impl Tls {
-    /// Reads the files of a node, and checks that its peers will accept them.
+    /// Reads the files of a node, checks that its peers will accept them, and starts the thread that
+    /// watches them. That ends when the last clone and the last configuration for clients are dropped.
     ///
     /// # Errors
     ///
-    /// One line that says which file is wrong, and how.
+    /// One line that says which file is wrong, and how. It never quotes a file.
     pub fn load(files: Files<'_>, program: &str, node: NodeId) -> Result<Self> {
-        let provider = Arc::new(provider());
-        let roots = Arc::new(authority(files.authority)?);
-        let (chain, key) = (certificates(files.certificate)?, private_key(files.key)?);
-        let as_client =
-            WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
-        let as_server =
-            WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone());
-        let as_client = as_client.build().map_err(Error::other)?;
-        let as_server = as_server.build().map_err(Error::other)?;
-
-        let (shown, name, now) = (
-            files.certificate.display(),
-            name(program, node)?,
-            UnixTime::now(),
-        );
-        (as_server.verify_server_cert(&chain[0], &chain[1..], &name, &[], now))
-            .and_then(|_| as_client.verify_client_cert(&chain[0], &chain[1..], now))
-            .map_err(|error| {
-                invalid(format!(
-                    "node {node} cannot use {shown}: {error}; it needs an X.509 v3 certificate that \
-                     is no authority itself, is signed by {}, is valid for clients and servers, and \
-                     has subjectAltName=DNS:node-{node}.{program}",
-                    files.authority.display()
-                ))
-            })?;
-
-        let mismatch = |error| {
-            let key = files.key.display();
-            invalid(format!("{key} is not the key of {shown}: {error}"))
-        };
-        let server = || ServerConfig::builder_with_provider(provider.clone());
-        let acceptor = server()
-            .with_protocol_versions(&[&TLS13])
-            .map_err(Error::other)?;
-        let acceptor = acceptor.with_client_cert_verifier(as_client);
-        let mut acceptor = acceptor
-            .with_single_cert(chain.clone(), key.clone_key())
-            .map_err(mismatch)?;
-        // A resumed connection would not show its certificate again.
-        acceptor.send_tls13_tickets = 0;
-        let clients = server()
-            .with_safe_default_protocol_versions()
-            .map_err(Error::other)?;
-        let clients = clients.with_no_client_auth();
-        let clients = clients
-            .with_single_cert(chain.clone(), key.clone_key())
-            .map_err(mismatch)?;
-
-        let dialer = ClientConfig::builder_with_provider(provider.clone());
-        let dialer = dialer
-            .with_protocol_versions(&[&TLS13])
-            .map_err(Error::other)?;
-        let dialer = dialer.with_webpki_verifier(as_server.clone());
-        let mut dialer = dialer.with_client_auth_cert(chain, key).map_err(mismatch)?;
-        dialer.resumption = Resumption::disabled();
-        let mut joiner = dialer.clone();
-        let any_node = Arc::new(AnyNode(roots, as_server));
-        joiner.dangerous().set_certificate_verifier(any_node);
-        Ok(Self {
+        let source = Source {
+            certificate: files.certificate.to_owned(),
+            key: files.key.to_owned(),
+            authority: files.authority.to_owned(),
             program: program.to_owned(),
-            acceptor: Arc::new(acceptor),
-            dialer: Arc::new(dialer),
-            joiner: Arc::new(joiner),
-            clients: Arc::new(clients),
-        })
+            node,
+        };
+        let loaded = Loaded::new(&source, source.read()?)?;
+        let (wake, woken) = mpsc::sync_channel(1);
+        let shared = Arc::new(Shared {
+            source,
+            loaded: RwLock::new(Arc::new(loaded)),
+            wake,
+        });
+        watcher::start(&shared, woken)?;
+        let clients = ServerConfig::builder_with_provider(Arc::new(provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(Error::other)?
+            .with_no_client_auth()
+            .with_cert_resolver(shared.clone());
+        let clients = Arc::new(clients);
+        Ok(Self { shared, clients })
     }
 
-    /// The configuration for a port of clients: it shows the node's certificate, asks for none, and
-    /// also speaks TLS 1.2.
+    /// Has the files read again now, for a program that handles SIGHUP. It does not block, and the
+    /// outcome is logged.
+    pub fn reload(&self) {
+        // If the channel is full, a reading is due anyway.
+        let _ = self.shared.wake.try_send(());
+    }
+
+    /// When the first of the certificates in use expires: the node's, one between it and the
+    /// authority, or the authority's. Nodes ignore the last date, but most clients do not.
+    pub fn expiry(&self) -> SystemTime {
+        self.shared.loaded().expiry()
+    }
+
+    /// The configuration for a port of clients: it shows the node's current certificate, asks for
+    /// none, and also speaks TLS 1.2.
     pub fn for_clients(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.clients)
     }
 
     /// The configurations of both ends of mutual TLS, for a protocol of the program's own. The
     /// acceptor takes any certificate of the authority, so the program has to check its name.
+    ///
+    /// They do not follow a renewal, so call this for each connection.
     pub fn for_nodes(&self) -> (Arc<ServerConfig>, Arc<ClientConfig>) {
-        (Arc::clone(&self.acceptor), Arc::clone(&self.dialer))
+        let loaded = self.shared.loaded();
+        (Arc::clone(&loaded.acceptor), Arc::clone(&loaded.dialer))
+    }
+}
+
+/// Whose files they are, and where.
+#[derive(Debug)]
+struct Source {
+    certificate: PathBuf,
+    key: PathBuf,
+    authority: PathBuf,
+    program: String,
+    node: NodeId,
+}
+
+impl Source {
+    fn read(&self) -> Result<Contents> {
+        Ok(Contents {
+            authority: Pem::read(&self.authority)?,
+            certificate: Pem::read(&self.certificate)?,
+            key: Pem::read(&self.key)?,
+        })
+    }
+}
+
+struct Shared {
+    source: Source,
+    /// Only the watcher replaces it.
+    loaded: RwLock<Arc<Loaded>>,
+    wake: mpsc::SyncSender<()>,
+}
+
+impl Shared {
+    fn loaded(&self) -> Arc<Loaded> {
+        Arc::clone(&self.loaded.read().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl std::fmt::Debug for Shared {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.source.fmt(f)
+    }
+}
+
+impl ResolvesServerCert for Shared {
+    fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        Some(Arc::clone(&self.loaded().certified))
     }
 }
 
@@ -149,9 +177,13 @@ impl Tls {
 ///
 /// One line that says what is wrong with the file.
 pub fn authority(path: &Path) -> Result<RootCertStore> {
+    roots(&Pem::read(path)?.certificates()?, path)
+}
+
+fn roots(certificates: &[CertificateDer<'_>], path: &Path) -> Result<RootCertStore> {
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(path)? {
-        let added = roots.add(certificate);
+    for certificate in certificates {
+        let added = roots.add(certificate.clone());
         added.map_err(|error| invalid(format!("{} is of no use: {error}", path.display())))?;
     }
     Ok(roots)
@@ -172,86 +204,4 @@ fn name(program: &str, node: NodeId) -> Result<ServerName<'static>> {
 
 fn invalid(why: String) -> Error {
     Error::new(ErrorKind::InvalidData, why)
-}
-
-/// Files that were joined with `cat` may have a byte order mark before each part.
-fn read_pem(path: &Path) -> Result<Vec<u8>> {
-    let text = String::from_utf8_lossy(&text::read(path)?).replace('\u{feff}', "");
-    Ok(text.into_bytes())
-}
-
-/// At least one.
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
-    let (pem, shown) = (read_pem(path)?, path.display());
-    match CertificateDer::pem_slice_iter(&pem).collect::<std::result::Result<Vec<_>, _>>() {
-        Ok(found) if found.is_empty() => Err(invalid(format!(
-            "there is no certificate in {shown}; it has to be in PEM"
-        ))),
-        Ok(found) => Ok(found),
-        Err(error) => Err(invalid(format!(
-            "cannot read certificates in {shown}: {error}"
-        ))),
-    }
-}
-
-fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>> {
-    let (pem, shown) = (read_pem(path)?, path.display());
-    PrivateKeyDer::from_pem_slice(&pem).map_err(|error| {
-        let text = String::from_utf8_lossy(&pem);
-        invalid(
-            match text.contains("BEGIN ENCRYPTED") || text.contains("4,ENCRYPTED") {
-                true => format!(
-                    "the private key in {shown} is encrypted; decrypt it with `openssl pkey`"
-                ),
-                false => format!("no private key in {shown}: {error}"),
-            },
-        )
-    })
-}
-
-/// Accepts a certificate of the authority whatever its name. The handshake of the connection checks
-/// the name once the peer has said which node it is.
-#[derive(Debug)]
-struct AnyNode(Arc<RootCertStore>, Arc<WebPkiServerVerifier>);
-
-type Verified<T> = std::result::Result<T, rustls::Error>;
-
-impl ServerCertVerifier for AnyNode {
-    fn verify_server_cert(
-        &self,
-        own: &CertificateDer<'_>,
-        between: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        now: UnixTime,
-    ) -> Verified<ServerCertVerified> {
-        let own = ParsedCertificate::try_from(own)?;
-        let algorithms = provider().signature_verification_algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(&own, &self.0, between, now, algorithms)?;
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Verified<HandshakeSignatureValid> {
-        self.1
-            .verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Verified<HandshakeSignatureValid> {
-        self.1
-            .verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.1.supported_verify_schemes()
-    }
 }

@@ -21,18 +21,19 @@ pub(crate) struct Session {
 
 impl Tls {
     pub(crate) fn accept(&self) -> Result<Session, String> {
-        let connection = ServerConnection::new(self.acceptor.clone());
+        let connection = ServerConnection::new(self.shared.loaded().acceptor.clone());
         Ok(self.session(connection.map_err(|error| explain(&error))?.into()))
     }
 
     pub(crate) fn dial(&self, to: Option<NodeId>) -> Result<Session, String> {
+        let loaded = self.shared.loaded();
         let (config, name) = match to {
             Some(to) => (
-                &self.dialer,
-                name(&self.program, to).map_err(|it| it.to_string())?,
+                &loaded.dialer,
+                name(&self.shared.source.program, to).map_err(|it| it.to_string())?,
             ),
             // An address is not sent, and the joiner's verifier ignores it.
-            None => (&self.joiner, ServerName::from(Ipv4Addr::UNSPECIFIED)),
+            None => (&loaded.joiner, ServerName::from(Ipv4Addr::UNSPECIFIED)),
         };
         let connection = ClientConnection::new(config.clone(), name);
         Ok(self.session(connection.map_err(|error| explain(&error))?.into()))
@@ -41,7 +42,7 @@ impl Tls {
     fn session(&self, mut connection: Connection) -> Session {
         // The caller sends more only when all has left.
         connection.set_buffer_limit(None);
-        let program = self.program.clone();
+        let program = self.shared.source.program.clone();
         Session {
             connection,
             program,

@@ -1,4 +1,6 @@
-//! Mutual TLS, and the files that it is configured with.
+//! Mutual TLS.
+
+mod files;
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,10 +15,15 @@ pub(super) struct Authority(Issuer<'static, KeyPair>, tempfile::TempDir);
 
 impl Authority {
     pub(super) fn new(name: &str) -> Self {
+        Self::until(name, 4096)
+    }
+
+    fn until(name: &str, year: i32) -> Self {
         let (directory, key) = (tempfile::tempdir().unwrap(), KeyPair::generate().unwrap());
         let mut params = CertificateParams::new([]).unwrap();
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.not_after = date_time_ymd(year, 1, 1);
         let pem = params.self_signed(&key).unwrap().pem();
         fs::write(directory.path().join("ca.pem"), pem).unwrap();
         Self(Issuer::new(params, key), directory)
@@ -59,10 +66,14 @@ impl Authority {
 
     /// A node that has the certificate of `named`.
     fn node(&self, node: u64, named: u64) -> Peers {
-        let mut settings = settings(node);
-        settings.security = self.security(named);
-        start(identity(1, node), settings, History::default())
+        secured(node, self.security(named))
     }
+}
+
+fn secured(node: u64, security: Security) -> Peers {
+    let mut settings = settings(node);
+    settings.security = security;
+    start(identity(1, node), settings, History::default())
 }
 
 #[test]
@@ -125,47 +136,4 @@ fn a_node_without_its_own_certificate_is_refused_at_either_end() {
         }
         assert_eq!(honest.refusals(), 3);
     }
-}
-
-#[test]
-fn a_byte_order_mark_crlf_and_trailing_blanks_mean_nothing_in_pem() {
-    let authority = Authority::new("ours");
-    authority.sign(1, 4000);
-    for path in ["node.pem", "node.key", "ca.pem"].map(|it| authority.path(it)) {
-        let text = fs::read_to_string(&path).unwrap().replace('\n', " \r\n");
-        fs::write(path, format!("\u{feff}{text}")).unwrap();
-    }
-    authority.load(1).unwrap();
-}
-
-#[test]
-fn a_file_that_cannot_work_is_named_with_the_cause() {
-    let authority = Authority::new("ours");
-    let refused = |node, file: &str, cause: &str| {
-        let error = authority.load(node).unwrap_err().to_string();
-        assert!(error.contains(file) && error.contains(cause), "{error}");
-        authority.sign(1, 4000);
-    };
-    authority.sign(1, 2001);
-    refused(1, "node.pem", "expired");
-    refused(2, "node.pem", "node-2.test");
-    let key = authority.path("node.key");
-    let utf16 = "\u{feff}-----BEGIN"
-        .encode_utf16()
-        .flat_map(u16::to_le_bytes)
-        .collect::<Vec<_>>();
-    let encrypted = fs::read_to_string(&key)
-        .unwrap()
-        .replace("PRIVATE", "ENCRYPTED PRIVATE");
-    let other = KeyPair::generate().unwrap().serialize_pem();
-    for (bytes, cause) in [
-        (utf16, "UTF-16"),
-        (encrypted.into(), "encrypted"),
-        (other.into(), "is not the key of"),
-    ] {
-        fs::write(&key, bytes).unwrap();
-        refused(1, "node.key", cause);
-    }
-    fs::write(authority.path("node.pem"), "").unwrap();
-    refused(1, "node.pem", "no certificate");
 }

@@ -37,6 +37,8 @@ pub mod raft_group;
 pub mod replication_machines;
 #[cfg(feature = "runner-histories")]
 pub mod runner_histories;
+#[cfg(feature = "std")]
+pub mod secrets;
 #[cfg(feature = "settings-histories")]
 pub mod settings_histories;
 #[cfg(feature = "std")]

@@ -1,0 +1,222 @@
+//! One reading of a node's files: the checks, and the configurations that come of it.
+
+use std::io::{Error, Result};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::version::TLS13;
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig,
+    SignatureScheme,
+};
+
+use super::pem::Pem;
+use super::{Source, invalid, name, provider, roots};
+
+const KEYS: &str = "ECDSA P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits";
+const SIGNATURES: &str = "an authority has to sign with ECDSA P-256 or P-384 and SHA-256 or \
+                          SHA-384, with Ed25519, or with RSA of 2048 to 8192 bits and SHA-256, \
+                          SHA-384 or SHA-512";
+
+/// What the files of a node contain.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Contents {
+    pub(super) certificate: Pem,
+    pub(super) key: Pem,
+    pub(super) authority: Pem,
+}
+
+pub(super) struct Loaded {
+    pub(super) contents: Contents,
+    pub(super) certified: Arc<CertifiedKey>,
+    pub(super) acceptor: Arc<ServerConfig>,
+    pub(super) dialer: Arc<ClientConfig>,
+    /// For a node whose id is known only from its answer.
+    pub(super) joiner: Arc<ClientConfig>,
+    /// The first expiry in the node's own file.
+    pub(super) chain_expiry: SystemTime,
+    /// The last expiry among the authorities that have signed it.
+    pub(super) authority_expiry: Option<SystemTime>,
+}
+
+impl Loaded {
+    pub(super) fn new(source: &Source, contents: Contents) -> Result<Self> {
+        let provider = Arc::new(provider());
+        let authorities = contents.authority.certificates()?;
+        let roots = Arc::new(roots(&authorities, &source.authority)?);
+        let chain = contents.certificate.certificates()?;
+        let (shown, key_shown) = (source.certificate.display(), source.key.display());
+        let key = (provider.key_provider)
+            .load_private_key(contents.key.private_key()?)
+            .map_err(|_| {
+                invalid(format!(
+                    "the private key in {key_shown} is damaged, or its algorithm is not \
+                     supported; use {KEYS}"
+                ))
+            })?;
+
+        let as_client =
+            WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
+        let as_server =
+            WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone());
+        let as_client = as_client.build().map_err(Error::other)?;
+        let as_server = as_server.build().map_err(Error::other)?;
+        let (name, now) = (name(&source.program, source.node)?, UnixTime::now());
+        (as_server.verify_server_cert(&chain[0], &chain[1..], &name, &[], now))
+            .and_then(|_| as_client.verify_client_cert(&chain[0], &chain[1..], now))
+            .map_err(|error| unusable(source, &error))?;
+
+        let chain_expiry = chain.iter().filter_map(expiry).min();
+        let chain_expiry =
+            chain_expiry.ok_or_else(|| invalid(format!("{shown} has no readable expiry")))?;
+        let signers = authorities.iter().filter(|&authority| {
+            let mut alone = RootCertStore::empty();
+            alone.add(authority.clone()).is_ok()
+                && verify(&chain[0], &chain[1..], &alone, now).is_ok()
+        });
+        let authority_expiry = signers.filter_map(expiry).max();
+
+        let certified = Arc::new(CertifiedKey::new(chain, key));
+        (certified.keys_match())
+            .map_err(|_| invalid(format!("{key_shown} is not the key of {shown}")))?;
+        let own = Arc::new(SingleCertAndKey::from(certified.clone()));
+        let mut acceptor = ServerConfig::builder_with_provider(provider.clone())
+            .with_protocol_versions(&[&TLS13])
+            .map_err(Error::other)?
+            .with_client_cert_verifier(as_client)
+            .with_cert_resolver(own.clone());
+        // A resumed connection would not show its certificate again.
+        acceptor.send_tls13_tickets = 0;
+        let mut dialer = ClientConfig::builder_with_provider(provider)
+            .with_protocol_versions(&[&TLS13])
+            .map_err(Error::other)?
+            .with_webpki_verifier(as_server.clone())
+            .with_client_cert_resolver(own);
+        dialer.resumption = Resumption::disabled();
+        let mut joiner = dialer.clone();
+        let any_node = Arc::new(AnyNode(roots, as_server));
+        joiner.dangerous().set_certificate_verifier(any_node);
+        Ok(Self {
+            contents,
+            certified,
+            acceptor: Arc::new(acceptor),
+            dialer: Arc::new(dialer),
+            joiner: Arc::new(joiner),
+            chain_expiry,
+            authority_expiry,
+        })
+    }
+
+    pub(super) fn expiry(&self) -> SystemTime {
+        (self.authority_expiry).map_or(self.chain_expiry, |it| it.min(self.chain_expiry))
+    }
+}
+
+/// Why peers would refuse the node's certificate, in words that do not change with the time.
+fn unusable(source: &Source, error: &rustls::Error) -> Error {
+    use CertificateError as Cause;
+    let (node, program, authority) = (source.node, &source.program, source.authority.display());
+    let cause = match error {
+        rustls::Error::InvalidCertificate(cause) => Some(cause),
+        _ => None,
+    };
+    let why = match cause {
+        Some(Cause::Expired | Cause::ExpiredContext { .. }) => {
+            "the certificate has expired; renew it".into()
+        }
+        Some(Cause::NotValidYet | Cause::NotValidYetContext { .. }) => {
+            "the certificate is not valid yet, or this machine's clock is wrong".into()
+        }
+        Some(
+            Cause::UnsupportedSignatureAlgorithmContext { .. }
+            | Cause::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+        ) => format!("the algorithm of its signature is not supported; {SIGNATURES}"),
+        // A short RSA key looks the same as another key under the same name.
+        Some(Cause::BadSignature) => format!(
+            "it is signed by another key than that of {authority}, or that key is too short; \
+             {SIGNATURES}"
+        ),
+        _ => format!(
+            "{error}; it needs an X.509 v3 certificate that is no authority itself, is signed by \
+             {authority}, is valid for clients and servers, and has \
+             subjectAltName=DNS:node-{node}.{program}"
+        ),
+    };
+    let shown = source.certificate.display();
+    invalid(format!("node {node} cannot use {shown}: {why}"))
+}
+
+/// Checks that one of `roots` has signed a chain, whatever name it carries.
+fn verify(
+    own: &CertificateDer<'_>,
+    between: &[CertificateDer<'_>],
+    roots: &RootCertStore,
+    now: UnixTime,
+) -> Verified<()> {
+    let own = ParsedCertificate::try_from(own)?;
+    let algorithms = provider().signature_verification_algorithms.all;
+    verify_server_cert_signed_by_trust_anchor(&own, roots, between, now, algorithms)
+}
+
+/// When a certificate expires. rustls has no accessor for that, but checks the date before all else
+/// and reports it in its error, so no second X.509 parser is needed. It does not read version 1.
+fn expiry(certificate: &CertificateDer<'_>) -> Option<SystemTime> {
+    let end_of_time = UnixTime::since_unix_epoch(Duration::from_secs(u64::MAX));
+    match verify(certificate, &[], &RootCertStore::empty(), end_of_time) {
+        Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
+            not_after,
+            ..
+        })) => SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(not_after.as_secs())),
+        _ => None,
+    }
+}
+
+/// Accepts a certificate of the authority whatever its name. The handshake of the connection checks
+/// the name once the peer has said which node it is.
+#[derive(Debug)]
+struct AnyNode(Arc<RootCertStore>, Arc<WebPkiServerVerifier>);
+
+type Verified<T> = std::result::Result<T, rustls::Error>;
+
+impl ServerCertVerifier for AnyNode {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        between: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        now: UnixTime,
+    ) -> Verified<ServerCertVerified> {
+        verify(own, between, &self.0, now)?;
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Verified<HandshakeSignatureValid> {
+        self.1
+            .verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Verified<HandshakeSignatureValid> {
+        self.1
+            .verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.1.supported_verify_schemes()
+    }
+}

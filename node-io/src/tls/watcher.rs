@@ -1,0 +1,160 @@
+//! The thread that takes up renewed files, and warns before a certificate expires.
+//!
+//! It compares contents and not times of modification, which copies and swapped symbolic links do not
+//! keep. Handshakes never wait for a disk, because only this thread reads.
+
+use std::io::Result;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use tracing::{info, warn};
+
+use super::Shared;
+use super::loaded::{Contents, Loaded};
+
+const READ_INTERVAL: Duration = Duration::from_secs(1);
+const HOUR: Duration = Duration::from_hours(1);
+const DAY: Duration = Duration::from_hours(24);
+/// Tools renew a certificate of 90 days when 30 are left, so they have long been failing by then.
+const WARNING_TIME: Duration = Duration::from_hours(14 * 24);
+
+pub(super) fn start(shared: &Arc<Shared>, woken: Receiver<()>) -> Result<()> {
+    let mut watcher = Watcher::default();
+    watcher.warn_of_expiry(shared, SystemTime::now());
+    let shared = Arc::downgrade(shared);
+    let watch = move || {
+        loop {
+            let signal = woken.recv_timeout(READ_INTERVAL);
+            let Some(shared) = shared.upgrade() else {
+                return;
+            };
+            match signal {
+                Ok(()) => watcher.reload(&shared),
+                Err(RecvTimeoutError::Timeout) => watcher.poll(&shared),
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+            watcher.warn_of_expiry(&shared, SystemTime::now());
+        }
+    };
+    let thread = std::thread::Builder::new().name("certificates".into());
+    thread.spawn(watch).map(drop)
+}
+
+/// What the files contain, or why they cannot be read.
+type Reading = std::result::Result<Contents, String>;
+
+#[derive(Default)]
+struct Watcher {
+    previous: Option<Reading>,
+    /// Why the files were refused last, so that the log says it once.
+    refusal: Option<String>,
+    warned_at: Option<SystemTime>,
+}
+
+impl Watcher {
+    fn poll(&mut self, shared: &Shared) {
+        let reading = read(shared);
+        // A file that is still being written may be valid, and lack its second authority.
+        let is_settled = self.previous.as_ref() == Some(&reading);
+        if reading.as_ref() == Ok(&shared.loaded().contents) {
+            self.refusal = None;
+        } else if is_settled {
+            // Refused files are tried again, because a certificate may not have been valid yet.
+            self.take_up(shared, reading.clone());
+        }
+        self.previous = Some(reading);
+    }
+
+    fn reload(&mut self, shared: &Shared) {
+        self.refusal = None;
+        self.take_up(shared, read(shared));
+    }
+
+    fn take_up(&mut self, shared: &Shared, reading: Reading) {
+        let check = |contents| Loaded::new(&shared.source, contents).map_err(|it| it.to_string());
+        match reading.and_then(check) {
+            Ok(loaded) => {
+                let expiry = describe(loaded.expiry(), SystemTime::now());
+                *(shared.loaded.write()).unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
+                let shown = shared.source.certificate.display();
+                info!("read the certificates again; {shown} {expiry}");
+                (self.refusal, self.warned_at) = (None, None);
+            }
+            Err(why) if self.refusal.as_ref() == Some(&why) => {}
+            Err(why) => {
+                warn!("the certificates that were read before stay in use: {why}");
+                self.refusal = Some(why);
+            }
+        }
+    }
+
+    fn warn_of_expiry(&mut self, shared: &Shared, now: SystemTime) {
+        let (loaded, source) = (shared.loaded(), &shared.source);
+        if !is_warning_due(loaded.expiry(), self.warned_at, now) {
+            return;
+        }
+        self.warned_at = Some(now);
+        let file = match loaded.expiry() == loaded.chain_expiry {
+            true => source.certificate.display(),
+            false => source.authority.display(),
+        };
+        let expiry = describe(loaded.expiry(), now);
+        match &self.refusal {
+            None => warn!("a certificate in {file} {expiry}; replace the file, without a restart"),
+            Some(why) => warn!("a certificate from {file} {expiry}, and its renewal fails: {why}"),
+        }
+    }
+}
+
+fn read(shared: &Shared) -> Reading {
+    let source = &shared.source;
+    // Opening a pipe again would block this thread, and with it the warnings.
+    let paths = [&source.certificate, &source.key, &source.authority];
+    match paths.iter().find(|path| path.exists() && !path.is_file()) {
+        Some(path) => Err(format!("{} is not a regular file", path.display())),
+        None => source.read().map_err(|error| error.to_string()),
+    }
+}
+
+fn is_warning_due(expiry: SystemTime, warned_at: Option<SystemTime>, now: SystemTime) -> bool {
+    let left = expiry.duration_since(now).unwrap_or_default();
+    let interval = if left < DAY { HOUR } else { DAY };
+    let is_recent = |at| now.duration_since(at).is_ok_and(|age| age < interval);
+    left <= WARNING_TIME && !warned_at.is_some_and(is_recent)
+}
+
+fn describe(expiry: SystemTime, now: SystemTime) -> String {
+    match expiry.duration_since(now).map(|left| left.as_secs() / 60) {
+        Err(_) => "has expired".into(),
+        Ok(minutes @ ..120) => format!("expires in {minutes} min"),
+        Ok(minutes @ ..2880) => format!("expires in {} hours", minutes / 60),
+        Ok(minutes) => format!("expires in {} days", minutes / 1440),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warnings_come_daily_for_two_weeks_and_hourly_from_the_last_day_on() {
+        let expiry = SystemTime::UNIX_EPOCH + 90 * DAY;
+        let (mut warned_at, mut warnings) = (None, Vec::new());
+        for now in (0..90 * 24 + 2).map(|hours| SystemTime::UNIX_EPOCH + hours * HOUR) {
+            if is_warning_due(expiry, warned_at, now) {
+                warned_at = Some(now);
+                warnings.push(describe(expiry, now));
+            }
+        }
+        assert_eq!(warnings[..2], ["expires in 14 days", "expires in 13 days"]);
+        assert_eq!(
+            warnings[13..15],
+            ["expires in 24 hours", "expires in 23 hours"]
+        );
+        assert_eq!(
+            warnings[36..],
+            ["expires in 60 min", "expires in 0 min", "has expired"]
+        );
+    }
+}
