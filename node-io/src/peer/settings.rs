@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use super::Legacy;
 
@@ -22,6 +22,25 @@ pub enum Security {
     /// By mutual TLS. There is no fallback to plain connections.
     #[cfg(feature = "tls")]
     Tls(crate::tls::Tls),
+}
+
+impl Security {
+    /// With TLS, when the first of the node's certificates expires.
+    pub fn certificate_expiry(&self) -> Option<SystemTime> {
+        match self {
+            Self::Loopback | Self::Insecure => None,
+            #[cfg(feature = "tls")]
+            Self::Tls(tls) => Some(tls.expiry()),
+        }
+    }
+
+    /// With TLS, has the certificates read again now. It does not block, and the outcome is logged.
+    pub fn reload_certificates(&self) {
+        #[cfg(feature = "tls")]
+        if let Self::Tls(tls) = self {
+            tls.reload();
+        }
+    }
 }
 
 /// The settings of a node's connections.
