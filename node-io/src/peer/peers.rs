@@ -50,6 +50,8 @@ pub(super) struct State {
     pub(super) speakers: Speakers,
     pub(super) refusals: u64,
     stop: Option<Stop>,
+    /// The cluster from whose backup this node's was restored.
+    predecessor: Option<ClusterId>,
 }
 
 impl Peers {
@@ -146,6 +148,12 @@ impl Peers {
     /// for a cluster that was restored from a backup, whose old members may still be running.
     pub fn settle(&self) {
         self.state().settle();
+    }
+
+    /// Like [`settle`](Self::settle), but only against the cluster that the backup came from, and
+    /// only for this start. A cluster that was restored earlier at this address still stops the node.
+    pub fn set_predecessor(&self, cluster: ClusterId) {
+        self.state().predecessor = Some(cluster);
     }
 
     /// Whether every member has spoken today's protocol, now or before this start.
@@ -261,6 +269,7 @@ impl State {
             upgraded: BTreeSet::new(),
             speakers: Speakers::default(),
             refusals: 0,
+            predecessor: None,
         }
     }
 
@@ -328,6 +337,7 @@ impl State {
         if peer.to == Some(self.identity.node)
             && remembered.is_some_and(|address| !address.is_empty() && *address == self.announce)
             && self.history.settled.as_ref() != Some(&self.announce)
+            && self.predecessor != Some(theirs)
         {
             let (peer, cluster) = (peer.node(), theirs);
             return Err(self.halt(Stop::Displaced { peer, cluster }));
