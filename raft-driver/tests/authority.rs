@@ -25,13 +25,20 @@ impl Authority {
 
     /// The files of a new certificate with this DNS name, of its key, and of the authority.
     pub(crate) fn issue(&self, name: &str) -> [PathBuf; 3] {
-        let path = |name: &str| self.directory.path().join(name);
-        let params = CertificateParams::new([name.to_owned()]).unwrap();
+        self.issue_until(name, 4000)
+    }
+
+    /// The same for one that expires when this year begins.
+    pub(crate) fn issue_until(&self, name: &str, year: i32) -> [PathBuf; 3] {
+        let path = |file: &str| self.directory.path().join(file);
+        let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
-        fs::write(path("node.pem"), certificate.pem()).unwrap();
-        fs::write(path("node.key"), key.serialize_pem()).unwrap();
-        ["node.pem", "node.key", "ca.pem"].map(path)
+        let files = [&format!("{name}.pem"), &format!("{name}.key"), "ca.pem"].map(path);
+        fs::write(&files[0], certificate.pem()).unwrap();
+        fs::write(&files[1], key.serialize_pem()).unwrap();
+        files
     }
 }
 

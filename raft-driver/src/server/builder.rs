@@ -91,9 +91,9 @@ impl<P: Server> Builder<P> {
         self
     }
 
-    /// Uses mutual TLS, with three PEM files that are read at the start: the node's certificate, its
-    /// private key, and the certificate of the cluster's own authority. The certificate of node 3 in
-    /// the cluster `orders` has the DNS name `node-3.cluster-orders`, and with Paxos
+    /// Uses mutual TLS, with three PEM files that are read again when they change: the node's
+    /// certificate, its private key, and the certificate of the cluster's own authority. That of node
+    /// 3 in the cluster `orders` has the DNS name `node-3.cluster-orders`, and with Paxos
     /// `node-3.paxos-orders`. Feature `tls`.
     #[cfg(feature = "tls")]
     pub fn tls(

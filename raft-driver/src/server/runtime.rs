@@ -85,6 +85,7 @@ pub(crate) fn start(
         Protocol::Tcp | Protocol::Udp => is_address,
         Protocol::Custom(_) => |_: &str| true,
     };
+    replica.shared().set_security(setup.security.clone());
     let (network, shared) = (Network::open(setup, &data)?, replica.shared());
     let wake = network.waker();
     shared.set_waker(Arc::clone(&wake));

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use clocks::Instant;
+use node_io::peer::Security;
 use quorum::NodeId;
 
 use super::applier::Look;
@@ -123,6 +124,7 @@ pub(crate) struct Shared {
     mailbox: Mutex<Mailbox>,
     board: Mutex<Board>,
     waker: OnceLock<Arc<dyn Fn() + Send + Sync>>,
+    security: OnceLock<Security>,
     queued_bytes: Arc<AtomicUsize>,
     queue_bytes_max: usize,
     pub(super) refused: AtomicU64,
@@ -144,10 +146,17 @@ impl Shared {
                 of_shutdown: Watchers(Vec::new()),
             }),
             waker: OnceLock::new(),
+            security: OnceLock::new(),
             queued_bytes: Arc::default(),
             queue_bytes_max,
             refused: AtomicU64::new(0),
         }
+    }
+
+    /// Lets the status show when the certificates expire.
+    pub(crate) fn set_security(&self, security: Security) {
+        let security = self.security.get_or_init(|| security);
+        lock(&self.board).status.certificate_expiry = security.certificate_expiry();
     }
 
     pub(crate) fn set_waker(&self, waker: Arc<dyn Fn() + Send + Sync>) {
@@ -218,6 +227,7 @@ impl Shared {
     }
 
     pub(super) fn publish(&self, mut status: Status) {
+        status.certificate_expiry = self.security.get().and_then(Security::certificate_expiry);
         let mut board = lock(&self.board);
         let is_news = !status.is_like(&board.status);
         status.revision = board.status.revision + u64::from(is_news);

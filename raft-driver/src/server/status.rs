@@ -1,7 +1,7 @@
 //! What a node says of itself: its role, its members, what it waits for, and its counters.
 
 use std::fmt::{self, Write as _};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use quorum::NodeId;
 use raft_core::{GroupId, Incarnation, Role};
@@ -46,6 +46,8 @@ pub struct Status {
     /// The highest [`VERSION`](super::StateMachine::VERSION) that every member is known to read. Send
     /// a new kind of command only when this has reached its version.
     pub common_version: u8,
+    /// With TLS, when the first of its certificates in use expires. The authority's counts too.
+    pub certificate_expiry: Option<SystemTime>,
     /// What it has done since its start.
     pub counters: Counters,
     /// Counts the changes that [`Handle::changed`](super::Handle::changed) waits for.
@@ -265,6 +267,7 @@ impl Status {
             snapshot_bytes: 0,
             log_bytes: 0,
             common_version: 0,
+            certificate_expiry: None,
             counters: Counters::default(),
             revision: 0,
         }
@@ -343,6 +346,16 @@ impl Status {
         let mut text = String::new();
         for (name, help, value) in gauges {
             let _ = writeln!(text, "{}raft_{name} {value}", head(name, help, "gauge"));
+        }
+        if let Some(expiry) = self.certificate_expiry {
+            let name = "certificate_expiry_timestamp_seconds";
+            let since_epoch = expiry.duration_since(SystemTime::UNIX_EPOCH);
+            text += &head(name, "When the first certificate in use expires.", "gauge");
+            let _ = writeln!(
+                text,
+                "raft_{name} {}",
+                since_epoch.unwrap_or_default().as_secs()
+            );
         }
         for (name, help, value) in self.counters.iter() {
             let name = format!("{name}_total");

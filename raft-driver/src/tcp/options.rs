@@ -62,9 +62,9 @@ impl Options {
         self
     }
 
-    /// Uses mutual TLS, with three PEM files that are read at the start: the node's certificate, its
-    /// private key, and the certificate of the cluster's own authority. The certificate of node 3
-    /// has the DNS name `node-3.raft-driver`. All nodes need TLS, since there is no fallback to plain
+    /// Uses mutual TLS, with three PEM files that are read again when they change: the node's
+    /// certificate, its private key, and the certificate of the cluster's own authority. That of node
+    /// 3 has the DNS name `node-3.raft-driver`. All nodes need TLS, since there is no fallback to plain
     /// connections. Feature `tls`.
     #[cfg(feature = "tls")]
     #[must_use]

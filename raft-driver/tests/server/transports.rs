@@ -10,6 +10,21 @@ use crate::authority::Authority;
 use crate::log::{capture, wait_for_line};
 
 #[test]
+fn the_expiry_of_the_certificate_is_a_metric_that_follows_a_renewal() {
+    let (ours, site) = (Authority::new("ours"), Site::tcp());
+    let name = format!("node-1.{PREFIX}-{NAME}");
+    let [certificate, key, authority] = ours.issue_until(&name, 3000);
+    let builder = site.builder(1).tls(certificate, key, authority);
+    let node = (builder.bootstrap(&site.all[..1], Ledger::default())).unwrap();
+    let line = |seconds: u64| format!("\nraft_certificate_expiry_timestamp_seconds {seconds}\n");
+    assert_says(node.status().to_prometheus(), &line(32_503_680_000));
+    ours.issue_until(&name, 3001);
+    status_when(&node, |it| {
+        it.to_prometheus().contains(&line(32_535_216_000))
+    });
+}
+
+#[test]
 fn with_tls_only_nodes_with_a_certificate_of_the_cluster_join() {
     capture();
     let (ours, theirs) = (Authority::new("ours"), Authority::new("theirs"));
