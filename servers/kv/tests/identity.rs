@@ -16,6 +16,7 @@ for_both! {
     a_wiped_founder_acknowledges_nothing_and_stops;
     a_new_group_waits_only_at_its_first_start;
     a_restored_group_is_not_stopped_by_the_old_members;
+    a_restored_node_that_is_wiped_and_restored_again_founds_no_second_group;
 }
 
 #[track_caller]
@@ -98,9 +99,14 @@ fn a_node_on_the_directory_of_another_group_stops(protocol: &str) {
 
 /// Wipes the first node of a running group, and runs `kv init` again. Returns why it stops.
 pub(crate) fn wipe_founder(protocol: &str, nodes: &mut [Node]) -> String {
+    let init = nodes[0].words("init", &["--protocol", protocol]);
+    wipe_and_repeat(&init, nodes)
+}
+
+fn wipe_and_repeat(command: &[String], nodes: &mut [Node]) -> String {
     nodes[0].kill();
     fs::remove_dir_all(&nodes[0].directory).unwrap();
-    succeed(&nodes[0].words("init", &["--protocol", protocol]));
+    succeed(command);
     let mut said = String::new();
     // A supervisor starts it again.
     for _ in 0..2 {
@@ -213,6 +219,32 @@ fn a_restored_group_is_not_stopped_by_the_old_members(protocol: &str) {
     fs::remove_dir_all(&nodes[0].directory).unwrap();
     succeed(&nodes[0].words("restore", &["--from", file, "--protocol", protocol]));
     outlive_old_members(&mut nodes);
+}
+
+fn a_restored_node_that_is_wiped_and_restored_again_founds_no_second_group(protocol: &str) {
+    let (root, staging) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let source = Node::alone(staging.path(), protocol);
+    let file = root.path().join("backup");
+    let (file, member) = (file.to_str().unwrap(), source.client.to_string());
+    succeed(&["backup", "--member", &member, "--to", file].map(Into::into));
+    let mut nodes = [1, 2].map(|id| Node::new(root.path(), id));
+    let restore = nodes[0].words("restore", &["--from", file, "--protocol", protocol]);
+    succeed(&restore);
+    let said = refusal(&restore.iter().map(String::as_str).collect::<Vec<_>>());
+    assert!(said.contains("has the data of a node already"), "{said}");
+
+    nodes[0].skip_wait();
+    nodes[0].start();
+    wait_for("a leader", || nodes[0].leads().then_some(()));
+    nodes[1].join(&nodes[0]);
+    nodes[1].start();
+    wait_until_met(&nodes, &nodes[0]);
+    assert_eq!(ask_leader(&nodes, &["SET", "a", "1"]), "+OK");
+    wait_for("the key", || {
+        (nodes[1].connect().call(&["DBSIZE"]) == ":1").then_some(())
+    });
+    let said = wipe_and_repeat(&restore, &mut nodes);
+    assert!(said.contains("run `kv join"), "{said}");
 }
 
 #[test]

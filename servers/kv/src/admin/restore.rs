@@ -1,7 +1,8 @@
 //! `kv restore`: bootstraps a new group with the map of a backup.
 //!
 //! It is another group than the one that was backed up, so survivors of that group are refused, and its members
-//! join as those of any group do.
+//! join as those of any group do. Any other group that knows the node at its address stops it, as after
+//! `kv init`: the node may have lost its disk, and a script may have restored the same backup again.
 
 use std::path::Path;
 
@@ -35,7 +36,7 @@ pub fn restore(
     });
     store.unshard();
     let keys = store.len();
-    bootstrap(directory, settings, protocol, &mut store)?;
+    bootstrap(directory, settings, protocol, origin.group, &mut store)?;
     let (shown, group, last) = (
         directory.display(),
         origin.group,
@@ -48,19 +49,20 @@ pub fn restore(
     ))
 }
 
-/// Creates the data directory of the first node of a new group that holds this map.
+/// Creates the data directory of the first node of a new group that holds this map, which comes from `group`.
 pub(super) fn bootstrap(
     directory: &Path,
     settings: &Settings,
     protocol: Protocol,
+    group: u64,
     store: &mut Store,
 ) -> anyhow::Result<()> {
     forget_members(store);
     let made = NewDirectory::open(directory)?;
-    let restored = match protocol {
+    let restored = made.begin_restore(group).and_then(|()| match protocol {
         Protocol::Raft => found_by_raft(&made, settings, store),
         Protocol::Paxos => found_by_paxos(&made, settings, store),
-    };
+    });
     restored.inspect_err(|_| made.undo())
 }
 

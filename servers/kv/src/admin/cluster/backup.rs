@@ -213,7 +213,7 @@ pub fn restore(
     );
     let cluster = cluster_id(&manifest, &source.name);
     store.reshard(cluster);
-    restore::bootstrap(directory, settings, protocol, &mut store)?;
+    restore::bootstrap(directory, settings, protocol, origin.group, &mut store)?;
     Ok(format!(
         "node {} bootstraps shard {number} of cluster {cluster:016x} with {} keys: run it with `kv serve --dir {}`. \
          It serves once `kv cluster add` has connected all of the shards {numbers}",

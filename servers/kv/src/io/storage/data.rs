@@ -377,6 +377,16 @@ impl NewDirectory {
         begun.with_context(|| format!("cannot make {}", self.folder.path().display()))
     }
 
+    /// As [`begin_bootstrap`](Self::begin_bootstrap), but the members of `group` will not stop it.
+    ///
+    /// # Errors
+    /// The disk is full or failed.
+    pub fn begin_restore(&self, group: u64) -> anyhow::Result<()> {
+        let stored = history::store_predecessor(&mut self.folder.clone(), group);
+        stored.with_context(|| format!("cannot make {}", self.folder.path().display()))?;
+        self.begin_bootstrap()
+    }
+
     /// Stores the node with the first record of its journal, atomically.
     ///
     /// # Errors

@@ -2,24 +2,26 @@
 //!
 //! `node-io` keeps a node's [`History`] in the file `peers`. Earlier releases had the same lines,
 //! without a checksum, in `lives`. The flag file `bootstrap` says that the node has to give the
-//! members of an earlier group time to reach it before it serves clients.
+//! members of an earlier group time to reach it before it serves clients. The file `restored` names
+//! the group whose backup the node began with, in hexadecimal.
 
 use node_io::peer::History;
-use node_io::{Directory, Error, file};
+use node_io::{ClusterId, Directory, Error, file};
 
 use super::layout::{raise, remove_all};
 
 const PEERS: &str = "peers";
 const LIVES: &str = "lives";
 const BOOTSTRAP: &str = "bootstrap";
+const RESTORED: &str = "restored";
 
 /// What kind of start this is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Start {
-    /// `kv init` has made the directory, and may have taken the place of a wiped member.
+    /// `kv init` or `kv restore` has made the directory, perhaps in the place of a wiped member's.
     Bootstrap,
-    /// The first one after `kv join`, `kv restore` or `kv recover`. The operator has given the node
-    /// its address, whichever group had it before.
+    /// The first one after `kv join` or `kv recover`. The operator has given the node its address,
+    /// whichever group had it before.
     First,
     /// Any other.
     Later,
@@ -65,9 +67,27 @@ pub fn end_bootstrap(directory: &mut dyn Directory) -> Result<(), Error> {
     remove_all(directory, |name| name == BOOTSTRAP)
 }
 
+/// Records the group that a backup came from, whose survivors must not stop the node.
+pub(super) fn store_predecessor(directory: &mut dyn Directory, group: u64) -> Result<(), Error> {
+    file::store(directory, RESTORED, format!("{group:016x}\n").as_bytes())
+}
+
+/// The group whose backup the node began with, if it did.
+///
+/// # Errors
+/// The file is damaged, or the disk has failed.
+pub fn predecessor(directory: &mut dyn Directory) -> Result<Option<ClusterId>, Error> {
+    let parse = |bytes: Vec<u8>| {
+        let group = u64::from_str_radix(String::from_utf8_lossy(&bytes).trim_end(), 16);
+        group.map_err(|_| Error::damaged(RESTORED, 0, "it names no group"))
+    };
+    let group = file::load(directory, RESTORED)?.map(parse).transpose()?;
+    Ok(group.map(ClusterId::new))
+}
+
 /// Whether a file is one of these, which a node of a new group must not inherit.
 pub(super) fn is_own(name: &str) -> bool {
-    [PEERS, LIVES, BOOTSTRAP].contains(&stem(name))
+    [PEERS, LIVES, BOOTSTRAP, RESTORED].contains(&stem(name))
 }
 
 fn stem(name: &str) -> &str {
@@ -107,6 +127,16 @@ mod tests {
                 assert!(!disk.files().contains_key(LIVES));
             }
         }
+    }
+
+    #[test]
+    fn the_file_restored_keeps_its_format() {
+        let specimen = include_bytes!("../../../tests/specimens/restored-1");
+        let mut disk = SimulatedDirectory::new();
+        store_predecessor(&mut disk, 0x0123_4567_89ab_cdef).unwrap();
+        assert_eq!(file::read(&mut disk, RESTORED).unwrap().unwrap(), specimen);
+        let group = predecessor(&mut disk).unwrap();
+        assert_eq!(group, Some(ClusterId::new(0x0123_4567_89ab_cdef)));
     }
 
     #[test]

@@ -39,12 +39,16 @@ impl Network {
     ) -> anyhow::Result<Self> {
         let unusable = format!("cannot use {}", folder.path().display());
         let start = history::prepare(&mut folder).context(unusable.clone())?;
+        let predecessor = history::predecessor(&mut folder).context(unusable.clone())?;
         let released = Arc::new(Released::default());
         let mut settings = peer::Settings::new(announce);
         settings.security = security;
         settings.frame_bytes_max = FRAME_BYTES_MAX;
         settings.legacy = Some(Arc::clone(&released) as _);
         let peers = Peers::open(folder.clone(), identity, settings).context(unusable)?;
+        if let Some(group) = predecessor {
+            peers.set_predecessor(group);
+        }
         match start {
             Start::Bootstrap => released.presume_met_at(Some(announce)),
             Start::First => peers.settle(),
@@ -63,8 +67,8 @@ impl Network {
         &self.peers
     }
 
-    /// At the first start after `kv init`, waits until each running member of a group that had this
-    /// node's address must have dialled it. Returns early if that has stopped the node.
+    /// At the first start after `kv init` or `kv restore`, waits until each running member of a
+    /// group that had this node's address must have dialled it. Returns early if that has stopped it.
     pub async fn wait_for_earlier_group(&self) {
         if self.start != Start::Bootstrap {
             return;
