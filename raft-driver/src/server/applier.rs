@@ -4,7 +4,7 @@ use std::any::Any;
 use std::io::{self, Write};
 use std::path::PathBuf;
 
-use raft_core::{Entry, EntryId, EntryKind};
+use raft_core::{Entry, EntryId, EntryKind, GroupId};
 
 use super::call::Reply;
 use super::prelude::*;
@@ -18,6 +18,16 @@ pub(crate) trait App: Send {
 
     /// For a state that is stored on its own: the last command that it contains.
     fn applied_index(&self) -> Option<u64>;
+
+    /// For a state that is stored on its own: the cluster that it belongs to.
+    fn owner(&self) -> Option<GroupId> {
+        None
+    }
+
+    /// Makes the state belong to this cluster, also after each later `restore`.
+    fn bind(&mut self, _cluster: GroupId) -> Result<(), Stop> {
+        Ok(())
+    }
 
     fn apply(&mut self, entry: &Entry<'_>, reply: Option<&Reply>) -> Result<(), Stop>;
 
@@ -74,6 +84,7 @@ pub(super) enum Item {
     Command(EntryId, usize, Option<Reply>),
     Look(Look, Reply),
     Freeze(Content),
+    Bind(GroupId),
     Restore(Box<dyn Any + Send>),
 }
 
@@ -135,6 +146,7 @@ impl Applier {
                     self.outputs
                         .push(Output::Snapshot(self.app.freeze(content)?));
                 }
+                Item::Bind(cluster) => self.app.bind(cluster)?,
                 Item::Restore(value) => self.app.restore(value)?,
             }
         }

@@ -4,6 +4,7 @@ use std::io::{self, BufRead, BufReader, Cursor, Read, Write};
 use std::time::{Duration, SystemTime};
 use std::{any, fmt};
 
+use raft_core::GroupId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -98,6 +99,23 @@ pub trait StateMachine: Send + 'static {
     ///
     /// An error stops the node.
     fn sync(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// For a state that is stored on its own: the cluster that [`set_owner`](Self::set_owner) has
+    /// stored last, and `None` before that. A node does not start with another cluster's state.
+    fn owner(&self) -> Option<GroupId> {
+        None
+    }
+
+    /// For a state that is stored on its own: durably stores the id of its cluster. Keep it out of
+    /// snapshots, because a backup is restored into another cluster. It is called before the first
+    /// command, and again if `restore` has dropped the id or the cluster has got a new one.
+    ///
+    /// # Errors
+    ///
+    /// An error stops the node.
+    fn set_owner(&mut self, _cluster: GroupId) -> io::Result<()> {
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ use std::any::Any;
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::time::{Duration, SystemTime};
 
-use raft_core::{Entry, EntryId, LogIndex, Term};
+use raft_core::{Entry, EntryId, GroupId, LogIndex, Term};
 use serde::{Deserialize, Serialize};
 
 use super::applier::{App, Content, Export, Format, Loaded};
@@ -68,6 +68,8 @@ pub(crate) struct Typed<S> {
     keys: Keys,
     /// The state contains the commands up to here, so they are not applied again.
     contained: u64,
+    /// The cluster that the state was bound to.
+    cluster: Option<GroupId>,
 }
 
 impl<S: StateMachine> Typed<S> {
@@ -81,6 +83,7 @@ impl<S: StateMachine> Typed<S> {
     pub(crate) fn new(state: S) -> Self {
         Typed {
             contained: state.applied_index().unwrap_or(0),
+            cluster: None,
             state,
             clock: Clock::default(),
             keys: Keys::default(),
@@ -129,6 +132,26 @@ impl<S: StateMachine> App for Typed<S> {
 
     fn applied_index(&self) -> Option<u64> {
         self.state.applied_index()
+    }
+
+    fn owner(&self) -> Option<GroupId> {
+        self.state.owner()
+    }
+
+    fn bind(&mut self, cluster: GroupId) -> Result<(), Stop> {
+        let failed =
+            |error| Stop::State(format!("the state machine's `set_owner` failed: {error}"));
+        if self.state.owner() != Some(cluster) {
+            self.state.set_owner(cluster).map_err(failed)?;
+        }
+        let is_first = self.cluster.replace(cluster).is_none();
+        if is_first && self.state.applied_index().is_some() && self.state.owner().is_none() {
+            tracing::warn!(
+                "the state is stored on its own and keeps no `owner`, so the node would not notice \
+                 the state of another cluster; implement `owner` and `set_owner`"
+            );
+        }
+        Ok(())
     }
 
     fn apply(&mut self, entry: &Entry<'_>, reply: Option<&Reply>) -> Result<(), Stop> {
@@ -197,6 +220,7 @@ impl<S: StateMachine> App for Typed<S> {
         };
         let failed = |error| Stop::State(format!("the state machine's `restore` failed: {error}"));
         self.state.restore(state).map_err(failed)?;
+        self.cluster.map_or(Ok(()), |cluster| self.bind(cluster))?;
         let found = self.state.applied_index();
         self.contained = found.unwrap_or(0);
         match found.zip(value.applied) {
