@@ -54,6 +54,14 @@ pub const TICKET: Ticket = Ticket {
     version: 0,
 };
 
+/// Replaces the id of a group that this node has just begun. Nothing of it may be stored or sent yet.
+pub fn set_group<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize>(
+    raft: &mut crate::Raft<B, N>,
+    group: GroupId,
+) {
+    raft.parts().0.vault.group = group;
+}
+
 pub const fn read_ticket(number: u64) -> ReadTicket {
     ReadTicket { nonce: 0, number }
 }

@@ -6,13 +6,15 @@
 //! - *One group*: the lowest seed founds it, when all others have just answered that they are blank. So a seed that lost its disk founds no
 //!   second one, and waits instead.
 //! - *No early loss*: the founder takes no command while it is alone, and the group grows from one voter to all seeds in one step. Of two
-//!   members either could stop the other.
+//!   members either could stop the other. It stores the initial members until then, so neither a compaction nor the arguments of a
+//!   restart change that: in its [records](founders), or on a server in the file `origin`.
 //! - *A lost disk* comes back as a new life of the node. Its old life is removed first, because what that has promised is forgotten.
 //! - *A voter that this leader never heard* keeps newcomers out, because nobody knows how many members it can hold. An operator removes one
 //!   that is gone.
 //! - *Old letters* found no group and remove nobody: an answer has to name the stamp of this period or the one before, which only this
 //!   life of who asked knows. [`Pace`] has the lengths of all waits.
 
+mod founders;
 mod machine;
 mod pace;
 
@@ -27,6 +29,7 @@ use crate::disk::low_half;
 use crate::letter::Letter;
 use crate::protocol::Protocol;
 use crate::state::fnv1a;
+pub(crate) use founders::Founders;
 pub(crate) use machine::{Holder, Machine};
 use pace::Pace;
 
@@ -44,12 +47,22 @@ pub(crate) struct Admission<const N: usize> {
     is_stored: bool,
     /// A committed configuration had this life, or may have had it: one without it means that it was removed.
     was_let_in: bool,
-    /// As far as it knows, the seeds but for the founder have no vote yet: if it led and took a command now, the group could not do without
-    /// the founder. Another may lead while they get their votes.
-    is_alone: bool,
+    stage: Stage,
     /// It asks to be let in, whatever its own configuration says.
     #[cfg(feature = "std")]
     pub(crate) is_in_doubt: bool,
+}
+
+/// Whether the initial members have their votes. Before that, the group could not do without its
+/// founder, and takes no command.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Stage {
+    /// This node is the founder. Its seeds are the initial members, and it keeps them stored.
+    Founding,
+    /// It seems not, and nothing is stored: the node is another initial member, or its storage is of
+    /// an earlier release. A wrong guess only refuses commands.
+    Forming,
+    Formed,
 }
 
 /// Until when each seed counts as blank, in their order. Only a blank node wants to know.
@@ -74,6 +87,12 @@ fn voters<P: Protocol + ?Sized>(raft: &P) -> usize {
     seats.filter(|seat| seat.standing.is_in_incoming()).count()
 }
 
+/// Whether a joint configuration gives or takes a vote.
+fn changes_voters<P: Protocol + ?Sized>(raft: &P) -> bool {
+    let mut standings = raft.members().map(|seat| seat.standing);
+    standings.any(|it| it.is_in_incoming() != it.is_in_outgoing())
+}
+
 impl<const N: usize> Admission<N> {
     /// That of a blank node which asks nobody.
     pub(crate) const fn without_seeds(id: NodeId, seed: u64) -> Self {
@@ -86,7 +105,7 @@ impl<const N: usize> Admission<N> {
             pace: Pace::DEFAULT,
             is_stored: false,
             was_let_in: false,
-            is_alone: false,
+            stage: Stage::Formed,
             #[cfg(feature = "std")]
             is_in_doubt: false,
         }
@@ -107,15 +126,17 @@ impl<const N: usize> Admission<N> {
             ..Admission::without_seeds(id, seed)
         };
         if let Some(raft) = machine.raft() {
-            // A founder that comes back before the others have their vote is as alone as it was: it has taken no command yet.
+            // Only a log that is whole and has no command can be from before the group was formed.
             let (first, last) = (raft.base().index.value() + 1, raft.last().index.value());
             let has_commands = raft.base().index > LogIndex::ZERO
                 || (first..=last).any(|index| {
                     let entry = raft.entry(LogIndex::new(index));
                     entry.is_some_and(|entry| entry.kind == EntryKind::Command)
                 });
-            let is_growing = raft.is_joint() || voters(raft) < 2;
-            admission.is_alone = admission.founders().len() > 1 && !has_commands && is_growing;
+            let is_growing = changes_voters(raft) || voters(raft) < 2;
+            if admission.listed().len() > 1 && !has_commands && is_growing {
+                admission.stage = Stage::Forming;
+            }
             admission.is_stored = true;
             admission.was_let_in = raft.was_member();
         }
@@ -134,8 +155,30 @@ impl<const N: usize> Admission<N> {
         self.pace.backs_off = true;
     }
 
-    /// The first members, if this node is one of them. To others seeds are only those whom they ask.
+    /// Takes the initial members that a founder has stored, if there are any, in place of the seeds.
+    pub(crate) fn resume_founding(&mut self, founders: &[NodeId]) {
+        if !founders.is_empty() {
+            self.seeds = founders.iter().copied().take(N).collect();
+            self.stage = Stage::Founding;
+        }
+    }
+
+    /// Gives `store` the parts of a record, with what the node has to remember besides.
+    pub(crate) fn with_founders<R>(&self, parts: &[&[u8]], store: impl FnOnce(&[&[u8]]) -> R) -> R {
+        let founders: &[NodeId] = match self.stage {
+            Stage::Founding => &self.seeds,
+            Stage::Forming | Stage::Formed => &[],
+        };
+        founders::prefix::<N, R>(founders, parts, store)
+    }
+
+    /// The initial members, until they all vote.
     pub(crate) fn founders(&self) -> &[NodeId] {
+        if self.is_alone() { &self.seeds } else { &[] }
+    }
+
+    /// The seeds, if this node is one of them. To others seeds are only those whom they ask.
+    fn listed(&self) -> &[NodeId] {
         let is_one = self.seeds.contains(&self.id);
         if is_one { &self.seeds } else { &[] }
     }
@@ -162,7 +205,16 @@ impl<const N: usize> Admission<N> {
     }
 
     pub(crate) const fn is_alone(&self) -> bool {
-        self.is_alone
+        !matches!(self.stage, Stage::Formed)
+    }
+
+    pub(crate) const fn is_founding(&self) -> bool {
+        matches!(self.stage, Stage::Founding)
+    }
+
+    #[cfg(feature = "std")]
+    pub(crate) const fn note_formed(&mut self) {
+        self.stage = Stage::Formed;
     }
 
     #[cfg(feature = "std")]
@@ -215,7 +267,7 @@ impl<const N: usize> Admission<N> {
 
     /// The lowest seed founds the group, when all others are as blank as it is.
     fn may_found(&self, blanks: &Blanks<N>, now: Instant) -> bool {
-        let mut founders = self.founders().iter().zip(&blanks.0).peekable();
+        let mut founders = self.listed().iter().zip(&blanks.0).peekable();
         let is_ready = |(seed, until): (&NodeId, &Instant)| {
             *seed == self.id || *seed > self.id && now < *until
         };
@@ -239,7 +291,11 @@ impl<const N: usize> Admission<N> {
         let Some((config, raft)) = machine.leave_blank() else {
             return Ok(());
         };
-        self.is_alone = self.founders().len() > 1;
+        self.stage = match group {
+            _ if self.listed().len() < 2 => Stage::Formed,
+            None => Stage::Founding,
+            Some(_) => Stage::Forming,
+        };
         self.pace.restart();
         match group {
             None => raft.found_in(config, self.seed, now),
@@ -355,8 +411,13 @@ impl<const N: usize> Admission<N> {
             self.begin(machine, None, now)?;
         }
         let raft = machine.raft();
-        if self.is_alone {
-            self.is_alone = raft.is_some_and(|raft| raft.is_joint() || voters(raft) < 2);
+        // A node that was cut off meanwhile may first see the group shrink to one voter again.
+        let is_formed = |raft: &P::Target| match voters(raft) {
+            0 | 1 => changes_voters(raft),
+            _ => !raft.is_joint(),
+        };
+        if self.is_alone() && raft.is_some_and(is_formed) {
+            self.stage = Stage::Formed;
         }
         raft.into_iter().for_each(|raft| self.note_membership(raft));
         if latest < self.next {

@@ -23,7 +23,7 @@ use clocks::{Duration, Instant};
 use node_io::peer::{History, Peers, Security, Stop};
 use node_io::{ClusterId, Folder};
 use quorum::NodeId;
-use raft_core::LogIndex;
+use raft_core::{GroupId, LogIndex};
 
 use crate::book::{self, Book, BookFile, Listed};
 use crate::data::Data;
@@ -201,9 +201,15 @@ impl Network {
         self.carrier.dial_time_max
     }
 
+    /// The first running cluster that has shown to know this node, while that is in none.
+    pub(crate) fn witness(&self) -> Option<GroupId> {
+        let cluster = self.bootstrap.as_ref()?.witness()?;
+        Some(GroupId::new(cluster.value()))
+    }
+
     /// Whether the node would create a cluster, and has not heard of a running one.
     pub(crate) fn may_bootstrap(&self) -> bool {
-        (self.bootstrap.as_ref()).is_some_and(|bootstrap| !bootstrap.has_witness())
+        (self.bootstrap.as_ref()).is_some_and(|bootstrap| bootstrap.witness().is_none())
     }
 
     /// Tells the transport of the cluster and its members. Call it before the node is served.

@@ -13,6 +13,7 @@
 //!   takes effect only if that very id is delivered.
 //! - Nothing is delivered that a restart of this node could not find again.
 //! - The entries of a [`Record`] replace all stored entries after its `after`.
+//! - No record begins with the byte `i`, which the driver uses for the initial members.
 
 #[cfg(feature = "std")]
 mod hosted;
@@ -59,7 +60,7 @@ pub struct Record<'a> {
     pub configuration: &'a [u8],
 }
 
-/// Takes the parts of a record, and what it holds.
+/// Takes the parts of a record, at most four, and what it holds.
 pub type Store<'s> = dyn FnMut(&[&[u8]], Record<'_>) + 's;
 
 /// A table of members.
@@ -177,6 +178,9 @@ pub trait Protocol {
         seed: u64,
         now: Instant,
     ) -> Result<(), RestoreError>;
+
+    /// Replaces the id of a group that this node has just begun, before its first record.
+    fn set_group(&mut self, group: GroupId);
 
     /// Appends a command, at the leader.
     fn propose(&mut self, payload: &[u8]) -> Result<EntryId, ProposeError>;

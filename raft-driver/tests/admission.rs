@@ -53,20 +53,120 @@ fn one_node_fails_after_the_first_acknowledgement_and_the_others_go_on() {
 /// A founder that was started again before the others had a vote forgot that it was alone, and acknowledged what had one copy.
 #[test]
 fn founder_that_restarts_alone_acknowledges_nothing() {
+    let mut world = half_founded();
+    world.start(0);
+    assert_waits_for_the_others(world);
+}
+
+/// Its founder leads, and is cut off from the others.
+fn half_founded() -> World {
     let mut world = World::new(3, 3, 1);
     world.run_until(|world| world.node(0).raft().is_some());
     world.cut = vec![0];
     world.run(1000);
-    world.start(0);
+    world
+}
+
+/// The restarted founder takes no command until the others have their votes.
+#[track_caller]
+fn assert_waits_for_the_others(mut world: World) {
     world.run(3000);
-    assert!(world.node(0).raft().is_some_and(|raft| raft.is_leader()));
+    assert_eq!(world.leader(), Some(0));
     let id = world.execute(0);
     assert_eq!(world.outcomes[&id], Some(Outcome::Not(Why::Alone)));
     world.cut.clear();
-    world.settle();
+    world.run_until(|world| (0..3).all(|place| world.is_led(place)));
+    world.run(100);
     let id = world.execute(0);
     world.run(100);
     assert!(matches!(world.outcomes[&id], Some(Outcome::Done(_))));
+}
+
+#[test]
+fn founder_took_its_compaction_for_proof_that_the_group_was_formed() {
+    let mut world = half_founded();
+    world.with(0, |node, _, _| assert!(node.checkpoint().unwrap()));
+    world.run(100);
+    world.start(0);
+    assert_waits_for_the_others(world);
+}
+
+#[test]
+fn founder_took_the_initial_members_from_the_seeds_of_its_restart() {
+    for seeds in [&[0][..], &[1, 2], &[]] {
+        let mut world = half_founded();
+        world.seeds = seeds.iter().copied().map(name).collect();
+        world.start(0);
+        assert_waits_for_the_others(world);
+    }
+}
+
+#[test]
+fn founder_of_a_group_that_has_shrunk_takes_commands_alone() {
+    let mut world = World::new(3, 3, 1);
+    world.settle();
+    world.run(100);
+    world.execute(0);
+    for leaver in [1, 2] {
+        world.run(1000);
+        world.with(0, |node, now, _| {
+            let raft = node.raft_mut().expect("it leads");
+            raft.change(now, &[Change::Remove(name(leaver))]).unwrap();
+        });
+    }
+    world.run(1000);
+    world.cut = vec![0];
+    world.start(0);
+    world.run(3000);
+    let id = world.execute(0);
+    world.run(100);
+    assert_eq!(world.outcomes[&id], Some(Outcome::Done(2)));
+}
+
+#[test]
+fn member_of_a_formed_group_without_commands_said_that_it_was_alone() {
+    let mut world = World::new(3, 3, 1);
+    world.settle();
+    world.run(500);
+    world.cut = vec![0, 1, 2];
+    for place in 0..3 {
+        world.start(place);
+        let id = world.execute(place);
+        assert_ne!(world.outcomes[&id], Some(Outcome::Not(Why::Alone)));
+    }
+}
+
+raft_only! {
+    use raft_driver::Disk;
+
+    use crate::world::{List, Medium, disk};
+
+    /// The first record of the founder of the nodes 1 to 3.
+    const FOUNDER: &str = "origin/founder.record";
+
+    #[test]
+    fn stored_record_of_a_founder_names_the_initial_members() {
+        let record = std::fs::read(crate::stored::fixtures().join(FOUNDER)).unwrap();
+        let mut world = World::new(3, 3, 1);
+        (world.flashes[0], world.cut) = (Medium::new(36), vec![0]);
+        let disk: &mut dyn Disk<List, Error = _> = &mut disk(&world.flashes[0]);
+        disk.open(&mut |_| {}).unwrap();
+        let stored = disk.append(&[&record], Some(&Default::default()));
+        assert_eq!(stored.unwrap(), raft_driver::Stored::Done(()));
+        world.seeds.clear();
+        world.start(0);
+        assert_waits_for_the_others(world);
+    }
+
+    #[test]
+    #[ignore = "writes the fixtures, which never change"]
+    fn founder_fixture_is_written() {
+        let (world, mut records) = (half_founded(), Vec::new());
+        let each = &mut |record: &[u8]| records.push(record.to_vec());
+        Disk::<List>::open(&mut disk(&world.flashes[0]), each).unwrap();
+        let all = std::env::var_os("SPECIMENS").expect("where to write them");
+        std::fs::write(std::path::Path::new(&all).join(FOUNDER), &records[0]).unwrap();
+    }
 }
 
 /// It came back in the middle of the step in which the others get their votes, and took commands that nobody could have without it.

@@ -9,6 +9,7 @@ mod keys;
 mod ledger;
 mod membership;
 mod on_disk;
+mod origin;
 mod snapshots;
 mod status;
 mod switch;

@@ -112,7 +112,8 @@ pub(crate) struct World {
     /// Everything that was ever sent.
     pub(crate) sent: Vec<Frame>,
     pub(crate) flashes: Vec<Medium>,
-    seeds: Vec<NodeId>,
+    /// The seeds of the nodes that start from now on.
+    pub(crate) seeds: Vec<NodeId>,
     air: Vec<Frame>,
     next: u32,
     noise: u64,

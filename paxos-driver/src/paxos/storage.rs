@@ -8,6 +8,7 @@ use crate::Value;
 use crate::log::value_bytes;
 use crate::record::{self, HEAD_BYTES_MAX};
 use crate::value::VOTE_OVERHEAD_BYTES;
+use crate::wire::Writer;
 
 /// The record in flight.
 #[derive(Clone, Debug)]
@@ -91,8 +92,13 @@ where
         let mut head = [0; HEAD_BYTES_MAX];
         let head = record::head(self.owner, &record, &mut head)?;
         let len = u32::try_from(entries.len()).ok()?.to_le_bytes();
-        let mut store =
-            |votes: &[u8]| store(&[head, record.configuration, &len, entries, votes], record);
+        // A record has at most four parts. One row holds a seat, the epoch and the length.
+        let mut rows = [[0; 19]; N];
+        let mut out = Writer::new(rows.as_flattened_mut());
+        out.put(record.configuration).put(len);
+        let end = out.finish()?;
+        let middle = rows.as_flattened().get(..end)?;
+        let mut store = |votes: &[u8]| store(&[head, middle, entries, votes], record);
         let votes = match votes {
             None => {
                 store(&[]);

@@ -48,6 +48,15 @@ impl<B, P, const N: usize> Machine<B, P, N> {
         Machine::Blank(Some((config, memory)), Blanks::new())
     }
 
+    /// Takes the member out, and leaves a blank node that can neither found nor join a group.
+    #[cfg(feature = "std")]
+    pub(crate) fn take(&mut self) -> Option<P> {
+        match core::mem::replace(self, Machine::Blank(None, Blanks::new())) {
+            Machine::Member(raft) => Some(raft),
+            Machine::Blank(..) => None,
+        }
+    }
+
     pub(crate) const fn member(&self) -> Option<&P> {
         match self {
             Machine::Member(raft) => Some(raft),

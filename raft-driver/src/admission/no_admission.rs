@@ -23,6 +23,15 @@ impl<const N: usize> Blanks<N> {
     }
 }
 
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Founders<const N: usize>(pub(crate) [NodeId; 0]);
+
+impl<const N: usize> Founders<N> {
+    pub(crate) const fn strip<'r>(&self, record: &'r [u8]) -> &'r [u8] {
+        record
+    }
+}
+
 impl<const N: usize> Admission<N> {
     pub(crate) const fn new<B, P>(_: NodeId, _: u64, _: Origin<'_>, _: &Machine<B, P, N>) -> Self {
         Admission
@@ -34,6 +43,17 @@ impl<const N: usize> Admission<N> {
 
     pub(crate) const fn is_alone(&self) -> bool {
         false
+    }
+
+    pub(crate) const fn is_founding(&self) -> bool {
+        false
+    }
+
+    pub(crate) const fn resume_founding(&self, _: &[NodeId]) {}
+
+    #[inline(always)]
+    pub(crate) fn with_founders<R>(&self, parts: &[&[u8]], store: impl FnOnce(&[&[u8]]) -> R) -> R {
+        store(parts)
     }
 
     pub(crate) const fn note_stored(&self) {}

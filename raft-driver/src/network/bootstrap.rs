@@ -32,8 +32,8 @@ impl Bootstrap {
         (seeds.iter().min() == Some(&id)).then_some(Bootstrap { witness, undecided })
     }
 
-    pub(super) fn has_witness(&self) -> bool {
-        self.witness.get().is_some()
+    pub(super) fn witness(&self) -> Option<ClusterId> {
+        self.witness.get().map(|(_, cluster)| *cluster)
     }
 
     pub(super) fn handle_frame(&mut self, from: NodeId, frame: &[u8]) {

@@ -46,7 +46,7 @@ where
     pub(crate) fn start_in(
         &mut self,
         (settings, frame_bytes): (ConfigBuilder, usize),
-        seeds: &[NodeId],
+        (seeds, founders): (&[NodeId], &[NodeId]),
         (recovered, is_blank): (Recovered<&'w mut [u8], N>, bool),
         seed: u64,
         now: Instant,
@@ -69,6 +69,7 @@ where
         }
         let admission = Admission::new(id, seed, Origin::Seeds(seeds), &self.machine);
         self.admission = admission.with_election_timeout(timeout);
+        self.admission.resume_founding(founders);
         self.admission.back_off();
         self.forward = Forward::new(low_half(seed));
         self.set_forwarding(Forwarding::RequireGroup);

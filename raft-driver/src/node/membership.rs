@@ -60,10 +60,17 @@ where
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
         let send = &mut |to, letter: Letter<'_>| send::<S, C>(to, letter, out);
-        let latest = self.latest.now();
+        let (latest, was_founding) = (self.latest.now(), self.admission.is_founding());
         let introduced = self
             .admission
             .introduce(&mut self.machine, now, latest, send);
+        if was_founding
+            && !self.admission.is_founding()
+            && let Some(raft) = self.machine.raft_mut()
+        {
+            // Earlier releases cannot read the records with the initial members, so they go.
+            raft.rewrite();
+        }
         introduced.map_err(Failure::Restore)
     }
 }

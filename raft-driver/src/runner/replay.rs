@@ -7,11 +7,13 @@ use super::Error;
 use super::staging::Bytes;
 use super::starts::StartRecord;
 use crate::Failure;
+use crate::admission::Founders;
 use crate::flash::{RECORD, SNAPSHOT};
 
 /// Sorts the records of the journal.
 pub(super) struct Replay<'a, 'n, const MEMBERS: usize> {
     pub(super) recovered: Recovered<&'a mut [u8], MEMBERS>,
+    pub(super) founders: Founders<MEMBERS>,
     snapshot: &'n mut Bytes,
     pub(super) start: StartRecord,
     /// There is no record of the Raft node.
@@ -38,6 +40,7 @@ impl<'a, 'n, const MEMBERS: usize> Replay<'a, 'n, MEMBERS> {
         snapshot.put(0, &[]);
         Ok(Self {
             recovered: Recovered::new(window).map_err(Refusal::Record)?,
+            founders: Founders::default(),
             snapshot,
             start: StartRecord::default(),
             is_blank: true,
@@ -61,7 +64,10 @@ impl<'a, 'n, const MEMBERS: usize> Replay<'a, 'n, MEMBERS> {
                 let refusal = Refusal::Snapshot { bytes: bytes.len() };
                 self.snapshot.put(0, bytes).ok_or(refusal).err()
             }
-            (RECORD, bytes) => self.recovered.replay(bytes).map_err(Refusal::Record).err(),
+            (RECORD, bytes) => {
+                let replayed = self.recovered.replay(self.founders.strip(bytes));
+                replayed.map_err(Refusal::Record).err()
+            }
             _ => Some(Refusal::Record(RestoreError::DamagedRecord)),
         };
     }

@@ -141,6 +141,7 @@ where
         let mut journal = opened.map_err(Error::Storage)?;
         let Replay {
             recovered,
+            founders,
             is_blank,
             start: stored,
             error,
@@ -178,7 +179,7 @@ where
         let node = Node::<S, FRAME, MEMBERS>::vacant_in(&mut slot, state, disk, places);
         node.start_in(
             (settings.raft.clone(), FRAME - OVERHEAD_BYTES),
-            settings.seeds,
+            (settings.seeds, &founders.0),
             (recovered, is_blank),
             self.starts.draw(record.number.into()),
             self.timer.now(),

@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::{fmt, str};
 
-use node_io::{ClusterId, Directory as _, Folder, Identity, file};
+use node_io::{Directory as _, Folder, Identity};
 use quorum::NodeId;
 use raft_core::{GroupId, Survivor};
 
@@ -23,9 +23,6 @@ use crate::network::{FRAME_BYTES_MIN, Protocol, Setup, TAG_BYTES, claim_address,
 use crate::protocol::Server;
 use crate::tcp::Options;
 
-/// Holds the id of the cluster that this directory was recovered from.
-const RECOVERED: &str = "recovered";
-
 fn wrong(why: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, why)
 }
@@ -40,6 +37,7 @@ fn wrong(why: String) -> io::Error {
 /// | it begins a new cluster from a backup | [`restore`](Self::restore) |
 ///
 /// With a directory that has data each of these is a restart, so a node keeps its command line.
+/// The directory stores how its cluster began, and a restart takes only addresses from the list.
 /// [`recover`](Self::recover) is for a cluster that has lost its majority.
 ///
 /// Starting blocks until the snapshot is loaded, and does not wait for a leader.
@@ -173,9 +171,15 @@ impl<P: Server> Builder<P> {
     /// the others [`join`](Self::join) with empty directories. Indexes, the cluster's clock and
     /// idempotency keys go on from the backup. Restore on one node only.
     ///
+    /// The same backup again is a restart. With an empty directory the node first listens for a
+    /// running cluster that came from this backup, and stops if one knows it: then it has lost its
+    /// disk, and has to `join`. Calls wait meanwhile: over TCP until members have had the time to
+    /// dial, and over another transport for four of the longest election timeouts.
+    ///
     /// # Errors
     ///
-    /// As [`bootstrap`](Self::bootstrap). Also if the backup is missing, damaged or of a later version.
+    /// As [`bootstrap`](Self::bootstrap). Also if the backup is missing, damaged or of a later
+    /// version, or if the directory has data that did not come from it.
     #[doc(alias = "import")]
     pub fn restore<S: StateMachine>(
         self,
@@ -334,42 +338,17 @@ pub(crate) fn check_size(members: usize) -> io::Result<()> {
 
 /// Readies the directory for a cluster id of its own. Each step can be repeated after a crash.
 fn prepare(data: &mut Data, found: &Found, begin: &Begin, announce: &str) -> io::Result<()> {
-    match begin {
-        Begin::Restore(_) if found.is_blank() => data.note_group(None)?,
-        Begin::Seeds => return Ok(()),
-        Begin::Restore(backup) => {
-            tracing::warn!(
-                "the backup {backup:?} is not used, because the directory has data; to go back to \
-                 it, stop all members and empty their directories"
-            );
-            return Ok(());
-        }
-        Begin::Recover(_) if found.is_blank() => {
-            let why = "it is empty, so it cannot be recovered from; start the node with `join`";
-            return Err(wrong(why.into()));
-        }
-        Begin::Recover(lost) => {
-            let marker = lost.value().to_le_bytes();
-            let is_marked = file::load(&mut data.folder, RECOVERED)?.is_some_and(|it| it == marker);
-            let unusable = |error| wrong(format!("it cannot be recovered from: {error}"));
-            match found.records().survivor().map(|it| it.group) {
-                Ok(group) if group == *lost => file::store(&mut data.folder, RECOVERED, &marker)?,
-                _ if is_marked => return Ok(()),
-                Ok(group) => {
-                    let [group, lost] = [group, *lost].map(|it| it.value());
-                    return Err(wrong(format!(
-                        "it belongs to cluster {group} ({}), and not to {lost}",
-                        ClusterId::new(group)
-                    )));
-                }
-                Err(error) => return Err(unusable(error)),
-            }
-            data.forget_group()?;
-            tracing::warn!(
-                "recovering from cluster {}: this node becomes the only member of a new cluster",
-                lost.value()
-            );
-        }
+    if !found.is_new_cluster(begin, &Storage::new(data.folder.clone()))? {
+        return Ok(());
+    }
+    if let Begin::Recover(lost) = begin {
+        data.forget_group()?;
+        tracing::warn!(
+            "recovering from cluster {}: this node becomes the only member of a new cluster",
+            lost.value()
+        );
+    } else {
+        data.note_group(None)?;
     }
     if data.was_displaced()? {
         data.forget_displaced()?;

@@ -4,6 +4,7 @@
 //! until [`poll_timeout`](Replica::poll_timeout). After an error the host [halts](Replica::halt) it.
 
 mod applying;
+mod backup;
 mod clock;
 mod deadlines;
 mod env;
@@ -11,6 +12,7 @@ mod forwarded;
 mod incoming;
 mod membership;
 pub(crate) mod open;
+mod origin;
 mod outgoing;
 mod pacing;
 mod proposals;
@@ -44,6 +46,7 @@ use deadlines::Deadlines;
 use env::Env;
 use incoming::Incoming;
 use membership::Membership;
+use origin::Origin;
 use outgoing::Outgoing;
 use pacing::Pacing;
 use proposals::Proposals;
@@ -78,6 +81,7 @@ impl Holder<Box<Machine>> for Box<Machine> {
 pub(crate) struct Replica {
     machine: admission::Machine<Box<Machine>, Box<Machine>, MEMBERS_MAX>,
     admission: Admission<MEMBERS_MAX>,
+    origin: Origin,
     env: Env,
     deadlines: Deadlines,
     proposals: Proposals,
@@ -222,6 +226,7 @@ impl Replica {
             return Ok(());
         };
         match (letter, self.machine.raft_mut()) {
+            (letter, None) if self.origin.is_listening() => self.overhear(letter)?,
             (Letter::Frame(frame), Some(raft)) => {
                 if let Some(told) = raft.disputed(from, frame) {
                     env.send(link, from, told.into());
@@ -304,6 +309,8 @@ impl Replica {
         let send = &mut |to, letter: Letter<'_>| env.send(link, to, letter);
         self.admission
             .introduce(&mut self.machine, now, now, send)?;
+        self.review_origin()?;
+        let env = &mut self.env;
         self.deadlines.free_ended();
         self.pacing.is_urgent = true;
         if let Some(raft) = self.machine.raft_mut() {

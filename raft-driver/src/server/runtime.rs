@@ -79,7 +79,11 @@ pub(crate) fn start(
 ) -> io::Result<Running> {
     let tick = parts.settings.heartbeat_interval / 8;
     let (storage, seed) = (Storage::new(data.folder.clone()), node_io::random()?);
-    let replica = Replica::open(parts, &storage, found, seed).map_err(|it| data.within(it))?;
+    let mut replica = Replica::open(parts, &storage, found, seed).map_err(|it| data.within(it))?;
+    if data.identity.cluster.is_some() {
+        // An earlier release may have served this cluster already.
+        replica.end_listening()?;
+    }
     data.note_group(replica.stored_group())?;
     let is_address = match setup.protocol {
         Protocol::Tcp | Protocol::Udp => is_address,
@@ -199,7 +203,8 @@ impl Loop {
         const STEP: Duration = Duration::from_millis(20);
         let was_displaced = self.data.was_displaced().map_err(Stop::storage)?;
         let mut left = self.network.dial_time_max();
-        while (was_displaced || self.network.may_bootstrap()) && !left.is_zero() {
+        let is_restoring = self.replica.is_listening() && !left.is_zero();
+        while (was_displaced || is_restoring || self.network.may_bootstrap()) && !left.is_zero() {
             if self.shared.is_closed() {
                 return Err(Stop::Shutdown);
             }
@@ -213,6 +218,15 @@ impl Loop {
             // A stall of the process does not use up the time.
             left = left.saturating_sub(began.elapsed().min(STEP));
             self.check_peers()?;
+        }
+        if is_restoring {
+            for (from, frame) in self.inbound.iter() {
+                (self.replica).handle_frame(self.now, from, frame, &mut self.network)?;
+            }
+            if let Some(cluster) = self.network.witness() {
+                self.replica.note_known(cluster)?;
+            }
+            self.replica.end_listening()?;
         }
         if was_displaced {
             self.data.forget_displaced().map_err(Stop::storage)?;

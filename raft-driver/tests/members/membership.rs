@@ -19,6 +19,25 @@ fn wait_for_reason(member: &Member<Store>, reason: &Waiting) {
 }
 
 #[test]
+fn founder_took_the_initial_members_from_the_list_of_its_restart() {
+    let cluster = Cluster::new(2);
+    // Node 2 reports empty storage, and fails when it joins.
+    let other: Member<Store> = cluster.start(2);
+    std::fs::create_dir(cluster.path(2).join("origin.tmp")).unwrap();
+    let founder: Member<Store> = cluster.start(1);
+    wait_for(|| other.failure().map(drop));
+    drop((founder, other));
+    std::fs::remove_dir_all(cluster.path(2)).unwrap();
+
+    let founder = tcp::start::<Store>(1, &cluster.all[..1], cluster.path(1)).unwrap();
+    wait_for(|| founder.status().is_leader().then_some(()));
+    assert_eq!(founder.status().waiting, Some(Waiting::Bootstrap));
+    let other: Member<Store> = cluster.start(2);
+    wait_for_vote(&other);
+    write(&founder, 1, 4);
+}
+
+#[test]
 fn leader_had_no_slot_for_the_commands_of_its_eighth_follower() {
     let cluster = Cluster::new(1);
     let mut members = cluster.start_all();

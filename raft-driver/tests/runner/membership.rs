@@ -5,7 +5,7 @@ use raft_driver::runner::{CallError, Error, Handle};
 use raft_driver::{Duration, NodeId, Role};
 
 use super::hardware::id;
-use super::sim::{PAGES, Sim, each_seed};
+use super::sim::{PAGES, SEEDS, Sim, each_seed, until};
 use super::states::{HISTORY, Old, command};
 
 fn remove(sim: &mut Sim, at: Handle<'static, Old>, node: NodeId) -> Result<(), CallError> {
@@ -14,6 +14,29 @@ fn remove(sim: &mut Sim, at: Handle<'static, Old>, node: NodeId) -> Result<(), C
 
 fn transfer(sim: &mut Sim, at: Handle<'static, Old>) -> Result<(), CallError> {
     sim.finish(async move { at.transfer_leadership().await })
+}
+
+#[test]
+fn founder_took_the_initial_members_from_the_seeds_of_its_restart() {
+    let mut sim = Sim::new(1);
+    let mut founder = sim.start_all::<Old>()[0];
+    let leads = |node: Handle<'_, Old>| node.status().is_some_and(|it| it.role == Role::Leader);
+    assert!(sim.run_until(10_000, |_| leads(founder)));
+    (1..3).for_each(|board| sim.cut_power(board));
+    sim.run(1000);
+    sim.seeds = &SEEDS[..1];
+    // The entries of these terms fill the window, so it is compacted.
+    for _ in 0..80 {
+        founder = sim.start(0);
+        assert!(sim.run_until(10_000, |_| leads(founder)));
+        sim.run(200);
+    }
+    let (tally, ether) = (sim.tally.clone(), sim.ether.clone());
+    sim.finish(async move { until(ether.sleep(5_000_000), tally.execute(founder, 1)).await });
+    assert_eq!(sim.tally.acknowledged.get(), 0);
+    sim.seeds = &SEEDS;
+    let _others = [1, 2].map(|board| sim.start::<Old>(board));
+    sim.commit(founder, 1);
 }
 
 /// The seeds vary which board dies, which one is asked, and whether the group is quiescent.

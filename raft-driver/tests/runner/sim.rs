@@ -42,6 +42,7 @@ struct Task {
 pub(super) struct Sim {
     pub(super) ether: Rc<Ether>,
     pub(super) chips: [Memory; 4],
+    pub(super) seeds: &'static [NodeId],
     pub(super) election_timeout: Duration,
     pub(super) quiet_after: Option<Duration>,
     /// Why each board's last `run` has returned.
@@ -111,6 +112,7 @@ impl Sim {
         Self {
             ether,
             chips: [(); 4].map(|()| Chip::new(Kind::Ecc, PAGES)),
+            seeds: &SEEDS,
             election_timeout: Duration::from_millis(500),
             quiet_after: None,
             stops: Default::default(),
@@ -127,7 +129,7 @@ impl Sim {
 
     pub(super) fn settings(&self, board: usize) -> Settings<'static> {
         let timeout = self.election_timeout;
-        Settings::new(id(board), &SEEDS, &KEY, self.ether.random(1 << 30)).raft(|raft| {
+        Settings::new(id(board), self.seeds, &KEY, self.ether.random(1 << 30)).raft(|raft| {
             let raft = raft.election_timeout(timeout, timeout.saturating_mul(2));
             let raft = raft.heartbeat_interval(timeout.saturating_div(5));
             self.quiet_after

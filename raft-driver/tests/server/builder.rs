@@ -168,7 +168,7 @@ fn a_damaged_or_missing_snapshot_is_refused_at_the_start() {
 }
 
 #[test]
-fn with_a_used_directory_each_way_to_start_is_a_restart() {
+fn with_a_used_directory_bootstrap_and_join_are_restarts() {
     let mut cluster = Cluster::switched(1);
     push(&cluster[1], 1..=2);
     let id = cluster[1].status().cluster;
@@ -179,7 +179,6 @@ fn with_a_used_directory_each_way_to_start_is_a_restart() {
     };
     check(site.builder(1).bootstrap(&site.all[..3], state()).unwrap());
     check(site.builder(1).join(&site.all[1..2], state()).unwrap());
-    check(site.builder(1).restore(site.path("none"), state()).unwrap());
 }
 
 #[test]

@@ -5,19 +5,30 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, mem};
 
-use raft_driver::server::{Context, Error, StateMachine, Stop, Streamed};
+use raft_driver::GroupId;
+use raft_driver::server::{Context, Error, StateMachine, Stop, Streamed, inspect};
 
 use super::cluster::{
     Cluster, Site, assert_says, numbers, pad_until, push, snapshot, status_when, stop_of,
 };
 use super::ledger::{Command, Fault, Hook, Ledger, Line, Probe, Subject, record};
 
-/// The file is written by `sync`, by `restore` and when the state is dropped.
+/// The file is written by `sync`, by `restore` and when the state is dropped. The owner is in a
+/// second file, which `restore` removes.
 struct Stored {
     path: PathBuf,
     /// The applied index, and the lines.
     content: (u64, Vec<Line>),
     probe: Arc<Probe>,
+}
+
+fn owner_path(state: &Path) -> PathBuf {
+    state.with_extension("owner")
+}
+
+fn owner_of(state: &Path) -> Option<GroupId> {
+    let text = fs::read_to_string(owner_path(state)).ok()?;
+    Some(GroupId::new(text.parse().unwrap()))
 }
 
 impl Stored {
@@ -68,11 +79,20 @@ impl StateMachine for Stored {
     fn restore(&mut self, snapshot: Streamed) -> io::Result<()> {
         self.probe.pass(Hook::Restore)?;
         self.content = serde_json::from_reader(snapshot.into_reader()?)?;
+        let _ = fs::remove_file(owner_path(&self.path));
         self.store()
     }
 
     fn applied_index(&self) -> Option<u64> {
         Some(self.content.0)
+    }
+
+    fn owner(&self) -> Option<GroupId> {
+        owner_of(&self.path)
+    }
+
+    fn set_owner(&mut self, cluster: GroupId) -> io::Result<()> {
+        fs::write(owner_path(&self.path), cluster.value().to_string())
     }
 
     fn sync(&mut self) -> io::Result<()> {
@@ -135,12 +155,58 @@ fn a_state_and_a_directory_that_do_not_belong_together_are_refused() {
 }
 
 #[test]
+fn the_state_of_another_cluster_was_taken_because_only_its_index_was_compared() {
+    let mut cluster = Cluster::<Stored>::on(Site::switched(), 1);
+    push(&cluster[1], 1..=3);
+    let (path, own) = (cluster.state_path(1), cluster[1].status().cluster);
+    assert_eq!(owner_of(&path), own);
+    cluster.stop(1);
+    fs::write(owner_path(&path), "7").unwrap();
+    let applied = cluster.probe(1).calls(Hook::Apply);
+    assert_says(cluster.try_start(1).unwrap_err(), "belongs to cluster 7");
+    assert_eq!(cluster.probe(1).calls(Hook::Apply), applied);
+
+    // The state of an earlier release has no owner, and gets one.
+    fs::remove_file(owner_path(&path)).unwrap();
+    cluster.start(1);
+    assert_eq!(owner_of(&path), own);
+    cluster.assert_holds(1..=3);
+}
+
+#[test]
+fn a_recovery_hands_the_state_to_the_new_cluster_even_after_a_failure() {
+    let mut cluster = with_checkpoints();
+    cluster.stop(1);
+    let lost = inspect(cluster.site.path(1)).unwrap().group;
+    let (path, aside) = (cluster.state_path(1), cluster.site.path("aside"));
+    let (owner, old) = (owner_path(&path), lost.value().to_string());
+
+    // The journal names the new cluster, and `set_owner` fails.
+    fs::rename(&owner, &aside).unwrap();
+    fs::create_dir(&owner).unwrap();
+    let failed = cluster.site.builder(1).recover(lost, cluster.state(1));
+    assert_says(failed.unwrap_err(), "`set_owner` failed");
+    fs::remove_dir(&owner).unwrap();
+    fs::rename(&aside, &owner).unwrap();
+    cluster.start(1);
+    cluster.assert_holds(1..=3);
+    assert_ne!(owner_of(&path), Some(lost));
+    assert_eq!(owner_of(&path), cluster[1].status().cluster);
+
+    cluster.stop(1);
+    fs::write(&owner, old).unwrap();
+    assert_says(cluster.try_start(1).unwrap_err(), "the state belongs to");
+}
+
+#[test]
 fn a_new_member_gets_a_snapshot_that_is_made_on_demand() {
     let mut cluster = with_checkpoints();
     assert_eq!(cluster.probe(1).calls(Hook::Freeze), 0);
     cluster.add_learner(2);
     cluster.assert_holds(1..=3);
     assert_eq!(cluster.probe(1).calls(Hook::Freeze), 1);
+    let owner = owner_of(&cluster.state_path(2));
+    assert_eq!(owner, cluster[1].status().cluster);
     push(&cluster[2], 4..=5);
     (1..=2).for_each(|id| cluster.restart(id));
     cluster.assert_holds(1..=5);
@@ -170,6 +236,7 @@ fn a_backup_is_restored_into_an_empty_state() {
             .unwrap();
         push(&node, number..=number);
         assert_eq!(numbers(&node), Vec::from_iter(1..=number));
+        assert_eq!(owner_of(&cluster.state_path(2)), node.status().cluster);
     }
     assert_eq!(cluster.probe(2).calls(Hook::Restore), 1);
 }

@@ -54,6 +54,11 @@ const EXCEPTIONS: &[(&str, &[&str], &str)] = &[
         &["Raft::canonical", "Message::canonical", "Entry::canonical"],
         CANONICAL,
     ),
+    (
+        "raft-core",
+        &["set_group"],
+        "Only a server calls it, when it restores or recovers a cluster.",
+    ),
 ];
 /// The rest of this crate is for servers, or is called by its node.
 const DRIVER: (&str, &str) = ("raft-driver", "raft-driver/src/node");

@@ -3,9 +3,10 @@
 use std::any::Any;
 use std::mem;
 
-use raft_core::LogIndex;
+use raft_core::{GroupId, LogIndex};
 
 use super::env::Env;
+use crate::server::Stop;
 use crate::server::applier::{App, Applier, Batch, Item, Output};
 use crate::server::job::Work;
 use crate::server::prelude::*;
@@ -38,6 +39,11 @@ impl Applying {
             started: applied,
             restores: [false; 2],
         }
+    }
+
+    /// Binds the state at once. Only at the start, while no job is away.
+    pub(super) fn bind(&mut self, cluster: GroupId) -> Result<(), Stop> {
+        (self.applier.as_mut()).map_or(Ok(()), |applier| applier.app.bind(cluster))
     }
 
     pub(super) fn is_full(&self) -> bool {

@@ -30,7 +30,7 @@ const BLOCKED: u8 = 2;
 pub(super) struct Membership {
     pub(super) roster: Roster,
     has_new_addresses: bool,
-    /// The addresses in the node's settings.
+    /// The addresses for the first list.
     listed: BTreeMap<NodeId, String>,
     /// Committed changes with their term, and their callers.
     awaited: Vec<(Change, Term, Reply)>,
@@ -283,13 +283,12 @@ impl Membership {
             return;
         }
         if self.list(raft).is_none() && mem::replace(&mut self.begun, raft.term()) != raft.term() {
-            let first = admission.founders().iter().copied().chain(voters(raft));
             let listing = |node: NodeId| {
                 let (address, is_voter) =
                     (self.listed.get(&node).cloned().unwrap_or_default(), true);
                 (node.value(), Listing { address, is_voter })
             };
-            let change = Change::Begin(first.map(listing).collect());
+            let change = Change::Begin(voters(raft).map(listing).collect());
             proposals.push(envelope::change(&change), Slot::<()>::new(None));
         }
         if is_settled(raft) {

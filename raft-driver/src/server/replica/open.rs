@@ -2,34 +2,32 @@
 //! that no longer fits the window. It also begins a cluster from a backup or from one survivor.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::io::{self, ErrorKind, Read as _};
+use std::io::{self, ErrorKind};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clocks::Instant;
 use node_io::journal::Options;
-use node_io::snapshot::Writer;
 use node_io::{Directory as _, Journal};
 use quorum::NodeId;
 use raft_core::error::RestoreError;
-use raft_core::{Config, Entries, Entry, EntryId, EntryKind, GroupId, LogIndex, Snapshot, Term};
+use raft_core::{Config, Entries, Entry, EntryId, EntryKind, GroupId, LogIndex, Snapshot};
 
 use super::applying::Applying;
 use super::deadlines::Deadlines;
 use super::env::Env;
 use super::incoming::Incoming;
 use super::membership::Membership;
+use super::origin::{self, Origin};
 use super::outgoing::Outgoing;
 use super::proposals::Proposals;
 use super::report::Report;
 use super::store::{Kept, Store};
-use super::{Pacing, Replica};
-use crate::Origin;
+use super::{Pacing, Replica, backup};
 use crate::admission::{Admission, Machine};
-use crate::disk::low_half;
 use crate::files::prepare_journal;
-use crate::files::snapshots::{RECEIVED, file_of, name_of, remove_leftovers};
+use crate::files::snapshots::{file_of, name_of, remove_leftovers};
 use crate::protocol::{CUT_SIZE, Engine, Hosted, Replay, Stored};
 use crate::server::applier::{App, Content, Format};
 use crate::server::envelope::{Body, Envelope};
@@ -41,7 +39,7 @@ use crate::server::storage::fetcher::Fetcher;
 use crate::server::storage::index::{Index, Summary};
 use crate::server::storage::log::{Log, stored_bytes};
 use crate::server::storage::receiver::Receiver;
-use crate::server::storage::saver::{self, Saver};
+use crate::server::storage::saver::Saver;
 use crate::server::{Settings, Stop};
 
 const REJOIN: &str = "start the node with an empty directory, and it joins again";
@@ -135,6 +133,15 @@ impl Found {
 
     pub(crate) fn is_blank(&self) -> bool {
         self.index.cuts().next().is_none()
+    }
+
+    fn stored(&self) -> Option<&dyn Replay> {
+        (!self.is_blank()).then(|| self.records())
+    }
+
+    /// Whether this start creates a cluster, from a backup or from the directory.
+    pub(crate) fn is_new_cluster(&self, begin: &Begin, storage: &Storage) -> io::Result<bool> {
+        origin::is_new_cluster(begin, self.stored(), &mut storage.clone())
     }
 
     pub(crate) fn close(mut self) -> io::Result<()> {
@@ -267,33 +274,7 @@ impl Rebuilt {
 
     /// Copies a backup into the directory, and restores the state from the copy.
     fn import(&mut self, path: &Path) -> io::Result<Snapshot> {
-        let (folder, file) = saver::split(path)?;
-        if !path.exists() {
-            return Err(io::Error::new(ErrorKind::NotFound, "there is no such file"));
-        }
-        let source = Storage::new(folder);
-        // A state that has applied everything needs only the header.
-        let header = (self.format.load)(source.open_snapshot(file)?.0, None, Some(u64::MAX))?;
-        if header.content != Content::Full {
-            return Err(invalid("it is a checkpoint, and holds no state".into()));
-        }
-        let (mut reader, size) = source.open_snapshot(file)?;
-        let (mut writer, mut checksum, mut block) = (Writer::new(RECEIVED), None, vec![0; 1 << 20]);
-        while let len @ 1.. = reader.read(&mut block)? {
-            let bytes = block.get(..len).unwrap_or_default();
-            checksum = Some((self.format.checksum)(checksum, bytes));
-            writer.write(&mut self.storage, bytes)?;
-        }
-        let name = Snapshot {
-            // A snapshot needs an entry, and a backup from before the first command names none.
-            last: match header.last == EntryId::ZERO {
-                true => EntryId::new(LogIndex::new(1), Term::new(1)),
-                false => header.last,
-            },
-            size,
-            checksum: low_half(checksum.unwrap_or(0)),
-        };
-        writer.finish(&mut self.storage, &file_of(&name))?;
+        let name = backup::copy(path, self.format, &mut self.storage)?;
         if let Err(error) = self.restore(name.last, name.checksum, None) {
             let _ = self.storage.remove(&file_of(&name));
             return Err(error);
@@ -333,47 +314,38 @@ impl Replica {
             roster: Roster::default(),
             snapshot: None,
         };
+        let seeds: Vec<NodeId> = parts.listed.keys().copied().collect();
+        let is_new = found.is_new_cluster(&parts.begin, storage)?;
+        let mut origin = Origin::load(storage.clone(), found.stored(), parts.listed)?;
+        origin.check_owner(&*state.app)?;
+        if let (Begin::Restore(path), false) = (&parts.begin, is_new) {
+            origin.check_backup(path, format)?;
+        }
         remove_leftovers(&mut state.storage);
         if !found.is_blank() {
             let applied = state.load(&found.index)?;
             state.replay(&found, applied)?;
         }
         let (is_blank, base) = (found.is_blank(), found.records().snapshot().last.index);
-        let (recovered, mut is_new) = (found.recovered, true);
+        let recovered = found.recovered;
         let machine = match &parts.begin {
-            Begin::Restore(path) if is_blank => {
-                let within = |error: io::Error| {
-                    io::Error::new(
-                        error.kind(),
-                        format!("the backup {path:?} cannot be restored: {error}"),
-                    )
-                };
-                let name = state.import(path).map_err(within)?;
-                Machine::Member(
-                    recovered
-                        .found_after(config, name, seed)
-                        .map_err(unusable)?,
-                )
+            Begin::Restore(path) if is_new => {
+                let name = state.import(path);
+                let name = name.map_err(|error| backup::within(path, &error))?;
+                let raft = recovered.found_after(config, name, seed);
+                let mut raft = raft.map_err(unusable)?;
+                origin.note_restore(&mut *raft, name)?;
+                state.app.bind(raft.group())?;
+                Machine::Member(raft)
             }
-            Begin::Recover(group)
-                if recovered
-                    .records()
-                    .survivor()
-                    .is_ok_and(|it| it.group == *group) =>
-            {
-                Machine::Member(
-                    recovered
-                        .recover(config, base, seed)
-                        .map_err(io::Error::other)?,
-                )
+            Begin::Recover(lost) if is_new => {
+                let raft = recovered.recover(config, base, seed);
+                let mut raft = raft.map_err(io::Error::other)?;
+                origin.note_recovery(&mut *raft, *lost)?;
+                Machine::Member(raft)
             }
-            Begin::Seeds | Begin::Restore(_) | Begin::Recover(_) => {
-                is_new = false;
-                match is_blank {
-                    true => Machine::blank(config, recovered.vacant()),
-                    false => Machine::Member(state.resume(config, recovered, seed)?),
-                }
-            }
+            _ if is_blank => Machine::blank(config, recovered.vacant()),
+            _ => Machine::Member(state.resume(config, recovered, seed)?),
         };
         let contained = state.app.applied_index().map(LogIndex::new);
         let (applied, last) = machine
@@ -386,11 +358,16 @@ impl Replica {
                  join again"
             )));
         }
-        let seeds: Vec<NodeId> = parts.listed.keys().copied().collect();
+        let mut admission = Admission::new(parts.id, seed, crate::Origin::Seeds(&seeds), &machine)
+            .with_election_timeout(settings.election_timeout_min.into());
+        if let Some(raft) = machine.raft() {
+            origin.recall(raft, &mut admission, format)?;
+            // Not every journal names its cluster before the protocol is restarted.
+            origin.check_owner(&*state.app)?;
+        }
         let files = &state.storage;
         let mut replica = Replica {
-            admission: Admission::new(parts.id, seed, Origin::Seeds(&seeds), &machine)
-                .with_election_timeout(settings.election_timeout_min.into()),
+            admission,
             machine,
             env: Env {
                 now,
@@ -419,10 +396,11 @@ impl Replica {
                 settings.snapshot_log_bytes_min,
                 contained,
             ),
-            membership: Membership::new(state.roster, parts.listed),
+            membership: Membership::new(state.roster, origin.addresses.clone()),
             report: Report::new(seeds.into_iter().filter(|seed| *seed != parts.id)),
             pacing: Pacing::default(),
             closing: None,
+            origin,
         };
         if let Some(raft) = replica.machine.raft_mut().filter(|_| is_new) {
             replica.store.start(&mut replica.env, raft);
@@ -431,6 +409,7 @@ impl Replica {
                 replica.handle_mail(now, Mail::Done(job))?;
             }
         }
+        replica.finish_origin()?;
         replica.publish();
         replica.report.next_review = now;
         Ok(replica)

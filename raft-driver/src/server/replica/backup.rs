@@ -1,0 +1,62 @@
+//! Reads the backup that a cluster is restored from.
+
+use std::io::{self, ErrorKind, Read as _};
+use std::path::Path;
+
+use node_io::snapshot::Writer;
+use raft_core::{EntryId, LogIndex, Snapshot, Term};
+
+use crate::disk::low_half;
+use crate::files::snapshots::{RECEIVED, file_of};
+use crate::server::applier::{Content, Format};
+use crate::server::prelude::*;
+use crate::server::storage::{Storage, saver};
+
+/// Says which backup an error is about.
+pub(super) fn within(path: &Path, error: &io::Error) -> io::Error {
+    let why = format!("the backup {path:?} cannot be restored: {error}");
+    io::Error::new(error.kind(), why)
+}
+
+/// Gives all bytes of a backup to `each`, and returns its name as a snapshot.
+pub(super) fn read(
+    path: &Path,
+    format: Format,
+    mut each: impl FnMut(&[u8]) -> io::Result<()>,
+) -> io::Result<Snapshot> {
+    let (folder, file) = saver::split(path)?;
+    if !path.exists() {
+        return Err(io::Error::new(ErrorKind::NotFound, "there is no such file"));
+    }
+    let source = Storage::new(folder);
+    // A state that has applied everything needs only the header.
+    let header = (format.load)(source.open_snapshot(file)?.0, None, Some(u64::MAX))?;
+    if header.content != Content::Full {
+        let why = "it is a checkpoint, and holds no state";
+        return Err(io::Error::new(ErrorKind::InvalidData, why));
+    }
+    let (mut reader, size) = source.open_snapshot(file)?;
+    let (mut checksum, mut block) = (None, vec![0; 1 << 20]);
+    while let len @ 1.. = reader.read(&mut block)? {
+        let bytes = block.get(..len).unwrap_or_default();
+        checksum = Some((format.checksum)(checksum, bytes));
+        each(bytes)?;
+    }
+    Ok(Snapshot {
+        // A snapshot needs an entry, and a backup from before the first command names none.
+        last: match header.last == EntryId::ZERO {
+            true => EntryId::new(LogIndex::new(1), Term::new(1)),
+            false => header.last,
+        },
+        size,
+        checksum: low_half(checksum.unwrap_or(0)),
+    })
+}
+
+/// Copies a backup into the directory, as a snapshot.
+pub(super) fn copy(path: &Path, format: Format, storage: &mut Storage) -> io::Result<Snapshot> {
+    let mut writer = Writer::new(RECEIVED);
+    let name = read(path, format, |bytes| Ok(writer.write(storage, bytes)?))?;
+    writer.finish(storage, &file_of(&name))?;
+    Ok(name)
+}

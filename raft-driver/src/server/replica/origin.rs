@@ -1,0 +1,364 @@
+//! The file `origin`: how this node came into its cluster. A start trusts it, and not its arguments.
+//!
+//! It is stored before the first record of that cluster, and counts only if the journal names the
+//! same cluster. Directories of earlier releases have none, and those releases ignore it.
+//!
+//! A node that restores a backup may only have lost its disk, while the cluster that it restored
+//! earlier still runs. So the low bits of a restored cluster's id come from the backup, and the node
+//! listens for members with those bits before it serves. Members of the cluster that the backup was
+//! taken from have other bits, and do not stop it.
+
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use clocks::Instant;
+use node_io::{ClusterId, file};
+use quorum::NodeId;
+use raft_core::{GroupId, Snapshot};
+use serde::{Deserialize, Serialize};
+
+use super::open::Begin;
+use super::{Replica, backup};
+use crate::admission::{self, Admission};
+use crate::letter::Letter;
+use crate::member::MEMBERS_MAX;
+use crate::protocol::Replay;
+use crate::server::applier::{App, Format, Item};
+use crate::server::prelude::*;
+use crate::server::storage::Storage;
+use crate::server::{Machine, Stop};
+
+const FILE: &str = "origin";
+/// Holds the id of the cluster that this directory was recovered from.
+const RECOVERED: &str = "recovered";
+/// The bits of a cluster id that name a backup. The other 40 are random.
+const LINEAGE: u64 = (1 << 24) - 1;
+/// A restored node listens for so many of the longest election timeouts. In that time the members
+/// elect a leader, which finds this node silent and invites it.
+const LISTENING_TIMEOUTS: u32 = 4;
+
+/// The index, the size and the checksum of a backup.
+type Backup = (u64, u64, u32);
+
+/// The order of the variants is stored.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+enum Began {
+    /// Under an earlier release.
+    Unknown,
+    Joined,
+    /// It has created the cluster for these members and addresses, and not all of them vote yet.
+    Founding(BTreeMap<u64, String>),
+    Formed,
+    /// It has restored a backup, and has not listened for members to the end.
+    Restoring(Backup),
+    Restored(Backup),
+    /// It has restored a backup, and has heard this cluster, which came from the same one.
+    Superseded(u64),
+    Recovered,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+struct Fact {
+    cluster: u64,
+    began: Began,
+}
+
+pub(super) struct Origin {
+    storage: Storage,
+    /// The last is the current one. During a recovery the lost cluster's comes before it, until the
+    /// journal and the state have moved to the new cluster.
+    facts: Vec<Fact>,
+    /// The addresses in this start's list, and those of the initial members.
+    pub(super) addresses: BTreeMap<NodeId, String>,
+    /// The restored cluster, while the node listens.
+    held: Option<Box<Machine>>,
+}
+
+fn wrong(why: String) -> io::Error {
+    io::Error::new(ErrorKind::InvalidInput, why)
+}
+
+fn identify(name: Snapshot) -> Backup {
+    (name.last.index.value(), name.size, name.checksum)
+}
+
+fn describe(cluster: u64) -> String {
+    format!("{cluster} ({})", ClusterId::new(cluster))
+}
+
+fn superseded(cluster: u64) -> String {
+    format!(
+        "the running cluster {} was restored from the same backup and knows this node, which must \
+         not create a second cluster; empty its directory and its state, and start it with `join`, \
+         or to go back to the backup, stop all members first",
+        describe(cluster)
+    )
+}
+
+/// Whether this start creates a cluster from a backup or from the directory. `records` are those of
+/// a journal that has any. It writes nothing.
+pub(super) fn is_new_cluster(
+    begin: &Begin,
+    records: Option<&dyn Replay>,
+    storage: &mut Storage,
+) -> io::Result<bool> {
+    let lost = match begin {
+        Begin::Seeds => return Ok(false),
+        Begin::Restore(_) => return Ok(records.is_none()),
+        Begin::Recover(lost) => lost.value(),
+    };
+    let empty = "it is empty, so it cannot be recovered from; start the node with `join`";
+    let survivor = records.ok_or_else(|| wrong(empty.into()))?.survivor();
+    let is_done = file::load(storage, RECOVERED)?.is_some_and(|it| it == lost.to_le_bytes());
+    match survivor.map(|it| it.group.value()) {
+        Ok(group) if group == lost => Ok(true),
+        _ if is_done => Ok(false),
+        Ok(group) => Err(wrong(format!(
+            "it belongs to cluster {}, and not to {lost}",
+            describe(group)
+        ))),
+        Err(error) => Err(wrong(format!("it cannot be recovered from: {error}"))),
+    }
+}
+
+impl Origin {
+    /// The file of a directory without a journal is left over from a start that stored nothing else.
+    pub(super) fn load(
+        mut storage: Storage,
+        records: Option<&dyn Replay>,
+        addresses: BTreeMap<NodeId, String>,
+    ) -> io::Result<Self> {
+        let bytes = records.map_or(Ok(None), |_| file::load(&mut storage, FILE))?;
+        let facts = bytes.map_or(Ok(Vec::new()), |bytes| postcard::from_bytes(&bytes));
+        let unknown = |_| node_io::Error::damaged(FILE, 0, "it is unknown; upgrade this node");
+        let mut origin = Origin {
+            storage,
+            facts: facts.map_err(unknown)?,
+            addresses,
+            held: None,
+        };
+        if let Some(survivor) = records.and_then(|it| it.survivor().ok()) {
+            origin.select(survivor.group);
+        }
+        match origin.began() {
+            Some(Began::Superseded(cluster)) => Err(wrong(superseded(*cluster))),
+            _ => Ok(origin),
+        }
+    }
+
+    /// Forgets what is not about the cluster that the journal names.
+    fn select(&mut self, group: GroupId) {
+        let cluster = group.value();
+        match self.facts.iter().position(|it| it.cluster == cluster) {
+            Some(position) => self.facts.truncate(position + 1),
+            None => {
+                let began = Began::Unknown;
+                self.facts = vec![Fact { cluster, began }];
+            }
+        }
+    }
+
+    fn began(&self) -> Option<&Began> {
+        self.facts.last().map(|fact| &fact.began)
+    }
+
+    pub(super) const fn is_listening(&self) -> bool {
+        self.held.is_some()
+    }
+
+    fn store(&mut self) -> io::Result<()> {
+        let bytes = postcard::to_stdvec(&self.facts).map_err(io::Error::other)?;
+        Ok(file::store(&mut self.storage, FILE, &bytes)?)
+    }
+
+    fn replace(&mut self, group: GroupId, began: Began) -> io::Result<()> {
+        let cluster = group.value();
+        self.facts = vec![Fact { cluster, began }];
+        self.store()
+    }
+
+    /// Refuses the state of another cluster. One without commands is anybody's.
+    pub(super) fn check_owner(&self, app: &dyn App) -> io::Result<()> {
+        let owner = app.owner().filter(|_| app.applied_index() != Some(0));
+        match owner.map(GroupId::value).zip(self.facts.last()) {
+            Some((owner, own)) if self.facts.iter().all(|it| it.cluster != owner) => {
+                let why = format!(
+                    "the state belongs to cluster {}, and this directory to cluster {}; put the \
+                     right state back, or remove the state and this directory, and let the node \
+                     join again",
+                    describe(owner),
+                    describe(own.cluster)
+                );
+                Err(io::Error::new(ErrorKind::InvalidData, why))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// A directory with data may be started with `restore` only if it came from that backup.
+    pub(super) fn check_backup(&self, path: &Path, format: Format) -> io::Result<()> {
+        const GO_BACK: &str = "to go back to it, stop all members and empty their directories";
+        let stored = match self.began() {
+            None | Some(Began::Unknown) => {
+                tracing::warn!(
+                    "the backup {path:?} is not used, because the directory has data; {GO_BACK}"
+                );
+                return Ok(());
+            }
+            Some(Began::Restoring(stored) | Began::Restored(stored)) => Some(*stored),
+            Some(_) => None,
+        };
+        let is_same = match stored.map(|it| (it, backup::read(path, format, |_| Ok(())))) {
+            Some((stored, Ok(name))) => identify(name) == stored,
+            Some((_, Err(error))) if error.kind() == ErrorKind::NotFound => {
+                tracing::warn!("there is no backup {path:?}; going on with the directory's data");
+                true
+            }
+            Some((_, Err(error))) => return Err(backup::within(path, &error)),
+            None => false,
+        };
+        let why = format!(
+            "the directory has other data; {GO_BACK}, or to keep the data, start the node with \
+             `bootstrap` or `join`"
+        );
+        (is_same.then_some(())).ok_or_else(|| backup::within(path, &wrong(why)))
+    }
+
+    /// Call it before the first record of a restored cluster.
+    pub(super) fn note_restore(&mut self, raft: &mut Machine, name: Snapshot) -> io::Result<()> {
+        let random = raft.group().value() & !LINEAGE;
+        raft.set_group(GroupId::new(random | u64::from(name.checksum) & LINEAGE));
+        self.replace(raft.group(), Began::Restoring(identify(name)))
+    }
+
+    /// Call it before the first record of a recovered cluster.
+    pub(super) fn note_recovery(&mut self, raft: &mut Machine, lost: GroupId) -> io::Result<()> {
+        file::store(&mut self.storage, RECOVERED, &lost.value().to_le_bytes())?;
+        // If the lost cluster came from a backup, so does this one.
+        let cluster = raft.group().value() & !LINEAGE | lost.value() & LINEAGE;
+        raft.set_group(GroupId::new(cluster));
+        let began = Began::Recovered;
+        self.facts.push(Fact { cluster, began });
+        self.store()
+    }
+
+    /// Takes the cluster of a restarted node, and gives `admission` what is stored of it.
+    pub(super) fn recall(
+        &mut self,
+        raft: &Machine,
+        admission: &mut Admission<MEMBERS_MAX>,
+        format: Format,
+    ) -> io::Result<()> {
+        self.select(raft.group());
+        let is_alone = admission.is_alone() && raft.is_voter();
+        match self.began().cloned() {
+            Some(Began::Founding(members)) => {
+                let founders: Vec<_> = members.keys().copied().map(NodeId::new).collect();
+                admission.resume_founding(&founders);
+                for (node, address) in founders.into_iter().zip(members.into_values()) {
+                    self.addresses.entry(node).or_insert(address);
+                }
+            }
+            // A formed cluster has a list of members in its log. Without lists, it may as well
+            // have shrunk before its first command, and the guess must not become permanent.
+            Some(Began::Unknown) if is_alone && format.has_envelopes => {
+                let founders = admission.founders().to_vec();
+                admission.resume_founding(&founders);
+                self.replace(raft.group(), self.founding(admission))?;
+            }
+            None | Some(Began::Unknown | Began::Joined) => {}
+            Some(_) => admission.note_formed(),
+        }
+        Ok(())
+    }
+
+    fn founding(&self, admission: &Admission<MEMBERS_MAX>) -> Began {
+        let address = |node| self.addresses.get(node).cloned().unwrap_or_default();
+        let founders = admission.founders().iter();
+        Began::Founding(founders.map(|it| (it.value(), address(it))).collect())
+    }
+}
+
+impl Replica {
+    /// Stores what admission has decided, before the journal gets a record that depends on it. That
+    /// happens twice in the life of a directory, so the loop may wait for it.
+    pub(super) fn review_origin(&mut self) -> Result<(), Stop> {
+        let (origin, Some(raft)) = (&mut self.origin, self.machine.raft()) else {
+            return match self.env.now >= self.listening_end() {
+                true => self.end_listening(),
+                false => Ok(()),
+            };
+        };
+        let began = match (origin.began(), self.admission.is_founding()) {
+            (None, true) => origin.founding(&self.admission),
+            (None, false) if !raft.is_voter() => Began::Joined,
+            (None | Some(Began::Founding(_)), false) => Began::Formed,
+            (Some(_), _) => return Ok(()),
+        };
+        if origin.began().is_none() {
+            self.applying.batch.push(Item::Bind(raft.group()));
+        }
+        origin.replace(raft.group(), began).map_err(Stop::storage)
+    }
+
+    /// Ends a start, once the journal names its cluster: binds the state, which completes a recovery.
+    /// A restored node is then in no cluster, as far as others can tell, until it has listened.
+    pub(super) fn finish_origin(&mut self) -> io::Result<()> {
+        let (origin, Some(raft)) = (&mut self.origin, self.machine.raft()) else {
+            return Ok(());
+        };
+        self.applying.bind(raft.group())?;
+        if origin.facts.len() > 1 {
+            origin.facts.drain(..origin.facts.len() - 1);
+            origin.store()?;
+        }
+        if let Some(Began::Restoring(_)) = origin.began() {
+            origin.held = self.machine.take();
+        }
+        Ok(())
+    }
+
+    fn listening_end(&self) -> Instant {
+        let time = self.env.election_max;
+        Instant::ZERO.saturating_add(time.saturating_mul(LISTENING_TIMEOUTS.into()))
+    }
+
+    pub(crate) const fn is_listening(&self) -> bool {
+        self.origin.is_listening()
+    }
+
+    /// Takes a letter that arrives while the node listens.
+    pub(super) fn overhear(&mut self, letter: Letter<'_>) -> Result<(), Stop> {
+        match letter {
+            Letter::Member { group, .. } | Letter::Newcomer { group, .. } => self.note_known(group),
+            _ => Ok(()),
+        }
+    }
+
+    /// A member of this cluster knows the node.
+    pub(crate) fn note_known(&mut self, cluster: GroupId) -> Result<(), Stop> {
+        let is_sibling = |own: &GroupId| (own.value() ^ cluster.value()) & LINEAGE == 0;
+        let own = self.origin.held.as_ref().map(|raft| raft.group());
+        let Some(own) = own.filter(|own| *own != cluster).filter(is_sibling) else {
+            return Ok(());
+        };
+        let stored = self.origin.replace(own, Began::Superseded(cluster.value()));
+        stored.map_err(Stop::storage)?;
+        Err(Stop::Network(superseded(cluster.value())))
+    }
+
+    /// No member of an earlier restore has been heard. A host whose transport has a handshake knows
+    /// that before the replica does.
+    pub(crate) fn end_listening(&mut self) -> Result<(), Stop> {
+        let origin = &mut self.origin;
+        if let Some(&Began::Restoring(backup)) = origin.began()
+            && let Some(raft) = origin.held.take()
+        {
+            let stored = origin.replace(raft.group(), Began::Restored(backup));
+            stored.map_err(Stop::storage)?;
+            self.machine = admission::Machine::Member(raft);
+        }
+        Ok(())
+    }
+}
