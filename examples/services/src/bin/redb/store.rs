@@ -8,6 +8,7 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use raft_driver::GroupId;
 use raft_driver::server::{Context, StateMachine, Streamed};
 use redb::{
     Database, Durability, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _,
@@ -19,6 +20,7 @@ use crate::file::{self, Result};
 
 const VALUES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("values");
 const APPLIED: TableDefinition<'_, (), u64> = TableDefinition::new("applied");
+const OWNER: TableDefinition<'_, (), u64> = TableDefinition::new("owner");
 
 /// The values at one moment. Later commands do not change it.
 pub(crate) type View = ReadOnlyTable<&'static str, &'static [u8]>;
@@ -33,6 +35,7 @@ pub(crate) struct Store {
     database: Database,
     path: PathBuf,
     applied: u64,
+    owner: Option<GroupId>,
     _lock: std::fs::File,
 }
 
@@ -44,15 +47,16 @@ impl Store {
             let (database, _lock) = file::open(&path)?;
             let transaction = begin_durable(&database)?;
             transaction.open_table(VALUES)?;
-            let applied = transaction
-                .open_table(APPLIED)?
-                .get(())?
-                .map(|it| it.value());
+            let number = |table: TableDefinition<'_, (), u64>| -> Result<_> {
+                Ok(transaction.open_table(table)?.get(())?.map(|it| it.value()))
+            };
+            let (applied, owner) = (number(APPLIED)?, number(OWNER)?);
             transaction.commit()?;
             Ok(Store {
                 database,
                 path: path.clone(),
                 applied: applied.unwrap_or(0),
+                owner: owner.map(GroupId::new),
                 _lock,
             })
         };
@@ -126,6 +130,21 @@ impl StateMachine for Store {
         Some(self.applied)
     }
 
+    fn owner(&self) -> Option<GroupId> {
+        self.owner
+    }
+
+    /// With this, the node refuses the file of another cluster. Snapshots leave the table out.
+    fn set_owner(&mut self, cluster: GroupId) -> io::Result<()> {
+        let stored = begin_durable(&self.database).and_then(|transaction| {
+            transaction.open_table(OWNER)?.insert((), cluster.value())?;
+            Ok(transaction.commit()?)
+        });
+        stored.map_err(|error| file::explain(&self.path, error))?;
+        self.owner = Some(cluster);
+        Ok(())
+    }
+
     /// A durable commit, even an empty one, makes all earlier commits durable.
     fn sync(&mut self) -> io::Result<()> {
         let synced = begin_durable(&self.database).and_then(|it| Ok(it.commit()?));
@@ -194,7 +213,10 @@ fn a_restore_is_all_or_nothing_and_a_frozen_state_ignores_later_commands() {
 
     assert!(store.import(&mut &bytes[..bytes.len() - 1]).is_err());
     assert_eq!(summary(&store), (3, 3));
+    store.set_owner(GroupId::new(7)).unwrap();
     store.import(&mut &bytes[..]).unwrap();
     drop(store);
-    assert_eq!(summary(&Store::open(directory.path()).unwrap()), (2, 2));
+    let store = Store::open(directory.path()).unwrap();
+    assert_eq!(summary(&store), (2, 2));
+    assert_eq!(store.owner(), Some(GroupId::new(7)));
 }
