@@ -27,7 +27,7 @@ impl<const N: usize> Blanks<N> {
 pub(crate) struct Founders<const N: usize>(pub(crate) [NodeId; 0]);
 
 impl<const N: usize> Founders<N> {
-    pub(crate) const fn strip<'r>(&self, record: &'r [u8]) -> &'r [u8] {
+    pub(crate) const fn strip<'r>(&mut self, record: &'r [u8]) -> &'r [u8] {
         record
     }
 }
@@ -49,7 +49,7 @@ impl<const N: usize> Admission<N> {
         false
     }
 
-    pub(crate) const fn resume_founding(&self, _: &[NodeId]) {}
+    pub(crate) const fn resume_founding(&mut self, _: &[NodeId]) {}
 
     #[inline(always)]
     pub(crate) fn with_founders<R>(&self, parts: &[&[u8]], store: impl FnOnce(&[&[u8]]) -> R) -> R {
