@@ -263,7 +263,7 @@ fn nodes(node: &Node) -> impl Iterator<Item = String> {
             _ if *id == node.id => "myself",
             None => "unreachable",
             Some(_) if !node.reaches(*id) => "suspected",
-            Some(link) if link.repair.is_level && !node.is_handing_over() => "level",
+            Some(_) if node.is_level_with(*id) => "level",
             Some(_) => "repairing",
         };
         let removed = if entry.is_removed { " removed" } else { "" };

@@ -273,6 +273,14 @@ impl<D: Directory> Node<D> {
         self.is_current && self.meta.settled == self.view().members
     }
 
+    /// Whether the last comparison with a peer found no difference, the peer has sent all that this
+    /// node lacked, and nothing is left to hand over. The comparison alone can end before the peer's
+    /// first repair does, and until then this node forwards its requests.
+    pub fn is_level_with(&self, peer: Id) -> bool {
+        let is_level = |link: &Link| link.repair.is_level && link.has_sent_all(self.view());
+        self.links.get(&peer).is_some_and(is_level) && !self.is_handing_over()
+    }
+
     fn status(&self) -> Status {
         let mut positions = self.meta.positions.latest;
         // Peers must not hear of a position before this node has checked what they remember.

@@ -124,3 +124,28 @@ fn a_long_first_repair_delays_requests_once_and_its_peer_still_takes_forwarded_o
     assert!(!network.node(1).is_caught_up());
     assert_eq!(network.ask(1, "key", Get), "value");
 }
+
+/// The node was cut off once it said `level`, and still forwarded a write, which was then lost.
+#[test]
+fn a_new_node_said_level_before_it_had_caught_up() {
+    let mut network = Network::default();
+    network.add(1, 1);
+    network.join(2, 2, 1);
+    network.dial(2, 1);
+    let mut has_compared_first = false;
+    for _ in 0..100 {
+        if network.node(2).is_level_with(id(1)) {
+            break;
+        }
+        has_compared_first |= network.node(2).links[&id(1)].repair.is_level;
+        network.sync(1);
+        network.sync(2);
+        network.deliver(2, 1, 1);
+        network.deliver(1, 2, 1);
+    }
+    assert!(network.node(2).is_level_with(id(1)));
+    // The cut tells neither end.
+    network.frozen.insert(1);
+    assert_eq!(network.ask(2, "key", set("kept")), "OK");
+    assert!(has_compared_first);
+}
