@@ -1,7 +1,7 @@
 //! Checks that a program still accepts its released subcommands, flags and values.
 //!
 //! Each program calls [`check`] from a test named `command_line_is_as_promised`. The lists are in
-//! `xtask/promises/commands`, and `cargo xtask promises --write` adds what is new to them.
+//! `xtask/promises/commands`, and `cargo xtask compat --write` adds what is new to them.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -85,7 +85,9 @@ fn describe(command: &Command, path: &str, lines: &mut BTreeSet<String>) {
         .get_subcommands()
         .filter(|word| word.get_name() != HELP)
     {
-        describe(word, &format!("{path} {}", word.get_name()), lines);
+        let (name, aliases) = (word.get_name(), word.get_all_aliases());
+        lines.extend(aliases.map(|alias| format!("{path} {alias}: as {name}")));
+        describe(word, &format!("{path} {name}"), lines);
     }
 }
 
