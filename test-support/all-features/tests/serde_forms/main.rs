@@ -1,4 +1,4 @@
-//! The serde forms of the libraries' public types, as commit a278bbd8 wrote them.
+//! The serde forms of the libraries' public types, as the releases wrote them.
 //!
 //! A line of a fixture in `specimens/` is the name of a type and one value of it, in JSON and in
 //! postcard. JSON pins the names of fields and variants, and postcard pins their order and their
@@ -7,6 +7,7 @@
 mod clocks;
 mod consensus;
 mod coordination;
+mod later;
 mod replication;
 
 use std::collections::BTreeMap;
