@@ -1,11 +1,16 @@
 //! Rolling upgrades: processes of a released service are replaced by today's, one at a time, and
 //! one is rolled back. The services are `examples/map.rs` over TCP and the `udp` program of `minimal`.
 //!
-//! `cargo xtask upgrade` builds both versions of both programs and runs these tests.
+//! `cargo xtask upgrade` builds both versions of both programs and runs these tests. Those in this
+//! file are for a278bbd8, whose directories are migrated.
+
+mod dialect;
+mod node_io;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::marker::PhantomData;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -14,6 +19,8 @@ use std::time::{Duration, Instant};
 use std::{env, iter, thread};
 
 use tempfile::TempDir;
+
+use self::dialect::{Dialect, Untyped};
 
 /// After this a test fails instead of hanging.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -113,15 +120,18 @@ struct Group {
     /// Before the directory, so that the processes end first.
     nodes: [Node; 3],
     root: TempDir,
+    /// The name of a node's directory, before its id.
+    directory: &'static str,
     submitted: usize,
 }
 
 impl Group {
-    fn start(program: &str) -> Self {
+    fn start(program: &str, directory: &'static str) -> Self {
         let root = tempfile::tempdir().expect("a directory");
         Self {
             nodes: [0, 1, 2].map(|index| Node::start(program, root.path(), index)),
             root,
+            directory,
             submitted: 0,
         }
     }
@@ -140,7 +150,8 @@ impl Group {
     }
 
     fn directory(&self, index: usize) -> PathBuf {
-        self.root.path().join(format!("node-{}", index + 1))
+        let name = format!("{}-{}", self.directory, index + 1);
+        self.root.path().join(name)
     }
 
     fn files(&self, index: usize) -> impl Iterator<Item = fs::DirEntry> {
@@ -266,17 +277,18 @@ fn roll_back<S: Service>(released: &str, today: &str, [first, second, _]: [usize
     service.restart(first, released);
 }
 
-/// `map` prints the outcome of each command, with what its own copy held under that key before.
-struct Map {
+/// A map prints the outcome of each command, with what its own copy held under that key before.
+struct Map<D> {
+    dialect: PhantomData<D>,
     group: Group,
     /// The last acknowledged command for each key.
     acknowledged: BTreeMap<String, String>,
 }
 
-impl Map {
+impl<D: Dialect> Map<D> {
     /// Records a command if this outcome acknowledges it, and says whether it does.
     fn note(&mut self, command: &str, outcome: &str) -> bool {
-        let is_done = outcome.starts_with("Done(");
+        let is_done = outcome.starts_with(D::DONE);
         if is_done {
             let (key, _) = command.split_once('=').expect("a key and a value");
             self.acknowledged.insert(key.into(), command.into());
@@ -302,10 +314,11 @@ impl Map {
     }
 }
 
-impl Service for Map {
+impl<D: Dialect> Service for Map<D> {
     fn start(program: &str) -> Self {
         let mut map = Map {
-            group: Group::start(program),
+            dialect: PhantomData,
+            group: Group::start(program, D::DIRECTORY),
             acknowledged: BTreeMap::new(),
         };
         map.execute(0, "first=write");
@@ -363,8 +376,8 @@ impl Service for Map {
         for (key, command) in self.acknowledged.clone() {
             self.group.nodes[index].submit(&command);
             let outcome = self.group.nodes[index].line();
-            if outcome.starts_with("Done(") {
-                let is_kept = outcome == format!("Done(Some({command:?}))");
+            if outcome.starts_with(D::DONE) {
+                let is_kept = outcome == format!("{}Some({:?}))", D::DONE, D::previous(&command));
                 assert!(is_kept, "node {} lost {key}: {outcome:.60}", index + 1);
                 proved += 1;
             } else {
@@ -382,13 +395,13 @@ impl Service for Map {
 #[test]
 #[ignore = "cargo xtask upgrade"]
 fn tcp_nodes_exchange_snapshots_and_lose_no_acknowledged_write() {
-    for_each_order("MAP", upgrade::<Map>);
+    for_each_order("MAP", upgrade::<Map<Untyped>>);
 }
 
 #[test]
 #[ignore = "cargo xtask upgrade"]
 fn tcp_node_is_rolled_back_with_an_empty_directory() {
-    for_each_order("MAP", roll_back::<Map>);
+    for_each_order("MAP", roll_back::<Map<Untyped>>);
 }
 
 /// `udp` prints every command that it applies, after its log index. The log stays too short for a
@@ -414,7 +427,7 @@ impl Log {
 impl Service for Log {
     fn start(program: &str) -> Self {
         let mut log = Log {
-            group: Group::start(program),
+            group: Group::start(program, "node"),
             committed: BTreeMap::new(),
             applied: Default::default(),
         };

@@ -64,7 +64,7 @@ pub(crate) const GATES: &[Gate] = &[
     },
     Gate {
         word: "upgrade",
-        what: "rolling upgrades of kv, raft-driver and mesh from each release lose no write",
+        what: "rolling upgrades of kv, the drivers and mesh from earlier releases lose no write",
         run: upgrade::gate,
     },
     Gate {

@@ -93,12 +93,12 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         word: "promises",
-        what: "the public API and command lines, compared with the released ones: [--write]",
+        what: "the public API and command lines, compared with the released ones: [--write | --examples]",
         run: promises::main,
     },
     Command {
         word: "upgrade",
-        what: "rolling upgrades of kv, raft-driver and mesh from each release: [ORDER...], such as 231",
+        what: "rolling upgrades of kv, the drivers and mesh from each release: [ORDER...], such as 231",
         run: upgrade::main,
     },
     Command {

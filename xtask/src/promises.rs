@@ -12,6 +12,7 @@ mod control;
 mod defaulted;
 mod examples;
 mod surface;
+mod unstable;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -20,6 +21,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail, ensure};
 
 use crate::tools::{self, Context, skip};
+use crate::upgrade;
 use crate::usable;
 use crate::workspace::{self, Package};
 
@@ -55,25 +57,19 @@ const SECOND_PATHS: [(&str, &str); 1] = [(
     "paxos_core::egalitarian::Frame<",
     "paxos_core::multi::Frame<",
 )];
-/// Libraries that were in no release yet, and so have no list.
-const UNRELEASED: [&str; 4] = ["links", "node-io", "paxos-driver", "replication-driver"];
 const LISTS: &str = "xtask/promises";
-const USAGE: &str = "`cargo xtask compat` compares, `--write` adds what is new, before a release";
+const USAGE: &str = "`cargo xtask compat` compares, `--write` adds what is new, before a release, and \
+                     `--examples` runs the examples of every release";
 
 /// The CI step.
 pub(crate) fn gate(context: &Context) -> Result<()> {
     let libraries = workspace::libraries(context)?;
+    let released = listed(&context.root.join(LISTS))?;
+    each_has_a_list(&libraries, &released)?;
     describe(context, &libraries)?;
     control::run()?;
     let mut count = 0;
     let mut broken = Vec::new();
-    let released = listed(&context.root.join(LISTS))?;
-    for Package { name, .. } in &libraries {
-        ensure!(
-            released.contains(name) || UNRELEASED.contains(&name.as_str()),
-            "{name} has no list in {LISTS}; if it is new, add it to UNRELEASED in xtask/src/promises.rs"
-        );
-    }
     for name in &released {
         let Some(library) = libraries.iter().find(|library| library.name == *name) else {
             bail!("{name} was released, and is no longer a library of the workspace");
@@ -96,7 +92,18 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     );
     usable_alone(context, &libraries)?;
     commands::check(context)?;
-    examples::run(context, &libraries)
+    examples::run(context, &libraries, upgrade::CI_SINCE)
+}
+
+/// No library is exempt: any commit may become a release, and then an exemption would outlive it.
+fn each_has_a_list(libraries: &[Package], lists: &BTreeSet<String>) -> Result<()> {
+    for Package { name, .. } in libraries {
+        ensure!(
+            lists.contains(name),
+            "{name} has no list in {LISTS}; run `cargo xtask compat --write`"
+        );
+    }
+    Ok(())
 }
 
 /// Applies the rules of [`usable`] to the descriptions that this step has made anyway.
@@ -130,6 +137,9 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     match arguments {
         [] => gate(context),
         [write] if write == "--write" => write_lists(context),
+        [word] if word == "--examples" => {
+            examples::run(context, &workspace::libraries(context)?, 0)
+        }
         _ => bail!(USAGE),
     }
 }
@@ -206,7 +216,8 @@ fn offered(context: &Context, library: &Package) -> Result<BTreeSet<String>> {
     if !names.is_empty() {
         lines = with_reexports(&lines, &read(&description(context, origin))?, names);
     }
-    lines = lines.iter().map(|line| as_released(line)).collect();
+    let stable = lines.iter().map(|line| unstable::stable_part(line));
+    lines = stable.map(as_released).collect();
     lines.extend(features(library));
     for folder in [library.name.clone(), format!("examples/{}", library.name)] {
         if context.root.join(&folder).join("Cargo.toml").exists() {
@@ -325,6 +336,19 @@ fn missing(promised: &BTreeSet<String>, offered: &BTreeSet<String>) -> Vec<Strin
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_library_without_a_list_passed_the_check() {
+        let context = Context::from_environment(false).unwrap();
+        let libraries = workspace::libraries(&context).unwrap();
+        let lists = listed(&context.root.join(LISTS)).unwrap();
+        each_has_a_list(&libraries, &lists).unwrap();
+        for Package { name, .. } in &libraries {
+            let mut fewer = lists.clone();
+            fewer.remove(name);
+            assert!(each_has_a_list(&libraries, &fewer).is_err(), "{name}");
+        }
+    }
 
     #[test]
     fn a_further_private_field_counted_as_a_break_of_a_tuple_struct() {

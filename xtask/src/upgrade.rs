@@ -4,6 +4,7 @@
 //! programs are the ignored ones in the `upgrade` modules of kv, raft-driver and mesh.
 
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -12,54 +13,74 @@ use anyhow::{Context as _, Result, ensure};
 use crate::tools::{self, Context, skip};
 
 /// The released commits, oldest first. What they stored and sent stays readable.
-pub(crate) const RELEASES: [&str; 2] = [
+pub(crate) const RELEASES: [&str; 3] = [
     "8e32618ed5f25337aef5d506e95139556def59f9",
     "a278bbd834889ee61be642079a4a2274688bf5b7",
+    "14c6d6c0dc4a0050b42ebaa0145f41033435c5b4",
 ];
+/// The index of the first release on `node-io`. The directories of earlier ones are migrated, and
+/// they speak another handshake, so some tests are only for them.
+const NODE_IO: usize = 2;
+/// The index of the first release that CI builds and runs. The soak test takes all.
+pub(crate) const CI_SINCE: usize = 1;
 
-/// A program whose nodes are replaced.
+/// Tests in which the nodes of a program are replaced.
 struct Program {
     /// The tests find its released build in the variable `<NAME>_RELEASED`.
     name: &'static str,
-    /// The index in [`RELEASES`] of the first release that it is upgraded from.
-    since: usize,
+    /// The indices in [`RELEASES`] that it is upgraded from.
+    releases: Range<usize>,
     /// Prefixes of the names of its tests. Each has to match at least one.
     tests: &'static [&'static str],
 }
 
-const PROGRAMS: [Program; 4] = [
+const fn program(
+    name: &'static str,
+    releases: Range<usize>,
+    tests: &'static [&'static str],
+) -> Program {
     Program {
-        name: "kv",
-        since: 0,
-        tests: &["upgrade::raft::", "upgrade::paxos::"],
-    },
-    Program {
-        name: "map",
-        since: 1,
-        tests: &["upgrade::tcp_"],
-    },
-    Program {
-        name: "udp",
-        since: 1,
-        tests: &["upgrade::udp_"],
-    },
-    Program {
-        name: "mesh",
-        since: 1,
-        tests: &["processes::upgrade::"],
-    },
+        name,
+        releases,
+        tests,
+    }
+}
+
+const LATEST: usize = RELEASES.len();
+#[rustfmt::skip]
+const PROGRAMS: &[Program] = &[
+    program("kv", 0..NODE_IO, &["upgrade::raft::", "upgrade::paxos::"]),
+    program("kv", NODE_IO..LATEST, &[
+        "upgrade::raft::nodes_are_replaced", "upgrade::paxos::nodes_are_replaced",
+        "upgrade::raft::an_older_copy", "upgrade::raft::a_wiped_founder",
+    ]),
+    program("map", 1..NODE_IO, &["upgrade::tcp_"]),
+    program("map", NODE_IO..LATEST, &["upgrade::node_io::tcp_"]),
+    program("udp", 1..NODE_IO, &["upgrade::udp_"]),
+    program("udp", NODE_IO..LATEST, &["upgrade::node_io::udp_"]),
+    program("typed_map", NODE_IO..LATEST, &["upgrade::node_io::raft_"]),
+    program("paxos_map", NODE_IO..LATEST, &["upgrade::node_io::paxos_"]),
+    program("mesh", 1..LATEST, &["processes::upgrade::"]),
+];
+
+/// Examples, with their crate and the package that builds them as programs. As examples they would
+/// also build the simulator, and give kv the features of its tests.
+const EXAMPLES: [(&str, &str, &str); 3] = [
+    ("map", "raft-driver", "examples/minimal"),
+    ("typed_map", "raft-driver", "examples/services"),
+    ("paxos_map", "paxos-driver", "examples/services"),
 ];
 
 /// In which order three nodes are replaced.
 const QUICK: &str = "231";
-const ALL: &str = "123 132 213 231 312 321";
+pub(crate) const ALL: &str = "123 132 213 231 312 321";
 
-/// One order for each program and release.
+/// One order for each program, from all releases but the first.
 pub(crate) fn gate(context: &Context) -> Result<()> {
-    run(context, QUICK)
+    run(context, QUICK, CI_SINCE)
 }
 
-/// Every order, or those that are named.
+/// From every release, in every order or in those that are named.
 pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     let is_order = |word: &String| ALL.split(' ').any(|order| order == word);
     ensure!(
@@ -67,24 +88,32 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
         "orders are those of three nodes: {ALL}"
     );
     match arguments {
-        [] => run(context, ALL),
-        orders => run(context, &orders.join(" ")),
+        [] => run(context, ALL, 0),
+        orders => run(context, &orders.join(" "), 0),
     }
 }
 
-fn run(context: &Context, orders: &str) -> Result<()> {
-    // The example makes cargo take the features of `cargo test`, which has built both.
-    context.run(&mut context.cargo(&["build", "--example", "map", "--bin", "udp"]))?;
-    for (index, release) in RELEASES.into_iter().enumerate() {
+fn run(context: &Context, orders: &str, since: usize) -> Result<()> {
+    // The examples make cargo take the features of `cargo test`, which has built them all.
+    let mut today = context.cargo(&["build", "--bin", "udp"]);
+    context.run(today.args(EXAMPLES.iter().flat_map(|(name, ..)| ["--example", name])))?;
+    for (index, release) in RELEASES.into_iter().enumerate().skip(since) {
         println!("   from {}, in the orders {orders}:", short(release));
-        let programs: Vec<_> = PROGRAMS.iter().filter(|it| it.since <= index).collect();
+        let programs = PROGRAMS.iter().filter(|it| it.releases.contains(&index));
+        let programs: Vec<_> = programs.collect();
         let released = build(context, release, &programs)?;
         let mut cargo = context.cargo(&["test", "--test", "all"]);
         for Program { name, .. } in &programs {
             let variable = format!("{}_RELEASED", name.to_uppercase());
             cargo.env(variable, released.join(name));
         }
-        cargo.env("MAP_TODAY", context.target.join("debug/examples/map"));
+        for (name, ..) in EXAMPLES {
+            let today = context.target.join("debug/examples").join(name);
+            cargo.env(format!("{}_TODAY", name.to_uppercase()), today);
+        }
+        if index < NODE_IO {
+            cargo.env("UPGRADE_MIGRATES", "1");
+        }
         cargo.env("UDP_TODAY", context.target.join("debug/udp"));
         cargo.env("UPGRADE_ORDERS", orders);
         let tests: Vec<_> = programs.iter().flat_map(|it| it.tests).copied().collect();
@@ -132,11 +161,11 @@ fn build(context: &Context, release: &str, programs: &[&Program]) -> Result<Path
         return Ok(built);
     }
     extract(context, release, &source)?;
-    // Building an example would also build the simulator, and give kv the features of its tests.
-    // As a program of `minimal` it needs neither.
-    let map = source.join("raft-driver/examples/map.rs");
-    if map.exists() {
-        fs::copy(map, source.join("examples/minimal/src/bin/map.rs"))?;
+    for (name, library, host) in EXAMPLES {
+        let example = source.join(format!("{library}/examples/{name}.rs"));
+        if example.exists() {
+            fs::copy(example, source.join(format!("{host}/src/bin/{name}.rs")))?;
+        }
     }
     let mut cargo = context.cargo(&["build"]);
     cargo.args(programs.iter().flat_map(|it| ["--bin", it.name]));

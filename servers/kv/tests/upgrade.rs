@@ -1,22 +1,22 @@
 //! Groups in which some nodes run an earlier release: they agree, in whatever order nodes are replaced, and nothing enters
-//! the log that one of them cannot read. An earlier release refuses a migrated directory, so a node
-//! goes back to it by joining again.
+//! the log that one of them cannot read. A release from before `node-io` refuses a migrated directory, so a
+//! node goes back by joining again.
 //!
 //! `cargo xtask upgrade` builds each release and runs the ignored tests once for each.
 
+mod migration;
 mod peers;
 mod writer;
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::thread::{sleep, spawn};
 use std::time::Duration;
 
+use self::migration::{check_refusal, is_migrated};
 use self::peers::{
     a_wiped_founder_is_stopped_by_released_members,
     an_older_copy_is_noticed_by_a_node_of_the_other_release,
@@ -263,38 +263,12 @@ fn upgrade_with_snapshot(nodes: &mut [Node], index: usize) {
     });
 }
 
-/// Checks that the earlier release refuses the directory of a stopped node, and changes nothing.
-fn check_refusal(node: &Node) {
-    let files = || -> BTreeMap<PathBuf, Vec<u8>> {
-        let paths = fs::read_dir(&node.directory).unwrap();
-        let paths = paths.map(|entry| entry.unwrap().path());
-        paths
-            .map(|path| (path.clone(), fs::read(path).unwrap()))
-            .collect()
-    };
-    let before = files();
-    let directory = node.directory.to_str().unwrap();
-    let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
-    for words in [
-        words(&["serve", "--exit-with-stdin", "--dir", directory]),
-        words(&["recover", "--accept-data-loss", "--dir", directory]),
-        node.words("init", &[]),
-    ] {
-        let output = Command::new(Program::Released.path()).args(&words).output();
-        let output = output.unwrap();
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(1), "{words:?}: {said}");
-        let is_explained = said.contains("no journal of this program")
-            || said.contains("has the data of a node already");
-        assert!(is_explained, "{words:?}: {said}");
-        assert!(files() == before, "{words:?} has changed the directory");
-    }
-}
-
 /// Takes an upgraded node back: it is removed, and joins again with the earlier release.
 fn roll_back(nodes: &mut [Node], index: usize) {
     nodes[index].end();
-    check_refusal(&nodes[index]);
+    if is_migrated() {
+        check_refusal(&nodes[index]);
+    }
     let id = nodes[index].id.to_string();
     let status = |nodes: &[Node]| Some(nodes[leader(nodes)?].connect().call(&["RAFT.STATUS"]));
     wait_for("its removal", || {
@@ -355,7 +329,7 @@ fn nodes_are_replaced_one_after_the_other_while_writes_go_on(protocol: &str) {
 fn replace_in_order(protocol: &str, order: &[usize]) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = released_trio(protocol, root.path());
-    let version = version_read_by(&nodes[0]);
+    let version = version_read_by(&nodes[0]).min(Writer::VERSION_MAX);
     let writer = Writer::start(&nodes, version);
     writer.go_on();
     // The way back is open until the last node has run this release.

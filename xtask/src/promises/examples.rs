@@ -11,7 +11,7 @@ use crate::workspace::Package;
 
 /// How many examples each of [`RELEASES`] has. A release does not change, so another number means
 /// that a crate was skipped.
-const EXAMPLES: [usize; RELEASES.len()] = [152, 206];
+const EXAMPLES: [usize; RELEASES.len()] = [152, 206, 274];
 
 /// Crates without a case were not released as libraries, and are skipped.
 const RUSTDOC: &str = r#"#!/bin/sh
@@ -26,8 +26,9 @@ done
 exec rustdoc "$@"
 "#;
 
-pub(super) fn run(context: &Context, libraries: &[Package]) -> Result<()> {
-    for (release, expected) in RELEASES.into_iter().zip(EXAMPLES) {
+/// Runs those of [`RELEASES`] from the index `since` on.
+pub(super) fn run(context: &Context, libraries: &[Package], since: usize) -> Result<()> {
+    for (release, expected) in RELEASES.into_iter().zip(EXAMPLES).skip(since) {
         let scratch = Scratch::new("examples")?;
         let released = scratch.path().join("released");
         upgrade::extract(context, release, &released)?;

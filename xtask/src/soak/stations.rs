@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::simulator;
 use crate::tools::Context;
 use crate::workspace::{self, Package};
-use crate::{files, fuzz, mishaps};
+use crate::{files, fuzz, mishaps, upgrade};
 
 /// Builds what the slice with this number needs. `None` means that there are no more slices.
 type Prepare = dyn Fn(&Context, u64) -> Result<Option<Slice>>;
@@ -79,6 +79,10 @@ pub(super) fn all(context: &Context) -> Result<Vec<Station>> {
             commands: vec![mishaps::command(context, &["all".into()])?],
         }))
     }));
+    stations.push(Station::new("upgrade", upgrades));
+    stations.push(Station::new("examples", |context, number| {
+        Ok((number == 0).then(|| xtask(context, &["compat", "--examples"])))
+    }));
     stations.push(Station::new("models", models));
     stations.extend(simulator::stations());
     Ok(stations)
@@ -121,6 +125,19 @@ fn tests(context: &Context, package: &Package, number: u64) -> Result<Slice> {
         package.name
     );
     Ok(Slice { line, commands })
+}
+
+/// The rolling upgrades from every release, in one order of the nodes for each slice.
+fn upgrades(context: &Context, number: u64) -> Result<Option<Slice>> {
+    let order = upgrade::ALL.split(' ').cycle().nth(number.try_into()?);
+    Ok(order.map(|order| xtask(context, &["upgrade", order])))
+}
+
+fn xtask(context: &Context, words: &[&str]) -> Slice {
+    Slice {
+        line: format!("cargo xtask {}", words.join(" ")),
+        commands: vec![context.cargo(&[&["xtask"], words].concat())],
+    }
 }
 
 /// Two slices, so that two shards share the work.

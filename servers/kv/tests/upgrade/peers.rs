@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{Program, released_trio, wait_until_level};
+use super::{Program, is_migrated, released_trio, wait_until_level};
 use crate::identity::wipe_founder;
 use crate::support::{Node, ask_leader, copy_directory, wait_for};
 
@@ -22,7 +22,11 @@ pub(super) fn an_older_copy_is_noticed_by_a_node_of_the_other_release(protocol: 
     }
     Program::Today.replace(&mut nodes[0]);
     nodes[2].end();
-    for (index, cause) in [(0, "is an older copy"), (1, "comes from the past")] {
+    let released_cause = match is_migrated() {
+        true => "comes from the past",
+        false => "is an older copy",
+    };
+    for (index, cause) in [(0, "is an older copy"), (1, released_cause)] {
         let [older, latest] =
             ["older", "latest"].map(|it| root.path().join(format!("{it}{index}")));
         wait_until_level(&nodes, index);

@@ -84,6 +84,9 @@ pub(super) struct Writer {
 }
 
 impl Writer {
+    /// The latest version of the operations that it knows.
+    pub(super) const VERSION_MAX: u8 = 3;
+
     /// Starts writing with operations up to this version.
     pub(super) fn start(nodes: &[Node], version: u8) -> Self {
         let addresses: Vec<SocketAddr> = nodes.iter().map(|node| node.client).collect();

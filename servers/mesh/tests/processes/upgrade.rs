@@ -1,5 +1,5 @@
-//! Rolling upgrades: nodes of a released mesh are replaced by today's, one at a time. There is
-//! no way back, so the released program has to refuse a directory that today's has opened.
+//! Rolling upgrades: nodes of a released mesh are replaced by today's, one at a time. A release
+//! from before `node-io` has to refuse a directory that today's program has migrated.
 //!
 //! `cargo xtask upgrade` builds the released program and runs this test.
 
@@ -13,6 +13,11 @@ const NODES: usize = 3;
 
 fn variable(name: &str) -> String {
     env::var(name).unwrap_or_else(|_| panic!("`cargo xtask upgrade` sets {name}"))
+}
+
+/// Whether the release is from before `node-io`.
+fn is_migrated() -> bool {
+    env::var_os("UPGRADE_MIGRATES").is_some()
 }
 
 /// Writes a string, a counter and a set at one node, and deletes a key. Returns the script that
@@ -148,7 +153,9 @@ async fn both_releases_join_a_mixed_cluster_and_forward_to_each_other() {
     cluster.add().await.unwrap();
     cluster.set_program(released);
     add_and_forward(&mut cluster, &mut reads).await;
-    talk(&cluster, 2, "SCAN 0 -> -ERR node 1 is to be upgraded first").await;
+    if is_migrated() {
+        talk(&cluster, 2, "SCAN 0 -> -ERR node 1 is to be upgraded first").await;
+    }
 }
 
 #[tokio::test]
@@ -167,7 +174,9 @@ async fn mixed_clusters_converge_and_lose_no_acknowledged_write() {
             cluster.set_program(today);
             replace(&mut cluster, index, &name, &mut reads).await;
             converge(&cluster, NODES, &name, &mut reads).await;
-            refuse_rollback(&mut cluster, index, [released, today]).await;
+            if is_migrated() {
+                refuse_rollback(&mut cluster, index, [released, today]).await;
+            }
         }
         add_and_forward(&mut cluster, &mut reads).await;
         // Only now can tombstones go.
