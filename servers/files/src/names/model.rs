@@ -192,10 +192,18 @@ fn names_bucket(patterns: &[String], bucket: &str) -> bool {
     })
 }
 
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct AccessKey {
     pub secret: String,
     pub rights: Rights,
+}
+
+/// Leaves the secret out, also of the commands, views and replies that contain a key.
+impl std::fmt::Debug for AccessKey {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut shown = f.debug_struct("AccessKey");
+        shown.field("rights", &self.rights).finish_non_exhaustive()
+    }
 }
 
 /// The small part of the names, of which every server keeps a recent copy.
