@@ -24,8 +24,9 @@ x-node: &node
         if [ $$ID = 1 ]; then kv init "$$@"; else kv join "$$@" --member n1:7001; fi
       fi
       exec kv serve --insecure --dir /data
-  # A node that was removed ends with 0, and stays away.
-  restart: on-failure
+  # With on-failure, Docker would not start the nodes after a reboot. This also restarts a node that was removed from its group,
+  # so stop that one: docker compose stop n3
+  restart: unless-stopped
   stop_grace_period: 15s
 
 services:

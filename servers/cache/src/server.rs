@@ -81,6 +81,9 @@ pub fn serve(options: &Options) -> anyhow::Result<()> {
         .enable_all()
         .build()?;
     LocalSet::new().block_on(&runtime, async {
+        server_kit::process::on_hangup(|| {
+            tracing::info!("SIGHUP: there is nothing to read again")
+        })?;
         let mut end = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
         tokio::select! {
             ended = run(options) => ended,

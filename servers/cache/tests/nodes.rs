@@ -235,6 +235,19 @@ fn serve(id: &str, listen: &str, more: &[&str]) -> Child {
     command.stderr(Stdio::piped()).spawn().unwrap()
 }
 
+#[test]
+fn sighup_ends_no_node() {
+    let mut node = serve("1", "127.0.0.1:0", &[]);
+    let mut line = String::new();
+    let mut output = BufReader::new(node.stdout.take().unwrap());
+    output.read_line(&mut line).unwrap();
+    // A fatal signal would have been delivered before the end of the input is.
+    let command = format!("kill -HUP {}", node.id());
+    let sent = Command::new("sh").args(["-c", &command]).status();
+    assert!(sent.unwrap().success());
+    assert!(node.wait().unwrap().success(), "{line}");
+}
+
 /// What a node says that ends by itself with a failure.
 fn failure(mut node: Child) -> String {
     let _stdin = node.stdin.take();

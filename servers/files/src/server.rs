@@ -205,6 +205,9 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     let (id, address) = (own.id, options.peering.listen(&own.peer));
     let mut settings = peer::Settings::new(&own.peer);
     settings.security = options.peering.security(identity.node)?;
+    // The Raft port has read the same files for itself, and notices a change within two seconds.
+    let reloaded = settings.security.clone();
+    server_kit::process::on_hangup(move || reloaded.reload_certificates())?;
     ensure!(
         options.listen.ip().is_loopback() || !matches!(settings.security, Security::Loopback),
         "--listen outside loopback would carry data and keys in the clear; give --tls-cert or --insecure"

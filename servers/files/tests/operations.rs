@@ -2,10 +2,13 @@
 
 use std::fs;
 
-use anyhow::Result;
-use files::client::Client;
+use anyhow::{Context as _, Result};
+use files::client::{Client, Key};
 use files::local::{Cluster, Role, damage};
+use files::names::{AccessKey, Rights};
+use harness::secrets::assert_hidden;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::*;
 
@@ -192,12 +195,14 @@ async fn with_a_certificate_all_ports_speak_tls() -> Result<()> {
         fs::write(root.join(format!("{id}.key")), key.serialize_pem())?;
         let listen = cluster.servers[&id].listen;
         let line = format!(
-            "serve --exit-with-stdin --dir {id} --listen {listen} --tls-cert {id}.pem --tls-key {id}.key --tls-ca ca"
+            "serve --exit-with-stdin --dir {id} --listen {listen} --metrics {} --tls-cert {id}.pem --tls-key {id}.key --tls-ca ca",
+            cluster.servers[&id].metrics
         );
         let mut command = tokio::process::Command::new(PROGRAM);
         command
             .args(line.split(' '))
             .current_dir(&root)
+            .env("RUST_LOG", "trace")
             .stderr(fs::File::create(root.join(format!("{id}.log")))?);
         processes.push(server_kit::process::spawn(&mut command)?);
     }
@@ -215,6 +220,54 @@ async fn with_a_certificate_all_ports_speak_tls() -> Result<()> {
         cluster.servers[&1].client.call("GET /", &[], "").await,
         "no answer",
     );
+
+    let process = Pid::from_raw(processes[0].id().unwrap().try_into()?).unwrap();
+    kill_process(process, Signal::HUP)?;
+    let logged = async |line: &str| {
+        let is_logged = || cluster.servers[&1].log().contains(line);
+        let look = async || is_logged().then_some(()).context(line.to_owned());
+        cluster.until(look).await
+    };
+    logged("read the certificates again").await?;
+    let key = KeyPair::generate()?;
+    let mut renewed = CertificateParams::new(["node-1.cluster-files".into(), "127.0.0.1".into()])?;
+    renewed.not_after = rcgen::date_time_ymd(3000, 1, 1);
+    fs::write(root.join("1.key"), key.serialize_pem().replace('\n', " "))?;
+    logged("its line breaks are missing").await?;
+    fs::write(
+        root.join("1.pem"),
+        renewed.signed_by(&key, &authority)?.pem(),
+    )?;
+    fs::write(root.join("1.key"), key.serialize_pem())?;
+    let address = format!("https://{}", cluster.servers[&1].metrics);
+    let monitor = Client::new(&address, cluster.key.clone(), Some(&root.join("ca")))?;
+    let is_renewed = async || {
+        let text = String::from_utf8(call(&monitor, "GET /metrics", &[], "").await?.into())?;
+        for prefix in ["files", "raft"] {
+            let line = format!("\n{prefix}_certificate_expiry_timestamp_seconds 32503680000\n");
+            anyhow::ensure!(text.contains(&line), "{text}");
+        }
+        Ok(())
+    };
+    cluster.until(is_renewed).await?;
+    let log = cluster.servers[&1].log();
+    assert_hidden(&log, key.serialized_der());
+    assert_hidden(&log, cluster.key.secret.as_bytes());
+    Ok(())
+}
+
+#[test]
+fn debug_does_not_show_a_secret_key() -> Result<()> {
+    let (secret, rights) = (Key::random()?.secret, Rights::default());
+    let shown = format!(
+        "{:?}",
+        AccessKey {
+            secret: secret.clone(),
+            rights
+        }
+    );
+    assert!(shown.contains("rights"), "{shown}");
+    assert_hidden(&shown, secret.as_bytes());
     Ok(())
 }
 

@@ -5,6 +5,7 @@ mod certificates;
 mod cluster;
 mod files;
 mod ports;
+mod renewal;
 mod shards;
 mod upgrade;
 

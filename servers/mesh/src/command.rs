@@ -291,5 +291,8 @@ fn info(node: &Node, peers: &Peers) -> String {
         ("disk_full", node.storage.is_full().into()),
     ];
     let lines = fields.map(|(name, value)| format!("mesh_{name}:{value}\r\n"));
-    format!("# Mesh\r\n{}", lines.concat())
+    let expiry = peers.certificate_expiry().map_or(String::new(), |at| {
+        format!("mesh_certificate_expiry_timestamp_seconds:{at}\r\n")
+    });
+    format!("# Mesh\r\n{}{expiry}", lines.concat())
 }

@@ -30,6 +30,8 @@ fn run(command: Command) -> anyhow::Result<()> {
     match command {
         Command::Serve(options) => {
             let log = tracing_subscriber::fmt().with_writer(io::stderr);
+            // The node outlives its terminal, and reporting that the log is gone would panic.
+            let log = log.log_internal_errors(false);
             log.with_ansi(false).with_target(false).init();
             LocalSet::new().block_on(&runtime, server::serve(options))
         }

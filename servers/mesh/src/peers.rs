@@ -111,6 +111,12 @@ impl Peers {
         self.shared.refusals()
     }
 
+    /// With TLS, when the first certificate in use expires, in seconds since 1970.
+    pub fn certificate_expiry(&self) -> Option<u64> {
+        let expiry = self.shared.settings().security.certificate_expiry()?;
+        Some(expiry.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs())
+    }
+
     /// Lets the node fail if a handshake has shown that it has to stop.
     pub fn check(&self, node: &mut Node) {
         if let Some(stop) = self.shared.stop() {

@@ -183,6 +183,8 @@ fn open(
 pub async fn serve(options: Options) -> anyhow::Result<()> {
     options.check()?;
     let security = options.security()?;
+    let reloaded = security.clone();
+    server_kit::process::on_hangup(move || reloaded.reload_certificates())?;
     let tls = match &security {
         Security::Tls(tls) => Some(TlsAcceptor::from(tls.for_clients())),
         _ => None,

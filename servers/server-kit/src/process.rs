@@ -1,4 +1,4 @@
-//! Child processes that end with their parent, and the signals that end the parent.
+//! Child processes that end with their parent, and the signals that the parent gets.
 
 use std::io;
 use std::process::Stdio;
@@ -36,6 +36,20 @@ pub async fn spawn_and_read_line(command: &mut Command) -> anyhow::Result<(Child
     let stdout = child.stdout.take().context("a process has no output")?;
     let line = BufReader::new(stdout).lines().next_line().await?;
     Ok((child, line))
+}
+
+/// From now on SIGHUP calls `reload`, and does not end the process. It needs a running runtime.
+///
+/// # Errors
+/// The handler cannot be installed.
+pub fn on_hangup(reload: impl Fn() + Send + 'static) -> io::Result<()> {
+    let mut hangup = signal(SignalKind::hangup())?;
+    tokio::spawn(async move {
+        while hangup.recv().await.is_some() {
+            reload();
+        }
+    });
+    Ok(())
 }
 
 /// Runs `work`, and drops it if SIGINT, SIGTERM or SIGHUP arrives first.

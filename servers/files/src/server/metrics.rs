@@ -1,6 +1,7 @@
 //! `/metrics`, `/livez` and `/readyz`.
 
 use std::collections::BTreeMap;
+use std::time::UNIX_EPOCH;
 
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
@@ -127,6 +128,13 @@ fn metrics(node: &Node) -> String {
     ] {
         add(name, help, vec![(String::new(), value)]);
     }
+    let security = &node.io.network.peers.settings().security;
+    let expiry = (security.certificate_expiry()).and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+    add(
+        "certificate_expiry_timestamp_seconds",
+        "When the first certificate in use expires.",
+        Vec::from_iter(expiry.map(|at| (String::new(), at.as_secs()))),
+    );
     let label = |name: &str, value: u64| format!("{{{name}=\"{value}\"}}");
     let responses = counters
         .responses

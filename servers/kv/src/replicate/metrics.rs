@@ -9,6 +9,8 @@
 
 use core::time::Duration;
 
+use std::time::UNIX_EPOCH;
+
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{
@@ -216,6 +218,14 @@ fn usage_metrics(usage: &Usage, out: &mut Vec<MetricFamily>) -> prometheus::Resu
     ] {
         gauge(out, name, help, &[], value.map(|value| ([], value as u64)))?;
     }
+    let expiry = (usage.certificate_expiry).and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+    gauge(
+        out,
+        "kv_certificate_expiry_timestamp_seconds",
+        "When the first certificate in use expires.",
+        &[],
+        expiry.map(|at| ([], at.as_secs())),
+    )?;
     let refusals = IntCounter::new("kv_oom_refusals_total", "Writes refused with OOM.")?;
     refusals.inc_by(usage.refusals);
     out.extend(refusals.collect());

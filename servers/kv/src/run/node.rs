@@ -17,6 +17,8 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use node_io::peer;
+use node_io::peer::Security;
+use node_io::tls::Tls;
 use quorum::NodeId;
 use raft_core::GroupId;
 use tokio::sync::Notify;
@@ -146,6 +148,14 @@ impl Node {
         })
     }
 
+    /// The node's certificates, if it has any.
+    pub(crate) fn tls(&self) -> Option<&Tls> {
+        match &self.network.peers().settings().security {
+            Security::Tls(tls) => Some(tls),
+            _ => None,
+        }
+    }
+
     /// What the map and the clients take.
     pub(crate) fn usage(&self, engine: &dyn Replica) -> Usage {
         Usage {
@@ -156,6 +166,7 @@ impl Node {
             blocked_clients: self.demands.blocked(),
             scripts: self.scripts.borrow().count(),
             refusals: self.quota.refusals(),
+            certificate_expiry: self.tls().map(Tls::expiry),
             shard: status::figures(self, engine),
         }
     }

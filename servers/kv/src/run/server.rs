@@ -10,6 +10,7 @@ use anyhow::{Context, bail};
 use node_io::peer::tokio::Listener;
 use node_io::tls::Tls;
 use quorum::NodeId;
+use server_kit::process::on_hangup;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
@@ -21,7 +22,6 @@ use crate::base::endpoint::Endpoint;
 use crate::base::files;
 use crate::base::port::Port;
 use crate::base::protection::{Password, Protection};
-use crate::base::tls;
 use crate::base::watch::set_wall_clock_ahead;
 use crate::io::access::Access;
 use crate::io::settings::{Changes, Settings};
@@ -111,10 +111,13 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     // Before the directory is changed, or migrated.
     options.check(&settings)?;
     let tls = options.protection.load(settings.id)?;
-    let routing = options.routing()?;
+    let security = options.protection.security(tls.clone());
+    let reloaded = security.clone();
+    on_hangup(move || reloaded.reload_certificates())?;
+    let routing = options.routing();
     let found = located.open(options.window_len, options.drift)?;
     let ports = Ports::open(options, &settings, tls.as_ref()).await?;
-    let (identity, security) = (found.identity().clone(), options.protection.security(tls));
+    let identity = found.identity().clone();
     let network = Network::open(found.folder(), identity, &settings.peer(), security)?;
     let (mut engine, reports) = found.start(options.window_len)?;
     for (peer, at) in &options.peers {
@@ -192,17 +195,14 @@ async fn turn(
 }
 
 impl Options {
-    fn routing(&self) -> anyhow::Result<Rc<Routing>> {
-        let files = self.protection.files.as_ref();
+    fn routing(&self) -> Rc<Routing> {
         let access = Access {
             password: self.password.clone(),
-            tls: files.map(|it| tls::client(&it.authority)).transpose()?,
+            // Each link takes the authority that the node has by then.
+            tls: None,
             trust: self.protection.trust,
         };
-        Ok(Routing::new(
-            self.forwards.then_some(access),
-            self.sentinel_name.clone(),
-        ))
+        Routing::new(self.forwards.then_some(access), self.sentinel_name.clone())
     }
 
     /// Makes sure that the node exposes nothing without its operator wanting to.

@@ -21,8 +21,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use node_io::Complaints;
-use node_io::peer::Security;
-use node_io::tls::Tls;
 use resp::Protocol;
 use tokio::net::TcpStream;
 use tokio::sync::{Mutex, Notify, mpsc, watch};
@@ -70,13 +68,6 @@ pub(super) fn start(node: &Rc<Node>, guests: mpsc::Receiver<TcpStream>) {
     spawn_local(operate::run(Rc::clone(node)));
     spawn_local(relay::run(Rc::clone(node)));
     spawn_local(gossip::run(Rc::clone(node)));
-}
-
-fn tls(node: &Node) -> Option<&Tls> {
-    match &node.network().peers().settings().security {
-        Security::Tls(tls) => Some(tls),
-        _ => None,
-    }
 }
 
 /// Whether this node leads, hears a majority, and has applied what its predecessors wrote.

@@ -5,6 +5,7 @@
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use kv::tls::Files;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType};
@@ -35,8 +36,13 @@ impl Authority {
 
     /// The files of a node that may call itself so.
     pub fn sign(&self, name: &str) -> Files {
+        self.sign_until(name, rcgen::date_time_ymd(4000, 1, 1).into())
+    }
+
+    pub fn sign_until(&self, name: &str, expiry: SystemTime) -> Files {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+        params.not_after = expiry.into();
         let loopback = SanType::IpAddress(Ipv4Addr::LOCALHOST.into());
         params.subject_alt_names.push(loopback);
         let certificate = params.signed_by(&key, &self.issuer).unwrap();

@@ -3,11 +3,17 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::ClientConfig;
 
 use super::{Cluster, Connection, PROGRAM, Process, comes_true, run, start, talk};
 
@@ -306,4 +312,36 @@ async fn with_certificates_only_nodes_of_the_authority_join_and_clients_speak_tl
         backup("--tls-ca ours.ca --password-file password").unwrap(),
         "backup has 1 keys\n"
     );
+
+    // A new authority signs new certificates in the same files.
+    certify(root, "ours");
+    let pid = Pid::from_raw(two.child.id().unwrap().try_into().unwrap()).unwrap();
+    kill_process(pid, Signal::HUP).unwrap();
+    let mut tries = 0..600;
+    let info = loop {
+        match info(two.clients, &root.join("ours.ca")).await {
+            Ok(info) => break info,
+            Err(error) => assert!(tries.next().is_some(), "{error}"),
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    };
+    // rcgen's certificates last until the year 4096.
+    let expiry = "mesh_certificate_expiry_timestamp_seconds:67090118400\r\n";
+    assert!(info.contains(expiry), "{info}");
+    two.terminate().await;
+}
+
+/// What `INFO` answers to a client that trusts this authority.
+async fn info(address: SocketAddr, authority: &Path) -> std::io::Result<String> {
+    let config = ClientConfig::builder()
+        .with_root_certificates(node_io::tls::authority(authority)?)
+        .with_no_client_auth();
+    let connector = TlsConnector::from(Arc::new(config));
+    let stream = TcpStream::connect(address).await?;
+    let mut stream = connector.connect(address.ip().into(), stream).await?;
+    stream.write_all(b"AUTH secret\r\nINFO\r\nQUIT\r\n").await?;
+    let mut replies = Vec::new();
+    // It closes without a TLS alert.
+    let _ = stream.read_to_end(&mut replies).await;
+    Ok(String::from_utf8(replies).unwrap())
 }

@@ -1,6 +1,7 @@
 //! What the map and the clients of a node take: `INFO memory`, and the same for the metrics.
 
 use core::fmt::{self, Write as _};
+use std::time::SystemTime;
 
 /// The use of memory at one moment. Sizes are in bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,6 +20,8 @@ pub struct Usage {
     pub scripts: usize,
     /// Writes that were refused with `OOM`.
     pub refusals: u64,
+    /// When the first certificate in use expires.
+    pub certificate_expiry: Option<SystemTime>,
     /// The name, the help and the value of each figure of a shard.
     pub shard: Vec<(&'static str, &'static str, u64)>,
 }

@@ -5,6 +5,7 @@ use core::task::{Context, Poll};
 use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
+use node_io::tls::Tls;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::queue::Queue;
@@ -40,9 +41,15 @@ pub(super) struct Link {
 
 impl Link {
     /// Connects to a member, if its address is known.
-    pub(super) fn dial(node: u64, engine: &dyn Replica, access: &Access) -> Option<Dial> {
+    pub(super) fn dial(
+        node: u64,
+        engine: &dyn Replica,
+        access: &Access,
+        tls: Option<&Tls>,
+    ) -> Option<Dial> {
         let address = engine.store().address(node)?.client.parse().ok()?;
-        let (name, access) = (engine.topology().name(node), access.clone());
+        let (name, mut access) = (engine.topology().name(node), access.clone());
+        access.tls = tls.map(|tls| tls.for_nodes().1.into());
         let opening = async move {
             let mut connection = access.open(&address).await?;
             connection.push([&b"CLIENT"[..], b"SETINFO", b"LIB-NAME", FORWARDER].into_iter());

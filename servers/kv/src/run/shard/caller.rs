@@ -2,9 +2,9 @@
 
 use tokio::time::timeout;
 
+use super::Answer;
 use super::link::Link;
 use super::request::{Envelope, Request, Response, encode, unreadable};
-use super::{Answer, tls};
 use crate::replicate::gate::WAITING_TIME_MAX;
 use crate::run::node::Node;
 use crate::state::operation::Layout;
@@ -144,7 +144,7 @@ impl<'a> Caller<'a> {
             self.turn = next + 1;
             self.contacts.get(next).cloned()
         })?;
-        let dialing = Link::dial(self.node.id().value(), (id, &address), tls(self.node));
+        let dialing = Link::dial(self.node.id().value(), (id, &address), self.node.tls());
         Some(
             in_time(dialing)
                 .await

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::caller::in_time;
 use super::link::Link;
 use super::request::{Envelope, Request, Response, encode, unreadable};
-use super::{Answer, barrier, gossip, is_in_charge, propose, relay, tls, view};
+use super::{Answer, barrier, gossip, is_in_charge, propose, relay, view};
 use crate::replicate::replica::Replica;
 use crate::run::node::Node;
 use crate::state::operation::{Layout, ShardChange};
@@ -52,7 +52,7 @@ pub(super) async fn listen(node: Rc<Node>, mut guests: Receiver<TcpStream>) {
 
 /// The handshake lasts until a first request has named this cluster.
 async fn admit(node: &Node, stream: TcpStream) -> anyhow::Result<(Link, Vec<u8>)> {
-    let mut link = Link::accept(stream, tls(node)).await?;
+    let mut link = Link::accept(stream, node.tls()).await?;
     let cluster = node.look(|engine| Some(engine.store().shard()?.cluster()));
     if let Some(frame) = link.receive_for(cluster).await? {
         return Ok((link, frame));
