@@ -7,7 +7,7 @@ use core::fmt;
 
 use clocks::{Latest, Reading};
 
-use crate::keys::domain;
+use crate::keys::{debug_without_keys, domain};
 use crate::members::{Set, Table};
 use crate::request::Held;
 use crate::wire::{ENVELOPE_BYTES, REQUEST_BYTES};
@@ -17,7 +17,7 @@ use crate::{Digest, Duration, Frame, Group, Instant, Keys, Message, Party, Refus
 ///
 /// Call [`request`](Client::request), send what [`poll_transmit`](Client::poll_transmit) gives, and pass frames and timeouts in until
 /// there is an [`Outcome`].
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Client<K, const B: usize> {
     group: Group,
     keys: K,
@@ -33,6 +33,13 @@ pub struct Client<K, const B: usize> {
     results: Table<Digest, 4>,
     /// Members that have executed a later number.
     beyond: Set,
+}
+
+impl<K: fmt::Debug, const B: usize> fmt::Debug for Client<K, B> {
+    debug_without_keys! {
+        Client:
+        group, me, interval, time, request, again, owed, answered, results, beyond,
+    }
 }
 
 /// How a request has ended.

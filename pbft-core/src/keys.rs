@@ -155,3 +155,15 @@ pub(crate) mod domain {
     pub(crate) const STATE: &[u8] = &[3];
     pub(crate) const REPLY: &[u8] = &[4];
 }
+
+/// The `fmt` of a derived `Debug`, without the field `keys`, whose own `Debug` may show secrets. It
+/// does not compile if another field is left out.
+macro_rules! debug_without_keys {
+    ($name:ident: $($field:ident,)*) => {
+        fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            let Self { keys: _, $($field,)* } = self;
+            f.debug_struct(stringify!($name))$(.field(stringify!($field), $field))*.finish_non_exhaustive()
+        }
+    };
+}
+pub(crate) use debug_without_keys;

@@ -28,6 +28,8 @@ pub use durable::{Ticket, Write};
 pub use handle::Errand;
 pub use record::{Recovery, RestoreError};
 
+use core::fmt;
+
 use clocks::Latest;
 
 use self::checkpoint::{Ballot, Proven};
@@ -39,6 +41,7 @@ use self::slot::Slot;
 use self::timer::ViewTimer;
 use self::transfer::Transfer;
 use self::view::Change;
+use crate::keys::debug_without_keys;
 use crate::members::{Set, Table};
 use crate::service::BLOCK_BYTES;
 use crate::wire::{ENVELOPE_BYTES, PART_BYTES, REQUEST_BYTES};
@@ -66,7 +69,7 @@ use crate::{
 /// A call takes O(n·W) steps, and O(C) for each request that it proposes or executes. It checks at
 /// most 2f + 3 signatures and those of the requests in one batch, and makes at most W + 2.
 #[doc(alias = "PBFT")]
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: usize> {
     config: Config,
     keys: K,
@@ -115,6 +118,17 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     evidence: [Option<Evidence>; F],
     owed: Owed<F>,
     storage: Storage,
+}
+
+impl<K: fmt::Debug, const F: usize, const W: usize, const C: usize, const B: usize> fmt::Debug
+    for Replica<K, F, W, C, B>
+{
+    debug_without_keys! {
+        Replica:
+        config, peers, batching, time, view, is_established, changes, basis, views, timer,
+        slots, queue, decided, executed, executed_in_batch, reports, reporters, stable, proven,
+        ballot, transfer, pause, tick, level, deferred, evidence, owed, storage,
+    }
 }
 
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>

@@ -145,3 +145,16 @@ fn a_new_primary_takes_only_a_later_certificate_of_an_earlier_view() {
         [true, true, false, false]
     );
 }
+
+#[test]
+fn debug_does_not_show_the_keys() {
+    let keys = Toy::member(0);
+    let replica = crate::Replica::found(Config::new(group(), 0), keys, 1, crate::at(0)).unwrap();
+    let client = crate::Client::new(group(), 0, keys, crate::ms(100));
+    for shown in [format!("{replica:?}"), format!("{client:?}")] {
+        assert!(
+            shown.contains("owed") && !shown.contains(&format!("{keys:?}")),
+            "{shown}"
+        );
+    }
+}
