@@ -5,6 +5,7 @@
 
 mod foreign_source;
 mod no_panic;
+mod secrets;
 mod vocabulary;
 
 use std::fs;
@@ -73,6 +74,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     let no_std = libraries.iter().filter(|library| library.is_no_std);
     let no_std: Vec<_> = no_std.map(|library| library.folder.as_str()).collect();
     findings.extend(no_panic::check(&files, &no_std));
+    findings.extend(secrets::check(&files));
     findings.extend(vocabulary::check(&files));
     findings.extend(foreign_source::check(
         &files,
