@@ -55,6 +55,8 @@ pub struct Options {
     announce: Option<String>,
     /// Use mutual TLS between members, with these PEM files.
     #[arg(long, num_args = 3, value_names = ["CERTIFICATE", "KEY", "AUTHORITY"], action = clap::ArgAction::Set)]
+    // A key that is given in place of its file begins with hyphens, and clap would quote it.
+    #[arg(allow_hyphen_values = true)]
     tls: Vec<PathBuf>,
     /// Allow peers outside loopback without TLS. Any process that reaches the port can be a member.
     #[arg(long, conflicts_with = "tls")]

@@ -258,7 +258,13 @@ pub(crate) struct Shield {
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
     pub(crate) tls_cert: Option<PathBuf>,
     /// Its private key.
-    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    // A key that is given in place of its file begins with hyphens, and clap would quote it.
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "tls_cert",
+        allow_hyphen_values = true
+    )]
     pub(crate) tls_key: Option<PathBuf>,
     /// The CA certificate. The CA must sign the certificates of all nodes, and nothing else.
     #[arg(long, value_name = "FILE", requires = "tls_cert")]

@@ -50,7 +50,13 @@ pub struct Options {
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
     pub tls_cert: Option<PathBuf>,
     /// Its private key.
-    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    // A key that is given in place of its file begins with hyphens, and clap would quote it.
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "tls_cert",
+        allow_hyphen_values = true
+    )]
     pub tls_key: Option<PathBuf>,
     /// The certificate of the authority that signs those of all nodes of the mesh, and nothing
     /// else.

@@ -109,7 +109,13 @@ pub(crate) struct Peering {
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
     tls_cert: Option<PathBuf>,
     /// The private key of that certificate.
-    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    // A key that is given in place of its file begins with hyphens, and clap would quote it.
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "tls_cert",
+        allow_hyphen_values = true
+    )]
     tls_key: Option<PathBuf>,
     /// The certificate of the cluster's own authority.
     #[arg(long, value_name = "FILE", requires = "tls_cert")]

@@ -40,6 +40,18 @@ fn a_byte_order_mark_and_crlf_mean_nothing() {
 }
 
 #[test]
+fn a_key_that_is_given_in_place_of_its_file_is_not_quoted() {
+    let root = tempfile::tempdir().unwrap();
+    let mut files = Authority::new(root.path(), "ours").sign("node-1.kv");
+    let key = fs::read_to_string(&files.key).unwrap();
+    files.key = key.clone().into();
+    let said = make("init", &node(root.path(), 1, &files), &[]).stderr;
+    let said = String::from_utf8(said).unwrap();
+    assert!(said.contains("in place of a file's name"), "{said}");
+    harness::secrets::assert_hidden(&said, key.lines().nth(2).unwrap().as_bytes());
+}
+
+#[test]
 fn utf_16_and_an_encrypted_key_are_named() {
     let root = tempfile::tempdir().unwrap();
     let ours = Authority::new(root.path(), "ours");
