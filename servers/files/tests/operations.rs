@@ -251,7 +251,8 @@ async fn with_a_certificate_all_ports_speak_tls() -> Result<()> {
     };
     cluster.until(is_renewed).await?;
     let log = cluster.servers[&1].log();
-    assert_hidden(&log, key.serialized_der());
+    // In PKCS #8, the secret number of a P-256 key is here. The rest is public.
+    assert_hidden(&log, &key.serialized_der()[36..68]);
     assert_hidden(&log, cluster.key.secret.as_bytes());
     Ok(())
 }

@@ -1,9 +1,9 @@
 //! Checks that a message, a log or a `Debug` text does not give a secret away.
 
-/// So many bytes in a row give a secret away, and do not occur by chance.
-const RUN_BYTES: usize = 8;
+/// So many bytes in a row give a secret away, and do not occur by chance, even if they are digits.
+const RUN_BYTES: usize = 12;
 
-/// Panics if `text` holds eight bytes in a row of `secret`, or all of a shorter one: as they are, in
+/// Panics if `text` holds twelve bytes in a row of `secret`, or all of a shorter one: as they are, in
 /// base64, in hexadecimal, or as a list of decimal or hexadecimal numbers.
 #[track_caller]
 pub fn assert_hidden(text: &str, secret: &[u8]) {

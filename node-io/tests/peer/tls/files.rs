@@ -111,10 +111,10 @@ fn debug_does_not_show_the_key() {
 fn the_search_for_a_secret_knows_each_encoding() {
     let secret = b"open sesame, please";
     for (text, encoding) in [
-        ("it is n sesame!".to_owned(), "as it is"),
+        ("it is n sesame, pl!".to_owned(), "as it is"),
         (format!("7: {secret:?}"), "as decimal numbers"),
         (format!("{secret:#x?}"), "as hexadecimal numbers"),
-        ("bad 6F70656E20736573616D65".to_owned(), "in hexadecimal"),
+        ("bad 6F70656E20736573616D652C".to_owned(), "in hexadecimal"),
         ("key: b3BlbiBzZXNhbWUsIHBsZWFzZQ==".to_owned(), "in base64"),
     ] {
         assert_eq!(find(&text, secret), Some(encoding), "{text}");
