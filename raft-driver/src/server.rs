@@ -36,11 +36,13 @@
 //! last one is as large as that snapshot, so the cost of a command does not grow with the state.
 //! A member that lags is served from the journal, and the leader keeps the log that it needs.
 
+mod alarm;
 pub(crate) mod applier;
 mod baton;
 pub(crate) mod builder;
 pub(crate) mod call;
 pub(crate) mod codec;
+mod digest;
 mod envelope;
 mod error;
 mod event;
@@ -60,8 +62,10 @@ pub(crate) mod storage;
 pub(crate) mod typed;
 
 pub use crate::network::{Inbox, Transport};
+pub use alarm::Alarm;
 pub(crate) use builder::check_size;
 pub use call::Call;
+pub use digest::{Digest, Verification};
 pub use error::{Error, Refusal, Stop};
 pub use event::{Event, Events};
 pub use handle::Handle;

@@ -5,8 +5,10 @@ mod builder;
 mod calls;
 mod cluster;
 mod failures;
+mod health;
 mod keys;
 mod ledger;
+mod limits;
 mod membership;
 mod on_disk;
 mod origin;
@@ -15,6 +17,7 @@ mod status;
 mod switch;
 mod transports;
 mod values;
+mod verify;
 mod versions;
 
 raft_only! {

@@ -19,6 +19,7 @@ impl<S: State + Send + 'static> Bare<S> {
     pub(super) const FORMAT: Format = Format {
         has_envelopes: false,
         version: 0,
+        has_exact_digest: false,
         checksum: S::checksum,
         load: load::<S>,
     };

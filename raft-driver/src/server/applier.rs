@@ -4,11 +4,12 @@ use std::any::Any;
 use std::io::{self, Write};
 use std::path::PathBuf;
 
-use raft_core::{Entry, EntryId, EntryKind, GroupId};
+use raft_core::{Entry, EntryId, EntryKind, GroupId, LogIndex};
 
 use super::call::Reply;
 use super::prelude::*;
 use super::roster::Roster;
+use super::storage::Storage;
 use super::{SnapshotReader, Stop};
 
 /// A state of any type, so that the rest of the node is compiled once.
@@ -31,6 +32,15 @@ pub(crate) trait App: Send {
 
     fn apply(&mut self, entry: &Entry<'_>, reply: Option<&Reply>) -> Result<(), Stop>;
 
+    fn size_bytes(&self) -> Option<u64> {
+        None
+    }
+
+    /// Freezes the state for a digest, if it has one.
+    fn digest(&self) -> Option<Hasher> {
+        None
+    }
+
     fn freeze(&mut self, content: Content) -> Result<Export, Stop>;
 
     /// Takes the `value` of what [`Format::load`] has returned.
@@ -49,6 +59,9 @@ pub(crate) enum Content {
 pub(crate) type Export =
     Box<dyn FnOnce(EntryId, &Roster, &mut dyn Write) -> io::Result<u32> + Send>;
 
+/// Computes the digest of a frozen state. It ends early once the storage is cancelled.
+pub(crate) type Hasher = Box<dyn FnOnce(&Storage) -> io::Result<u64> + Send>;
+
 /// A snapshot that was read.
 pub(crate) struct Loaded {
     /// The last command in it, if the format says.
@@ -64,6 +77,8 @@ pub(crate) struct Format {
     /// Whether entries are [envelopes](super::envelope), or bare commands as in commit a278bbd8.
     pub(crate) has_envelopes: bool,
     pub(crate) version: u8,
+    /// Whether the state defines its digest, so that a difference proves a divergence.
+    pub(crate) has_exact_digest: bool,
     /// As [`State::checksum`](crate::State::checksum).
     pub(crate) checksum: fn(Option<u64>, &[u8]) -> u64,
     /// The second argument is the name's checksum. The state is left out if one with this
@@ -85,6 +100,7 @@ pub(super) enum Item {
     Look(Look, Reply),
     Freeze(Content),
     Bind(GroupId),
+    Digest(LogIndex),
     Restore(Box<dyn Any + Send>),
 }
 
@@ -117,12 +133,15 @@ impl Batch {
 pub(super) enum Output {
     Snapshot(Export),
     Backup(Export, PathBuf, Reply),
+    Digest(Hasher, LogIndex),
 }
 
 pub(crate) struct Applier {
     pub(super) app: Box<dyn App>,
     pub(super) batch: Batch,
     pub(super) outputs: Vec<Output>,
+    /// What the state has said of its size after the last batch.
+    pub(super) size_bytes: Option<u64>,
 }
 
 impl Applier {
@@ -147,9 +166,14 @@ impl Applier {
                         .push(Output::Snapshot(self.app.freeze(content)?));
                 }
                 Item::Bind(cluster) => self.app.bind(cluster)?,
+                Item::Digest(index) => {
+                    let frozen = self.app.digest().map(|it| Output::Digest(it, index));
+                    self.outputs.extend(frozen);
+                }
                 Item::Restore(value) => self.app.restore(value)?,
             }
         }
+        self.size_bytes = self.app.size_bytes();
         self.batch.payloads.clear();
         self.batch.is_long = false;
         Ok(())

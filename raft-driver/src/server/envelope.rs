@@ -5,14 +5,19 @@
 //! kind 1, a command:     MessagePack
 //! kind 2, with a key:    retention 8 | length of the key 1 | key | MessagePack
 //! kind 3, a change:      cluster id 8 | verdict 1 | postcard
+//! kind 3 or 4, a note:   the same with an empty `Change::Begin` | postcard
 //! ```
 //!
 //! The node that forwards a command writes the tag, and knows its entry by it. The leader writes the
 //! clocks, in microseconds, and for a change the cluster id and whether it refuses.
+//!
+//! Commit 14c6d6c0 stops at kind 4. It takes a note of kind 3 for a repeated first list of members,
+//! and ignores it. So notes are proposed only after the cluster's first list is committed.
 
 use std::time::Duration;
 
 use raft_core::GroupId;
+use serde::{Deserialize, Serialize};
 
 use super::prelude::*;
 use super::roster::Change;
@@ -20,6 +25,7 @@ use super::roster::Change;
 const COMMAND: u8 = 1;
 const KEYED: u8 = 2;
 const CHANGE: u8 = 3;
+const NOTE: u8 = 4;
 const TAG: usize = 2;
 const CLOCKS: usize = 10;
 const HEADER_BYTES: usize = 26;
@@ -44,6 +50,23 @@ pub(super) enum Body<'a> {
         is_refused: bool,
         change: Change,
     },
+    Note(Note),
+}
+
+/// An entry for the nodes themselves. The order of the variants is stored.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) enum Note {
+    /// A program below this version of the state machine must stop here.
+    Floor(u8),
+    /// Each member computes a digest of its state here.
+    Verify,
+}
+
+/// The releases that can go on after a note.
+#[derive(Clone, Copy)]
+pub(super) enum Readers {
+    All,
+    Current,
 }
 
 fn number(rest: &mut &[u8]) -> Option<u64> {
@@ -68,13 +91,16 @@ impl<'a> Envelope<'a> {
                 let key = Some((key, retention));
                 Body::Command { key, bytes }
             }
-            CHANGE => {
+            CHANGE | NOTE => {
                 let group = GroupId::new(number(&mut rest)?);
                 let (verdict, rest) = rest.split_first()?;
-                Body::Change {
-                    group,
-                    is_refused: *verdict != 0,
-                    change: postcard::from_bytes(rest).ok()?,
+                match postcard::take_from_bytes(rest).ok()? {
+                    (change, []) => Body::Change {
+                        group,
+                        is_refused: *verdict != 0,
+                        change,
+                    },
+                    (_, note) => Body::Note(postcard::from_bytes(note).ok()?),
                 }
             }
             _ => return None,
@@ -121,6 +147,27 @@ pub(super) fn change(change: &Change) -> Vec<u8> {
     payload.extend([0; 9]);
     // A change has no part that postcard cannot write.
     postcard::to_extend(change, payload).unwrap_or_default()
+}
+
+pub(super) fn note(note: Note, readers: Readers) -> Vec<u8> {
+    let mut payload = change(&Change::Begin(Default::default()));
+    if let Readers::Current = readers {
+        put(&mut payload, 0, &[NOTE]);
+    }
+    // A note has no part that postcard cannot write.
+    postcard::to_extend(&note, payload).unwrap_or_default()
+}
+
+pub(super) fn note_in(payload: &[u8]) -> Option<Note> {
+    match Envelope::read(payload)?.body {
+        Body::Note(note) => Some(note),
+        Body::Command { .. } | Body::Change { .. } => None,
+    }
+}
+
+/// Whether it is a change or a note, and no command of the user.
+pub(super) fn is_internal(payload: &[u8]) -> bool {
+    matches!(payload.first(), Some(&(CHANGE | NOTE)))
 }
 
 pub(super) fn is_change(payload: &[u8]) -> bool {

@@ -15,6 +15,7 @@ use super::prelude::*;
 #[non_exhaustive]
 pub enum Error {
     /// The node's queue or the cluster's table of idempotency keys is full. Slow down, and try again.
+    /// It also means that the state has reached [`state_bytes_max`](super::Settings::state_bytes_max).
     #[doc(alias = "backpressure")]
     Busy,
     /// The deadline passed while the node waited for this. Try again, here or at another member.
@@ -63,7 +64,8 @@ impl Error {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Error::Busy => f.write_str("too many calls are in flight; slow down, and try again"),
+            Error::Busy => f.write_str("too many calls are in flight, or the state is at its size limit; slow down, and \
+                 try again"),
             Error::Unavailable(waiting) => write!(f, "timed out without effect: {waiting}"),
             Error::TooLarge { bytes_max } => {
                 write!(f, "an encoded command has at most {bytes_max} bytes; split it")

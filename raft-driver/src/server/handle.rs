@@ -3,6 +3,7 @@
 use std::marker::PhantomData;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use std::{any, fmt, panic};
 
@@ -12,7 +13,9 @@ use super::prelude::*;
 use super::roster::{Change, Listing};
 use super::runtime::Running;
 use super::shared::{Mail, Request, Shared};
-use super::{Call, Error, Events, Settings, StateMachine, Status, Stop, codec, envelope};
+use super::{
+    Call, Error, Events, Settings, StateMachine, Status, Stop, Verification, codec, envelope,
+};
 use crate::book::ADDRESS_BYTES_MAX;
 
 /// A running node. Any member takes any call, and clones can be shared by tasks and threads.
@@ -162,6 +165,18 @@ impl<S: StateMachine> Handle<S> {
         self.call(0, |_| Request::Snapshot)
     }
 
+    /// Compares the states of all members at one index, while commands go on. It finds an `apply`
+    /// that is not deterministic, and a state that was damaged or changed from outside.
+    ///
+    /// Each member freezes its state and hashes all of it. One that differs from a majority of the
+    /// voters stops if the state defines [`DIGEST`](StateMachine::DIGEST); otherwise the difference
+    /// is only reported. The call waits for the members that are ready, and its deadline holds only
+    /// until this node's state is frozen. See also [`Settings::verify_interval`].
+    #[doc(alias("hashkv", "corruption", "consistency_check"))]
+    pub fn verify(&self) -> Call<Verification> {
+        self.call(0, |_| Request::Verify)
+    }
+
     /// What the node is and does.
     #[must_use]
     pub fn status(&self) -> Status {
@@ -200,6 +215,11 @@ impl<S: StateMachine> Handle<S> {
         let bytes = payload.get(start..).unwrap_or_default();
         if bytes.len() > bytes_max {
             return failed(Error::TooLarge { bytes_max });
+        }
+        let shared = &self.node.shared;
+        if shared.is_state_full.load(Ordering::Relaxed) && !S::frees_space(command) {
+            shared.refused.fetch_add(1, Ordering::Relaxed);
+            return failed(Error::Busy);
         }
         // In the log it would stop every member, at every start.
         if let Err(error) = encoded.and_then(|()| codec::decode::<S::Command>(bytes)) {

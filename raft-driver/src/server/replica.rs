@@ -6,23 +6,28 @@
 mod applying;
 mod backup;
 mod clock;
+mod closing;
 mod deadlines;
 mod env;
+mod floor;
 mod forwarded;
+mod health;
 mod incoming;
 mod membership;
 pub(crate) mod open;
 mod origin;
 mod outgoing;
 mod pacing;
+mod peers;
 mod proposals;
+mod quota;
 mod reads;
 mod report;
 mod store;
 mod transfer;
+mod verify;
 
 use std::collections::BTreeMap;
-use std::mem;
 use std::time::SystemTime;
 
 use clocks::{Duration, Instant};
@@ -32,6 +37,7 @@ use raft_core::{Committed, Event as RaftEvent, GroupId, LogIndex};
 
 use super::applier::{Item, Output};
 use super::call::answer;
+use super::envelope::Note;
 use super::job::{Job, Work};
 use super::prelude::*;
 use super::shared::{Mail, Request};
@@ -42,8 +48,11 @@ use crate::member::MEMBERS_MAX;
 use crate::network::Link;
 use crate::server::Machine;
 use applying::Applying;
+use closing::Closing;
 use deadlines::Deadlines;
 use env::Env;
+use floor::Floor;
+use health::Health;
 use incoming::Incoming;
 use membership::Membership;
 use origin::Origin;
@@ -53,13 +62,7 @@ use proposals::Proposals;
 use reads::Reads;
 use report::Report;
 use store::Store;
-
-/// The steps of a graceful shutdown, and when each ends at the latest.
-#[derive(Clone, Copy)]
-enum Closing {
-    Draining(Instant),
-    Transferring(Instant),
-}
+use verify::Verifier;
 
 /// A blank node holds a vacant protocol.
 impl Holder<Box<Machine>> for Box<Machine> {
@@ -91,6 +94,9 @@ pub(crate) struct Replica {
     incoming: Incoming,
     outgoing: Outgoing,
     membership: Membership,
+    floor: Floor,
+    verifier: Verifier,
+    health: Health,
     report: Report,
     pacing: Pacing,
     closing: Option<Closing>,
@@ -172,6 +178,10 @@ impl Replica {
                 let delivered = self.raft().map_or(LogIndex::ZERO, Machine::delivered);
                 self.store.request(delivered, reply);
             }
+            Request::Verify => {
+                self.verifier.request(reply);
+                self.report.next_review = now;
+            }
             Request::Operate(operate) => {
                 self.pacing.is_urgent = true;
                 if let Some(raft) = self.machine.raft_mut() {
@@ -190,9 +200,15 @@ impl Replica {
         let env = &mut self.env;
         match (job.work, self.machine.raft_mut()) {
             (Work::Apply(applier), _) => {
+                self.store.quota.reported = applier.size_bytes;
+                self.store.enforce_quota(env);
                 for output in self.applying.handle_done(applier) {
-                    if let Output::Backup(_, _, reply) = &output {
-                        self.deadlines.lift(reply);
+                    match &output {
+                        Output::Backup(_, _, reply) => self.deadlines.lift(reply),
+                        Output::Digest(_, index) => {
+                            self.verifier.handle_frozen(*index, &mut self.deadlines);
+                        }
+                        Output::Snapshot(_) => {}
                     }
                     self.store.handle_frozen(output);
                 }
@@ -202,7 +218,13 @@ impl Replica {
                 self.store.handle_written(env, raft, log)?;
                 self.admission.note_stored();
             }
-            (Work::Save(saver), _) => self.store.handle_saved(env, saver),
+            (Work::Save(mut saver), _) => {
+                if let Some((index, hash)) = saver.digested.take() {
+                    self.verifier.handle_digested(env, index, hash);
+                    self.report.next_review = env.now;
+                }
+                self.store.handle_saved(env, saver);
+            }
             (Work::Receive(receiver), Some(raft)) => {
                 self.incoming.handle_done(env, raft, receiver)?
             }
@@ -223,6 +245,9 @@ impl Replica {
         env.now = now;
         env.counters.received_bytes += bytes.len() as u64;
         let Some(letter) = Letter::read(bytes) else {
+            if let Some((&peers::KIND, summary)) = bytes.split_first() {
+                self.handle_summary(from, summary);
+            }
             return Ok(());
         };
         match (letter, self.machine.raft_mut()) {
@@ -288,7 +313,12 @@ impl Replica {
         }
         if self.raft().is_some() {
             self.deliver()?;
+            let was_behind = self.reads.is_behind(&self.env);
             self.advance(link)?;
+            if was_behind && !self.reads.is_behind(&self.env) {
+                // A caller that is answered in this turn must find the node ready.
+                self.publish();
+            }
             if self.report.is_stale(self.machine.raft()) {
                 self.report.next_review = now;
             }
@@ -320,13 +350,26 @@ impl Replica {
             self.membership.invite(env, raft, link, &self.admission);
             let needed = self.outgoing.review(env, raft, &self.store);
             self.store.review(needed, self.outgoing.snapshots());
+            if let Some(list) = self.membership.list(raft) {
+                self.floor.review(env, raft, list, proposals);
+                self.verifier.propose(env, raft, proposals);
+            }
         }
+        if self.env.format.has_envelopes {
+            // The others must get this node's digest even if it stops for it.
+            self.send_summary(link);
+        }
+        if let Some(raft) = self.machine.raft() {
+            self.verifier.compare(&self.env, raft)?;
+        }
+        self.review_health();
         self.publish();
         self.store.answer_requests();
         let Some(raft) = self.machine.raft() else {
             return Ok(());
         };
         self.membership.answer_callers(raft);
+        self.verifier.answer_callers(&self.env, raft);
         match self.env.format.has_envelopes && self.membership.is_removed {
             true => Err(Stop::Removed),
             false => Ok(()),
@@ -356,7 +399,22 @@ impl Replica {
             match raft.poll_committed() {
                 Some(Committed::Command(entry)) => {
                     let mut proposal = self.proposals.decide(env, &entry);
-                    if env.format.has_envelopes && envelope::is_change(entry.payload) {
+                    let is_internal =
+                        env.format.has_envelopes && envelope::is_internal(entry.payload);
+                    if is_internal && let Some(note) = envelope::note_in(entry.payload) {
+                        let (batch, reply) =
+                            (&mut self.applying.batch, proposal.map(|it| it.reply));
+                        batch.push_command(&entry, None);
+                        match note {
+                            Note::Verify => self.verifier.begin(env, entry.id.index, reply, batch),
+                            Note::Floor(version) => {
+                                self.membership.roster.raise_floor(version);
+                                reply.iter().for_each(|reply| answer(reply, ()));
+                            }
+                        }
+                        self.report.next_review = env.now;
+                        continue;
+                    } else if is_internal {
                         let again = self.membership.apply(&entry, proposal.take());
                         self.proposals.retry(again);
                         self.report.next_review = env.now;
@@ -366,7 +424,9 @@ impl Replica {
                     (self.applying.batch).push_command(&entry, proposal.map(|it| it.reply));
                 }
                 Some(Committed::Snapshot(name)) => {
-                    let loaded = self.incoming.take_installed(env, &name)?;
+                    let mut loaded = self.incoming.take_installed(env, &name)?;
+                    // A leader of commit 14c6d6c0 writes no floor into its snapshots.
+                    loaded.roster.raise_floor(self.membership.roster.floor);
                     self.proposals.skip_to(name.last);
                     self.membership.replace(loaded.roster);
                     self.applying.restore(loaded.value);
@@ -395,7 +455,7 @@ impl Replica {
         let is_open = !self.membership.is_bootstrapping(raft, &self.admission);
         self.store.is_cramped |= self.proposals.dispatch(env, raft, link, is_open);
         self.store.start(env, raft);
-        self.reads.begin(env.now, raft);
+        self.reads.begin(env, raft);
         self.pace(link);
         self.transmit(link);
         let Some(raft) = self.machine.raft_mut() else {
@@ -421,58 +481,5 @@ impl Replica {
             self.transmit(link);
         }
         Ok(())
-    }
-
-    /// Ends in [`Stop::Shutdown`] when there is nothing more to wait for.
-    fn close(&mut self, closing: Closing) -> Result<(), Stop> {
-        let (env, now) = (&self.env, self.env.now);
-        let raft = self.machine.raft_mut().ok_or(Stop::Shutdown)?;
-        match closing {
-            Closing::Draining(until) => {
-                self.deadlines.free_ended();
-                if now < until && raft.leader().is_some() && !self.deadlines.is_empty() {
-                    return Ok(());
-                }
-                let successor = membership::successor(env, raft).ok_or(Stop::Shutdown)?;
-                raft.transfer(now, successor).map_err(|_| Stop::Shutdown)?;
-                self.closing = Some(Closing::Transferring(env.after_election_min()));
-                self.report.next_review = now;
-                Ok(())
-            }
-            // The successor may need this node's vote.
-            Closing::Transferring(until) => {
-                match now < until && (raft.is_leader() || raft.leader().is_none()) {
-                    true => Ok(()),
-                    false => Err(Stop::Shutdown),
-                }
-            }
-        }
-    }
-
-    /// Says why the node has stopped, then ends all calls and cancels long jobs. It is not served again.
-    pub(crate) fn halt(&mut self, stop: &Stop) {
-        self.env.shared.close(stop);
-        self.store.cancel();
-        let (error, mut mail) = (Error::Stopped(stop.clone()), Vec::new());
-        self.env.shared.collect(&mut mail);
-        for mail in mail {
-            match mail {
-                Mail::Call(_, reply, _) => self.deadlines.push(Instant::MAX, &reply),
-                Mail::Done(job) => self.env.jobs.push_back(job),
-                Mail::Shutdown => {}
-            }
-        }
-        self.deadlines.halt(&error);
-    }
-
-    /// After [`halt`](Self::halt), and with the jobs that were away: marks the journal as complete.
-    pub(crate) fn close_journal(mut self, jobs: impl IntoIterator<Item = Job>) -> Result<(), Stop> {
-        for job in mem::take(&mut self.env.jobs).into_iter().chain(jobs) {
-            if let (Work::Journal(log), None) = (job.work, job.failure) {
-                self.store.log = Some(log);
-            }
-        }
-        let closed = self.store.log.as_mut().map(|log| log.journal.close());
-        closed.unwrap_or(Ok(())).map_err(Stop::storage)
     }
 }

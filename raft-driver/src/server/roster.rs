@@ -38,9 +38,17 @@ pub(crate) struct Roster {
     /// The cluster that it is for. A restored or recovered cluster inherits another one's list.
     group: Option<u64>,
     members: BTreeMap<u64, Listing>,
+    /// The version of the state machine that a member needs at least. A snapshot has it after its
+    /// header, where commit 14c6d6c0 does not look.
+    #[serde(skip)]
+    pub(super) floor: u8,
 }
 
 impl Roster {
+    pub(super) fn raise_floor(&mut self, version: u8) {
+        self.floor = self.floor.max(version);
+    }
+
     pub(super) fn is_of(&self, group: GroupId) -> bool {
         self.group == Some(group.value())
     }

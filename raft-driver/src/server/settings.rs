@@ -37,6 +37,9 @@ pub struct Settings {
     pub(crate) queue_bytes_max: usize,
     pub(crate) window_bytes: Option<usize>,
     pub(crate) snapshot_log_bytes_min: u64,
+    pub(crate) state_bytes_max: Option<u64>,
+    pub(crate) verify_interval: Option<Duration>,
+    pub(crate) version_held: u8,
     /// All members hold as many members as this one, so a voter that is down blocks no newcomer.
     pub(crate) are_members_alike: bool,
 }
@@ -60,6 +63,9 @@ impl Settings {
             queue_bytes_max: 64 << 20,
             window_bytes: None,
             snapshot_log_bytes_min: 16 << 20,
+            state_bytes_max: None,
+            verify_interval: None,
+            version_held: u8::MAX,
             are_members_alike: true,
         }
     }
@@ -91,7 +97,8 @@ impl Settings {
         self
     }
 
-    /// The longest encoded command: 4 MiB by default, and at most 32 MiB.
+    /// The longest encoded command that this node accepts from its callers: 4 MiB by default, and
+    /// at most 32 MiB. Longer commands that are in the log already are still replicated.
     pub const fn command_bytes_max(mut self, bytes: usize) -> Self {
         self.command_bytes_max = bytes;
         self
@@ -119,13 +126,44 @@ impl Settings {
         self
     }
 
+    /// While the state is larger than this, the node answers commands with
+    /// [`Error::Busy`](super::Error::Busy), except those that
+    /// [free space](super::StateMachine::frees_space). There is no limit by default.
+    ///
+    /// The size is the state's own [`size_bytes`](super::StateMachine::size_bytes), or else that of
+    /// its snapshot. Commands in flight still take effect. Without `size_bytes` the state may also
+    /// grow by half of the limit, or by 1 MiB, until a snapshot has measured it.
+    #[doc(alias("quota", "quota_backend_bytes"))]
+    pub const fn state_bytes_max(mut self, bytes: u64) -> Self {
+        self.state_bytes_max = Some(bytes);
+        self
+    }
+
+    /// While this node leads, it calls [`verify`](super::Handle::verify) this often. By default it
+    /// never does. Each time every member hashes its whole state.
+    pub const fn verify_interval(mut self, interval: Duration) -> Self {
+        self.verify_interval = Some(interval);
+        self
+    }
+
+    /// Keeps [`common_version`](super::Status::common_version) from rising above this version, so
+    /// that a program of that version can still apply the log. Restart without it to end the trial
+    /// of an upgrade. A snapshot that the newer program has saved still ends the way back for that
+    /// directory.
+    pub const fn hold_version(mut self, version: u8) -> Self {
+        self.version_held = version;
+        self
+    }
+
     pub(super) fn window(&self) -> usize {
         let usual = self.command_bytes_max.saturating_mul(8).max(32 << 20);
         self.window_bytes.unwrap_or(usual)
     }
 
-    pub(crate) const fn frame_bytes(&self) -> usize {
-        self.command_bytes_max.saturating_add(OVERHEAD_BYTES)
+    /// A frame carries any entry that the window takes, whatever `command_bytes_max` was when it
+    /// was written.
+    pub(crate) fn frame_bytes(&self) -> usize {
+        (self.window() / 2 + OVERHEAD_BYTES).min(FRAME_BYTES_LIMIT)
     }
 
     pub(super) fn raft(&self, id: NodeId) -> ConfigBuilder {
@@ -154,6 +192,8 @@ impl Settings {
             "call_timeout and key_retention must not be zero".into()
         } else if self.queue_bytes_max == 0 {
             "queue_bytes_max must not be zero".into()
+        } else if self.state_bytes_max == Some(0) || self.verify_interval == Some(Duration::ZERO) {
+            "state_bytes_max and verify_interval must not be zero; leave them out".into()
         } else if let Err(error) = self.raft(NodeId::new(1)).build() {
             error.to_string()
         } else {

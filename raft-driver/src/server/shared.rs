@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::mem;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -32,6 +32,7 @@ pub(crate) enum Request {
     LocalRead(Look),
     Operate(Operation),
     Snapshot,
+    Verify,
 }
 
 pub(crate) enum Mail {
@@ -128,6 +129,8 @@ pub(crate) struct Shared {
     queued_bytes: Arc<AtomicUsize>,
     queue_bytes_max: usize,
     pub(super) refused: AtomicU64,
+    /// Commands that free no space are refused. Nothing is ordered by it.
+    pub(super) is_state_full: AtomicBool,
 }
 
 impl Shared {
@@ -150,6 +153,7 @@ impl Shared {
             queued_bytes: Arc::default(),
             queue_bytes_max,
             refused: AtomicU64::new(0),
+            is_state_full: AtomicBool::new(false),
         }
     }
 

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::prelude::*;
-use super::{Stop, codec};
+use super::{Digest, Stop, codec};
 
 /// A replicated state that lives in memory, and that serde can save as a whole.
 ///
@@ -22,9 +22,21 @@ pub trait InMemory: Clone + Serialize + DeserializeOwned + Send + 'static {
     type Answer: Serialize + DeserializeOwned + Send + 'static;
     /// See [`StateMachine::VERSION`].
     const VERSION: u8 = 0;
+    /// See [`StateMachine::DIGEST`].
+    const DIGEST: Option<Digest<Self>> = None;
 
     /// See [`StateMachine::apply`].
     fn apply(&mut self, command: Self::Command, context: &Context) -> Self::Answer;
+
+    /// See [`StateMachine::size_bytes`].
+    fn size_bytes(&self) -> Option<u64> {
+        None
+    }
+
+    /// See [`StateMachine::frees_space`].
+    fn frees_space(_command: &Self::Command) -> bool {
+        false
+    }
 
     /// See [`StateMachine::upgrade`].
     ///
@@ -56,11 +68,34 @@ pub trait StateMachine: Send + 'static {
     type Snapshot: Frozen;
     /// The version of the commands and snapshots. A node refuses a snapshot of a later version, and
     /// [`Status::common_version`](super::Status::common_version) says when all members read this one.
+    /// From then on a program of an earlier version stops.
     const VERSION: u8 = 0;
+    /// Writes a state for [`verify`](super::Handle::verify), so that equal states give equal bytes.
+    /// With it, a member that differs from a majority stops. Use `Some(Frozen::write)` if snapshots
+    /// are such bytes already: they hold no `HashMap`, `HashSet` or anything local to a member.
+    /// Raise `VERSION` when the bytes change.
+    ///
+    /// By default the snapshot is hashed, with serde's maps in any order. Equal `HashSet`s still
+    /// differ then, so a difference is only reported.
+    const DIGEST: Option<Digest<Self::Snapshot>> = None;
 
     /// Applies a committed command. It may be slow, and delays no heartbeat. A panic stops the
     /// node. So does [`Context::fail`], which is for a failure of the state's own storage.
     fn apply(&mut self, command: Self::Command, context: &Context) -> Self::Answer;
+
+    /// About how large a snapshot of the state would be. It is asked after each batch of commands,
+    /// so it must be cheap. A state on disk needs it for
+    /// [`state_bytes_max`](super::Settings::state_bytes_max), and to bound the log that is kept for
+    /// a slow member.
+    fn size_bytes(&self) -> Option<u64> {
+        None
+    }
+
+    /// Whether a command is accepted while the state exceeds
+    /// [`state_bytes_max`](super::Settings::state_bytes_max), as a deletion should be.
+    fn frees_space(_command: &Self::Command) -> bool {
+        false
+    }
 
     /// Captures the state as it is now. Commands wait for this call, so make it cheap: clone a
     /// persistent map, or begin a read transaction. The result is written on another thread.
@@ -125,9 +160,18 @@ impl<T: InMemory> StateMachine for T {
     type Answer = <T as InMemory>::Answer;
     type Snapshot = T;
     const VERSION: u8 = <T as InMemory>::VERSION;
+    const DIGEST: Option<Digest<T>> = <T as InMemory>::DIGEST;
 
     fn apply(&mut self, command: Self::Command, context: &Context) -> Self::Answer {
         InMemory::apply(self, command, context)
+    }
+
+    fn size_bytes(&self) -> Option<u64> {
+        InMemory::size_bytes(self)
+    }
+
+    fn frees_space(command: &Self::Command) -> bool {
+        <T as InMemory>::frees_space(command)
     }
 
     fn freeze(&self) -> T {
@@ -188,6 +232,10 @@ impl Context {
 /// A state at one moment, as it is written to a snapshot and read from one. Both happen beside
 /// `apply`, on another thread. Types that serde reads and writes have it already.
 pub trait Frozen: Sized + Send + 'static {
+    /// Whether `write` gives one MessagePack value.
+    #[doc(hidden)]
+    const IS_SERDE: bool = false;
+
     /// Writes all of it. `out` is buffered.
     ///
     /// # Errors
@@ -205,6 +253,8 @@ pub trait Frozen: Sized + Send + 'static {
 }
 
 impl<T: Serialize + DeserializeOwned + Send + 'static> Frozen for T {
+    const IS_SERDE: bool = true;
+
     fn write(self, out: &mut dyn Write) -> io::Result<()> {
         codec::write(&self, out)
     }

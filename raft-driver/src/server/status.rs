@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 use quorum::NodeId;
 use raft_core::{GroupId, Incarnation, Role};
 
-use super::Stop;
 use super::prelude::*;
+use super::{Alarm, Stop, Verification};
 
 /// A node at one moment. The leader, the members and the reason for waiting are current; the
 /// numbers may be one heartbeat interval old.
@@ -29,6 +29,10 @@ pub struct Status {
     pub waiting: Option<Waiting>,
     /// Why it has stopped, if it has.
     pub stop: Option<Stop>,
+    /// The conditions that need an operator, also those in which the node is still ready.
+    pub alarms: Vec<Alarm>,
+    /// The latest comparison of states in which this node has taken part since its start.
+    pub verification: Option<Verification>,
     /// The members by id, including those that were added and have not joined yet.
     pub members: Vec<MemberStatus>,
     /// The index of the last entry in its log.
@@ -43,8 +47,12 @@ pub struct Status {
     pub snapshot_bytes: u64,
     /// The size of the log on its disk.
     pub log_bytes: u64,
-    /// The highest [`VERSION`](super::StateMachine::VERSION) that every member is known to read. Send
-    /// a new kind of command only when this has reached its version.
+    /// The state's [`size_bytes`](super::StateMachine::size_bytes), or else the size of the last
+    /// snapshot that held it, or zero.
+    pub state_bytes: u64,
+    /// The committed [`VERSION`](super::StateMachine::VERSION) floor. It rises when every member has
+    /// announced a higher version, and a program below it stops. Send a new kind of command only
+    /// when this has reached its version.
     pub common_version: u8,
     /// With TLS, when the first of its certificates in use expires. The authority's counts too.
     pub certificate_expiry: Option<SystemTime>,
@@ -73,6 +81,8 @@ pub struct MemberStatus {
     pub lag: Option<u64>,
     /// At the leader: how long ago the last heartbeat left that it has answered.
     pub silence: Option<Duration>,
+    /// Whether it has lately said that it is ready, if it has said anything since this node's start.
+    pub is_ready: Option<bool>,
     /// At the leader: how many bytes of a snapshot it has received, and their total.
     pub snapshot_transfer: Option<(u64, u64)>,
 }
@@ -116,11 +126,12 @@ pub enum Waiting {
     },
     /// A write to its journal takes long.
     Storage,
-    /// It is receiving a snapshot, or the log from before it joined.
+    /// It is receiving a snapshot, or is too far behind the leader to answer a read.
     CatchingUp,
     /// It has refused the leader's snapshot for this reason.
     SnapshotRefused(String),
-    /// The state machine or the cluster is slower than the calls arrive.
+    /// The state machine or the cluster is stuck, or slower than the calls arrive.
+    /// [`Status::alarms`] may say more.
     Backlog,
 }
 
@@ -192,7 +203,7 @@ impl fmt::Display for Waiting {
                 write!(f, "it cannot use the leader's snapshot: {why}")
             }
             Waiting::Backlog => {
-                f.write_str("the state machine or the cluster does not keep up; lower the load")
+                f.write_str("the state machine or the cluster does not keep up; see the alarms, or lower the load")
             }
         }
     }
@@ -225,7 +236,7 @@ counters! {
     reads,
     /// Calls that reached their deadline.
     calls_timed_out,
-    /// Calls that were refused because the queue was full.
+    /// Calls that were refused because the queue or the state was full.
     calls_refused,
     /// Times that a new leader became known.
     leader_changes,
@@ -259,6 +270,8 @@ impl Status {
             leader: None,
             waiting: Some(Waiting::Leader),
             stop: None,
+            alarms: Vec::new(),
+            verification: None,
             members: Vec::new(),
             last_index: 0,
             commit_index: 0,
@@ -266,6 +279,7 @@ impl Status {
             snapshot_index: 0,
             snapshot_bytes: 0,
             log_bytes: 0,
+            state_bytes: 0,
             common_version: 0,
             certificate_expiry: None,
             counters: Counters::default(),
@@ -291,6 +305,7 @@ impl Status {
         let seat = |it: &MemberStatus| (it.id, it.incarnation, it.is_voter, it.address.clone());
         key(self) == key(other)
             && (&self.waiting, &self.stop) == (&other.waiting, &other.stop)
+            && self.alarms == other.alarms
             && (self.members.iter().map(seat)).eq(other.members.iter().map(seat))
     }
 
@@ -338,6 +353,12 @@ impl Status {
                 self.snapshot_bytes,
             ),
             ("log_bytes", "The size of the log on disk.", self.log_bytes),
+            ("state_bytes", "The size of the state.", self.state_bytes),
+            (
+                "common_version",
+                "The version floor.",
+                self.common_version.into(),
+            ),
         ];
         let head = |name: &str, help: &str, kind: &str| {
             format!("# HELP raft_{name} {help}\n# TYPE raft_{name} {kind}\n")
@@ -361,12 +382,30 @@ impl Status {
             let name = format!("{name}_total");
             let _ = writeln!(text, "{}raft_{name} {value}", head(&name, help, "counter"));
         }
-        text += &head("member_lag", "Entries that a member lacks.", "gauge");
-        for member in &self.members {
-            if let Some(lag) = member.lag {
-                let _ = writeln!(text, "raft_member_lag{{member=\"{}\"}} {lag}", member.id);
-            }
+        text += &head("alarm", "Whether a condition needs an operator.", "gauge");
+        for name in Alarm::NAMES {
+            let value = u8::from(self.alarms.iter().any(|alarm| alarm.name() == name));
+            let _ = writeln!(text, "raft_alarm{{alarm=\"{name}\"}} {value}");
         }
+        let mut by_member = |name, help, value: fn(&MemberStatus) -> Option<u64>| {
+            text += &head(name, help, "gauge");
+            for (id, value) in self
+                .members
+                .iter()
+                .filter_map(|it| Some((it.id, value(it)?)))
+            {
+                let _ = writeln!(text, "raft_{name}{{member=\"{id}\"}} {value}");
+            }
+        };
+        by_member("member_lag", "Entries that a member lacks.", |it| it.lag);
+        by_member("member_ready", "Whether a member is ready.", |it| {
+            it.is_ready.map(u64::from)
+        });
+        by_member(
+            "member_silence_seconds",
+            "Whole seconds since a member answered the leader.",
+            |it| it.silence.map(|silence| silence.as_secs()),
+        );
         text
     }
 }

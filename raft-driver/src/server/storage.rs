@@ -61,7 +61,7 @@ impl Storage {
         self.is_cancelled.store(true, Ordering::Relaxed);
     }
 
-    fn check(&self) -> io::Result<()> {
+    pub(super) fn check(&self) -> io::Result<()> {
         match self.is_cancelled.load(Ordering::Relaxed) {
             true => Err(io::Error::other("the node is stopping")),
             false => Ok(()),

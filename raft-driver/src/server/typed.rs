@@ -4,6 +4,8 @@
 //! ```text
 //! snapshot: format 1 | the state's version 1 | length 4 | header, by postcard | keys | the state
 //! ```
+//!
+//! The header ends with one byte for the version floor, unless that is zero.
 
 use std::any::Any;
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -12,13 +14,13 @@ use std::time::{Duration, SystemTime};
 use raft_core::{Entry, EntryId, GroupId, LogIndex, Term};
 use serde::{Deserialize, Serialize};
 
-use super::applier::{App, Content, Export, Format, Loaded};
+use super::applier::{App, Content, Export, Format, Hasher, Loaded};
 use super::call::{Reply, answer};
-use super::envelope::{Body, Envelope};
+use super::envelope::{Body, Envelope, Note};
 use super::keys::{Keys, Seen, read_array, read_section, write_section};
 use super::prelude::*;
 use super::roster::Roster;
-use super::{Context, Error, Frozen, SnapshotReader, StateMachine, Stop, codec};
+use super::{Context, Error, Frozen, SnapshotReader, StateMachine, Stop, codec, digest};
 use crate::disk::low_half;
 
 const FORMAT: u8 = 1;
@@ -76,6 +78,7 @@ impl<S: StateMachine> Typed<S> {
     pub(crate) const FORMAT: Format = Format {
         has_envelopes: true,
         version: S::VERSION,
+        has_exact_digest: S::DIGEST.is_some(),
         checksum,
         load: load::<S>,
     };
@@ -161,6 +164,16 @@ impl<S: StateMachine> App for Typed<S> {
                 "the entry at index {index} has a newer format; upgrade this node"
             ))
         })?;
+        if let Body::Note(Note::Floor(floor)) = envelope.body
+            && floor > S::VERSION
+        {
+            return Err(Stop::State(format!(
+                "the cluster has used version {floor} of the state machine since index {}, and this \
+                 program has version {}; upgrade this node, because it cannot be rolled back",
+                entry.id.index,
+                S::VERSION
+            )));
+        }
         self.clock.advance(entry.id, envelope.monotonic);
         self.keys.expire(self.clock.elapsed);
         let Body::Command { key, bytes } = envelope.body else {
@@ -187,6 +200,17 @@ impl<S: StateMachine> App for Typed<S> {
         Ok(())
     }
 
+    fn size_bytes(&self) -> Option<u64> {
+        self.state.size_bytes()
+    }
+
+    fn digest(&self) -> Option<Hasher> {
+        let state = self.state.freeze();
+        Some(Box::new(move |storage| {
+            digest::of(state, S::DIGEST, storage)
+        }))
+    }
+
     fn freeze(&mut self, content: Content) -> Result<Export, Stop> {
         let failed = |error| Stop::State(format!("the state machine's `sync` failed: {error}"));
         self.state.sync().map_err(failed)?;
@@ -201,10 +225,9 @@ impl<S: StateMachine> App for Typed<S> {
             };
             let mut out = BufWriter::with_capacity(256 << 10, Summed(out, Default::default()));
             out.write_all(&[FORMAT, S::VERSION])?;
-            write_section(
-                &mut out,
-                &postcard::to_stdvec(&header).map_err(io::Error::other)?,
-            )?;
+            let mut header = postcard::to_stdvec(&header).map_err(io::Error::other)?;
+            header.extend(Some(roster.floor).filter(|floor| *floor > 0));
+            write_section(&mut out, &header)?;
             Keys::write(&keys, &mut out)?;
             state.map_or(Ok(()), |state| state.write(&mut out))?;
             Ok(out.into_inner()?.1.finalize())
@@ -273,8 +296,10 @@ fn load<S: StateMachine>(
              this node"
         ));
     }
-    let header = postcard::from_bytes::<Header>(&read_section(&mut reader)?);
-    let header = header.map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
+    let section = read_section(&mut reader)?;
+    let (mut header, floor) = postcard::take_from_bytes::<Header>(&section)
+        .map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
+    header.roster.floor = floor.first().copied().unwrap_or(0);
     let keys = Keys::read(&mut reader)?;
     reader.version = version;
     let state = match applied.zip(header.applied) {

@@ -146,7 +146,8 @@ pub(super) fn write_until_saved<H: Hooks>(member: &Member<Store<H>>, keys: u32, 
     while member.status().counters.snapshots_saved < snapshots {
         // A growing state must not outrun a snapshot that is being saved on a busy machine.
         let status = member.status();
-        if status.members.len() == 1 && status.log_bytes > status.snapshot_bytes.max(8 << 20) {
+        let unsaved = status.last_index.saturating_sub(status.snapshot_index) * LARGE_BYTES as u64;
+        if unsaved > status.snapshot_bytes.max(8 << 20) {
             std::thread::sleep(std::time::Duration::from_millis(50));
         }
         write(

@@ -92,7 +92,8 @@ fn newcomer_began_again_whenever_the_leader_saved_a_snapshot() {
 
     let cluster = Cluster::new(1);
     let leader = cluster.start::<()>(1);
-    write_until_saved(&leader, 8, 1);
+    // The state is large enough that its log is worth keeping for the newcomer.
+    write_until_saved(&leader, 128, 1);
     // The log is dropped in the review after the one that reports the snapshot.
     wait_for(|| (leader.status().log_bytes < 7 << 20).then_some(()));
     let newcomer;
@@ -100,7 +101,7 @@ fn newcomer_began_again_whenever_the_leader_saved_a_snapshot() {
         let _stall = STALL.lock().unwrap();
         newcomer = cluster.start::<Slow>(2);
         wait_for(|| (LOADS.load(SeqCst) > 0).then_some(()));
-        write_until_saved(&leader, 8, leader.status().counters.snapshots_saved + 2);
+        write_until_saved(&leader, 128, leader.status().counters.snapshots_saved + 2);
         let delivered = newcomer.operate(|raft, _| raft.delivered().value());
         assert_eq!(delivered, Some(0), "its event loop runs during the load");
     }

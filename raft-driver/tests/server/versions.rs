@@ -8,7 +8,8 @@ use raft_driver::server::{
 use serde::{Deserialize, Serialize};
 
 use super::cluster::{
-    ELECTION_TIMEOUT_MAX, Site, assert_says, event, files, status_when, stop_of, wait_for,
+    ELECTION_TIMEOUT_MAX, SETTINGS, Site, assert_says, ended, event, files, status_when, stop_of,
+    wait_for,
 };
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -157,7 +158,7 @@ fn a_newer_snapshot_is_refused_with_pauses_until_the_node_is_upgraded() {
 
 #[test]
 fn a_newer_command_stops_an_old_node_until_it_is_upgraded() {
-    let site = Site::switched();
+    let site = Site::switched().with(SETTINGS.hold_version(1));
     let (leader, old) = (
         start::<New>(&site, 1).unwrap(),
         start::<Old>(&site, 2).unwrap(),
@@ -169,6 +170,52 @@ fn a_newer_command_stops_an_old_node_until_it_is_upgraded() {
     assert_says(stop_of(&old), "written by version 2");
     let upgraded = start::<New>(&site, 2).unwrap();
     assert_eq!(upgraded.read(|new| new.total).wait(), Ok(6));
+}
+
+#[test]
+fn a_program_that_was_rolled_back_ignored_a_new_field() {
+    let site = Site::switched();
+    let [first, second] = [1, 2].map(|id| start::<New>(&site, id).unwrap());
+    first.add_learner(2, site.address(2)).wait().unwrap();
+    status_when(&second, |status| status.common_version == 2);
+    // The old program would read this command, and drop its note.
+    second.execute(&add(1)).wait().unwrap();
+    drop(second);
+    let old = start::<Old>(&site, 2).unwrap();
+    assert_says(stop_of(&old), "has used version 2 of the state machine");
+
+    // The floor is in the snapshot, so it needs no member to announce it again.
+    ended(first.snapshot()).unwrap();
+    drop(first);
+    assert_eq!(start::<New>(&site, 1).unwrap().status().common_version, 2);
+}
+
+#[test]
+fn a_held_version_keeps_the_way_back_open() {
+    let site = Site::switched().with(SETTINGS.hold_version(1));
+    let new = start::<New>(&site, 1).unwrap();
+    status_when(&new, |status| status.common_version == 1);
+    new.execute(&add(3)).wait().unwrap();
+    drop(new);
+    let old = start::<Old>(&site, 1).unwrap();
+    assert_eq!(old.read(|old| old.0).wait(), Ok(3));
+}
+
+#[test]
+fn a_newcomer_below_the_floor_gets_no_vote() {
+    let site = Site::switched();
+    let leader = start::<New>(&site, 1).unwrap();
+    status_when(&leader, |status| status.common_version == 2);
+    let old = start::<Old>(&site, 2).unwrap();
+    let added = leader.add(2, site.address(2));
+    assert_says(stop_of(&old), "upgrade this node");
+    status_when(&leader, |status| {
+        let silence = status.members[1].silence;
+        silence.is_some_and(|it| it > 3 * ELECTION_TIMEOUT_MAX)
+    });
+    assert_eq!(leader.execute(&add(1)).wait(), Ok(1));
+    let _upgraded = start::<New>(&site, 2).unwrap();
+    added.wait().unwrap();
 }
 
 #[test]

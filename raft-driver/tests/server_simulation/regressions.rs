@@ -209,12 +209,13 @@ fn node_that_was_added_again_before_it_knew_of_its_removal_never_asked() {
     let added = scene.cluster.handle(4).add(3, "three");
     scene.cluster.run_for(SECOND);
     scene.cluster.restart(3);
-    // It is let in, and finds its removal in the log. That stop names the cure.
-    scene
-        .cluster
-        .run_until(|it| it.stop_reason(3) == Some(Stop::Removed));
-    scene.cluster.wipe(3);
-    scene.cluster.join(3);
+    // It is let in. If its removal arrives before its new seat, it stops, and names the cure.
+    let is_removed = |it: &Cluster<Ledger>| it.stop_reason(3) == Some(Stop::Removed);
+    (scene.cluster).run_until(|it| is_removed(it) || added.is_finished());
+    if is_removed(&scene.cluster) {
+        scene.cluster.wipe(3);
+        scene.cluster.join(3);
+    }
     scene.complete(added);
     scene.assert_serves(3);
 }

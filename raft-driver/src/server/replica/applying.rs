@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::mem;
 
+use clocks::Instant;
 use raft_core::{GroupId, LogIndex};
 
 use super::env::Env;
@@ -21,6 +22,7 @@ pub(super) struct Applying {
     pub(super) applied: LogIndex,
     /// It will, once the job that is away has run.
     started: LogIndex,
+    started_at: Instant,
     /// Whether the batch, and the job that is away, restore a snapshot.
     restores: [bool; 2],
 }
@@ -33,10 +35,12 @@ impl Applying {
                 app,
                 batch,
                 outputs,
+                size_bytes: None,
             })),
             batch: Batch::default(),
             applied,
             started: applied,
+            started_at: Instant::ZERO,
             restores: [false; 2],
         }
     }
@@ -48,6 +52,12 @@ impl Applying {
 
     pub(super) fn is_full(&self) -> bool {
         self.batch.bytes() >= BATCH_BYTES_MAX
+    }
+
+    /// The end of the batch that is away, if it has been for too long. A restore may take any time.
+    pub(super) fn stalled_at(&self, env: &Env) -> Option<LogIndex> {
+        let is_late = self.applier.is_none() && env.since(self.started_at) > env.stall_timeout();
+        (is_late && !self.restores[1]).then_some(self.started)
     }
 
     pub(super) const fn is_restoring(&self) -> bool {
@@ -67,6 +77,7 @@ impl Applying {
         } else if let Some(mut applier) = self.applier.take() {
             mem::swap(&mut applier.batch, &mut self.batch);
             (self.started, self.restores) = (delivered, [false, self.restores[0]]);
+            self.started_at = env.now;
             env.start(Work::Apply(applier));
         }
     }

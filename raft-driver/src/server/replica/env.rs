@@ -7,6 +7,7 @@ use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::MemberProgress;
 
+use super::peers::Peers;
 use crate::letter::Letter;
 use crate::network::Link;
 use crate::server::Machine;
@@ -14,7 +15,7 @@ use crate::server::applier::Format;
 use crate::server::job::{Job, Work};
 use crate::server::prelude::*;
 use crate::server::shared::Shared;
-use crate::server::{Counters, Event};
+use crate::server::{Counters, Event, Settings};
 
 pub(super) struct Env {
     pub(super) now: Instant,
@@ -25,6 +26,8 @@ pub(super) struct Env {
     pub(super) heartbeat: Duration,
     pub(super) election_min: Duration,
     pub(super) election_max: Duration,
+    pub(super) settings: Settings,
+    pub(super) peers: Peers,
     pub(super) format: Format,
     pub(super) shared: Arc<Shared>,
     pub(super) counters: Counters,
@@ -56,6 +59,13 @@ impl Env {
 
     pub(super) const fn after_election_min(&self) -> Instant {
         self.now.saturating_add(self.election_min)
+    }
+
+    /// A node that makes no progress for this long is not ready: well before its calls time out,
+    /// but not for as long as an ordinary election takes.
+    pub(super) fn stall_timeout(&self) -> Duration {
+        let half_call = Duration::from(self.settings.call_timeout).saturating_div(2);
+        half_call.clamp(self.election_max, self.election_max.saturating_mul(4))
     }
 
     /// The leader, unless it is another node that has been silent for an election timeout.

@@ -10,6 +10,7 @@ use raft_core::error::{ChangeError, ReconfigureError};
 use raft_core::{Change as Step, Entry, Identity, LogIndex, Seat, Standing, Term};
 
 use super::env::Env;
+use super::floor;
 use super::proposals::{Proposal, Proposals};
 use crate::admission::{self, Admission};
 use crate::letter::Letter;
@@ -309,7 +310,11 @@ impl Membership {
             match list.get(node).map(|listing| listing.is_voter) {
                 None => Some((node, Step::Remove(node))),
                 Some(false) if is_voter => Some((node, Step::Demote(node))),
-                Some(true) if !is_voter && raft.matched(node) >= Some(level) => {
+                Some(true)
+                    if !is_voter
+                        && raft.matched(node) >= Some(level)
+                        && floor::is_reached(env, raft, list, node) =>
+                {
                     Some((node, Step::Promote(node)))
                 }
                 Some(_) => None,

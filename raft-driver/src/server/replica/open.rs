@@ -22,15 +22,17 @@ use super::membership::Membership;
 use super::origin::{self, Origin};
 use super::outgoing::Outgoing;
 use super::proposals::Proposals;
+use super::quota::Quota;
 use super::report::Report;
 use super::store::{Kept, Store};
+use super::verify::Verifier;
 use super::{Pacing, Replica, backup};
 use crate::admission::{Admission, Machine};
 use crate::files::prepare_journal;
 use crate::files::snapshots::{file_of, name_of, remove_leftovers};
 use crate::protocol::{CUT_SIZE, Engine, Hosted, Replay, Stored};
 use crate::server::applier::{App, Content, Format};
-use crate::server::envelope::{Body, Envelope};
+use crate::server::envelope::{Body, Envelope, Note};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
 use crate::server::shared::{Mail, Shared};
@@ -235,14 +237,15 @@ impl Rebuilt {
         if entry.kind != EntryKind::Command {
             return Ok(());
         }
-        if self.format.has_envelopes
-            && let Some(Body::Change {
+        let envelope = Envelope::read(entry.payload).filter(|_| self.format.has_envelopes);
+        match envelope.map(|it| it.body) {
+            Some(Body::Change {
                 group,
                 is_refused,
                 change,
-            }) = Envelope::read(entry.payload).map(|it| it.body)
-        {
-            self.roster.apply(group, is_refused, &change);
+            }) => drop(self.roster.apply(group, is_refused, &change)),
+            Some(Body::Note(Note::Floor(version))) => self.roster.raise_floor(version),
+            Some(Body::Command { .. } | Body::Note(Note::Verify)) | None => {}
         }
         Ok(self.app.apply(entry, None)?)
     }
@@ -300,7 +303,7 @@ impl Replica {
     fn build(parts: Parts, storage: &Storage, found: Found, seed: u64) -> io::Result<Self> {
         let (settings, format, now) = (parts.settings, parts.format, Instant::ZERO);
         let mut config = settings.raft(parts.id).frame_bytes_max(parts.frame_bytes);
-        config = config.commands_version(format.version);
+        config = config.commands_version(format.version.min(settings.version_held));
         if settings.are_members_alike {
             config = config.members_alike();
         }
@@ -314,6 +317,7 @@ impl Replica {
             roster: Roster::default(),
             snapshot: None,
         };
+        let mut verifier = Verifier::open(state.storage.clone())?;
         let seeds: Vec<NodeId> = parts.listed.keys().copied().collect();
         let is_new = found.is_new_cluster(&parts.begin, storage)?;
         let mut origin = Origin::load(storage.clone(), found.stored(), parts.listed)?;
@@ -365,7 +369,8 @@ impl Replica {
             // Not every journal names its cluster before the protocol is restarted.
             origin.check_owner(&*state.app)?;
         }
-        let files = &state.storage;
+        let (files, quota) = (&state.storage, Quota::new(&settings, &*state.app)?);
+        verifier.replayed = last;
         let mut replica = Replica {
             admission,
             machine,
@@ -376,6 +381,8 @@ impl Replica {
                 heartbeat: settings.heartbeat_interval.into(),
                 election_min: settings.election_timeout_min.into(),
                 election_max: settings.election_timeout_max.into(),
+                settings: settings.clone(),
+                peers: Default::default(),
                 format,
                 shared: Arc::new(Shared::new(parts.id, settings.queue_bytes_max)),
                 counters: Default::default(),
@@ -395,8 +402,12 @@ impl Replica {
                 state.snapshot,
                 settings.snapshot_log_bytes_min,
                 contained,
+                quota,
             ),
             membership: Membership::new(state.roster, origin.addresses.clone()),
+            floor: Default::default(),
+            verifier,
+            health: Default::default(),
             report: Report::new(seeds.into_iter().filter(|seed| *seed != parts.id)),
             pacing: Pacing::default(),
             closing: None,
@@ -410,6 +421,7 @@ impl Replica {
             }
         }
         replica.finish_origin()?;
+        replica.store.enforce_quota(&replica.env);
         replica.publish();
         replica.report.next_review = now;
         Ok(replica)

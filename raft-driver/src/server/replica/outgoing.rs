@@ -10,7 +10,7 @@ use std::mem;
 use clocks::Duration;
 use quorum::NodeId;
 use raft_core::error::LendError;
-use raft_core::{CatchingUp, Fetch, LogIndex, Snapshot, Term};
+use raft_core::{CatchingUp, Entries, Fetch, LogIndex, Snapshot, Term};
 
 use super::env::Env;
 use super::store::Store;
@@ -210,6 +210,12 @@ impl Outgoing {
             (Some(Task::Loan(fetch, _)), Ok(prev)) => {
                 self.fetches
                     .retain(|it| (it.to(), it.after()) != (fetch.to(), fetch.after()));
+                let (next, entries) = (fetch.after().next(), Entries::from_bytes(&fetcher.bytes));
+                let first = entries.iter(next).next();
+                if first.is_some_and(|entry| env.is_too_long_for(fetch.to(), entry.payload)) {
+                    self.unreadable = self.unreadable.max(next);
+                    return;
+                }
                 match raft.lend_entries(env.now, &fetch, *prev, &fetcher.bytes, &mut env.frame) {
                     Ok(frame) => {
                         env.counters.sent_bytes += frame.len() as u64;

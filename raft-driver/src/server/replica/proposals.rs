@@ -453,7 +453,7 @@ fn too_large(env: &Env, raft: &Machine, proposal: &Proposal) {
     let envelope = Envelope::read(&proposal.bytes).filter(|_| env.format.has_envelopes);
     let header_bytes = match envelope.map(|it| it.body) {
         Some(Body::Command { bytes, .. }) => proposal.bytes.len() - bytes.len(),
-        Some(Body::Change { .. }) | None => 0,
+        Some(Body::Change { .. } | Body::Note(_)) | None => 0,
     };
     let bytes_max = bytes_max(env, raft).saturating_sub(header_bytes);
     proposal.reply.fail(Error::TooLarge { bytes_max });

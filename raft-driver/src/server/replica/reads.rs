@@ -1,10 +1,12 @@
-//! Linearizable reads. All that arrive in one turn share one ticket.
+//! Linearizable reads. All that arrive in one turn share one ticket. A follower also takes a ticket
+//! without a caller, to learn whether it is [up to date](super::health).
 
 use std::mem;
 
 use clocks::Instant;
 use raft_core::{ReadOutcome, ReadTicket};
 
+use super::env::Env;
 use crate::server::Machine;
 use crate::server::applier::{Batch, Item, Look};
 use crate::server::call::Reply;
@@ -14,7 +16,15 @@ use crate::server::prelude::*;
 pub(super) struct Reads {
     /// Without a ticket. They are tried in every turn.
     waiting: Vec<(Look, Reply)>,
-    asked: Vec<(ReadTicket, Vec<(Look, Reply)>)>,
+    asked: Vec<Round>,
+    /// All that was committed at this time has been delivered here.
+    confirmed: Option<Instant>,
+}
+
+struct Round {
+    ticket: ReadTicket,
+    began: Instant,
+    reads: Vec<(Look, Reply)>,
 }
 
 /// More tickets would only wait for the same rounds.
@@ -29,12 +39,31 @@ impl Reads {
         self.waiting.is_empty() && self.asked.is_empty()
     }
 
-    pub(super) fn begin(&mut self, now: Instant, raft: &mut Machine) {
-        if !self.waiting.is_empty()
+    /// Whether no recent read has shown that this node has what is committed.
+    pub(super) fn is_behind(&self, env: &Env) -> bool {
+        let age_max = env.election_max.saturating_add(env.stall_timeout());
+        env.format.has_envelopes && self.confirmed.is_none_or(|at| env.since(at) > age_max)
+    }
+
+    pub(super) fn begin(&mut self, env: &Env, raft: &mut Machine) {
+        if raft.is_established() {
+            self.confirmed = Some(env.now);
+        }
+        let (now, is_due) = (env.now, |at| env.since(at) >= env.election_max);
+        let probes = self.asked.is_empty()
+            && self.confirmed.is_none_or(is_due)
+            && env.format.has_envelopes
+            && raft.is_seated();
+        if (probes || !self.waiting.is_empty())
             && self.asked.len() < TICKETS_MAX
             && let Ok(ticket) = raft.read(now)
         {
-            self.asked.push((ticket, mem::take(&mut self.waiting)));
+            let (began, reads) = (now, mem::take(&mut self.waiting));
+            self.asked.push(Round {
+                ticket,
+                began,
+                reads,
+            });
         }
     }
 
@@ -43,12 +72,19 @@ impl Reads {
         let mut has_ended = false;
         while let Some(outcome) = raft.poll_read() {
             has_ended = true;
-            let ended = self.asked.extract_if(.., |(it, _)| *it == outcome.ticket());
-            for (look, reply) in ended.flat_map(|(_, reads)| reads) {
+            let ended = self
+                .asked
+                .extract_if(.., |it| it.ticket == outcome.ticket());
+            for round in ended {
                 match outcome {
                     // The node uses no leases, so no clock has to be looked at.
-                    ReadOutcome::Ready { .. } => batch.push(Item::Look(look, reply)),
-                    ReadOutcome::Failed { .. } => self.waiting.push((look, reply)),
+                    ReadOutcome::Ready { .. } => {
+                        self.confirmed = self.confirmed.max(Some(round.began));
+                        for (look, reply) in round.reads {
+                            batch.push(Item::Look(look, reply));
+                        }
+                    }
+                    ReadOutcome::Failed { .. } => self.waiting.extend(round.reads),
                 }
             }
         }

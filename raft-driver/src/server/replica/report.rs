@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
-use raft_core::{LogIndex, Role, Standing};
+use raft_core::{LogIndex, Role, Seat, Standing};
 
 use super::Replica;
 use super::env::Env;
@@ -151,6 +151,9 @@ impl Replica {
         };
         let listing = || self.membership.list(raft)?.get(raft.identity().node);
         let is_listed_as_voter = || listing().is_some_and(|it| it.is_voter);
+        // The old voters still decide on their own whether the cluster goes on.
+        let is_being_promoted =
+            |it: Seat| it.identity == raft.identity() && it.standing == Standing::Incoming;
         Some(match raft.role() {
             _ if self.membership.is_removed => Waiting::Removed,
             _ if self.store.is_stalled(env) => Waiting::Storage,
@@ -179,7 +182,10 @@ impl Replica {
             Role::Leader if 2 * silent().count() >= voters(raft).count() => Waiting::Quorum {
                 silent: silent().collect(),
             },
-            _ if self.applying.is_full() => Waiting::Backlog,
+            _ if self.applying.is_full() || self.applying.stalled_at(env).is_some() => {
+                Waiting::Backlog
+            }
+            Role::Leader if self.health.is_commit_stalled(env) => Waiting::Backlog,
             // Its seat is in the log, and the list of members has not been delivered yet.
             Role::Follower
                 if !raft.is_voter() && env.format.has_envelopes && listing().is_none() =>
@@ -187,6 +193,8 @@ impl Replica {
                 Waiting::CatchingUp
             }
             Role::Follower if !raft.is_voter() && is_listed_as_voter() => Waiting::Promotion,
+            Role::Follower if raft.members().any(is_being_promoted) => Waiting::Promotion,
+            Role::Follower if self.reads.is_behind(env) => Waiting::CatchingUp,
             Role::Follower | Role::Leader => return None,
         })
     }
@@ -214,6 +222,11 @@ impl Replica {
                 is_voter: seat.is_some_and(|seat| seat.standing != Standing::Learner),
                 lag: progress.map(|it| raft.last().index.since(it.matched)),
                 silence: progress.map(|it| self.env.since(it.contact).into()),
+                is_ready: match id == raft.identity().node {
+                    true => Some(self.waiting().is_none()),
+                    false => (self.env.peers.latest(id))
+                        .map(|_| self.env.summary(id).is_some_and(|it| it.is_ready)),
+                },
                 snapshot_transfer: self.outgoing.progress(id),
             }
         };
@@ -234,8 +247,11 @@ impl Replica {
             status.members = self.members(raft);
             status.last_index = raft.last().index.value();
             status.commit_index = raft.commit().value();
-            status.common_version = raft.common_version();
         }
+        status.common_version = self.membership.roster.floor;
+        status.state_bytes = self.store.quota.state_bytes();
+        status.alarms.clone_from(&self.health.alarms);
+        status.verification.clone_from(&self.verifier.latest);
         let env = &mut self.env;
         self.report.view = view(self.machine.raft());
         self.report.next_review = env

@@ -6,12 +6,14 @@
 use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::mem;
+use std::sync::atomic::Ordering;
 
 use clocks::Instant;
 use raft_core::error::{CompactError, HandleError};
 use raft_core::{EntryId, LogIndex, Snapshot};
 
 use super::env::{Backoff, Env};
+use super::quota::Quota;
 use crate::protocol::CUT_SIZE;
 use crate::server::Machine;
 use crate::server::applier::{Batch, Content, Item, Output};
@@ -25,8 +27,10 @@ use crate::server::storage::log::{Chores, Log};
 use crate::server::storage::saver::{Saver, Task};
 use crate::server::{Error, Event, Stop};
 
-/// The log before a snapshot is kept for members that lag, up to four snapshots or this much.
-const RETAINED_BYTES_MIN: u64 = 1 << 30;
+/// The log before a snapshot is kept for members that lag, up to four times the state or this much.
+const RETAINED_BYTES_MIN: u64 = 32 << 20;
+/// The same while the size of a state on disk is unknown.
+const RETAINED_BYTES_UNSIZED: u64 = 1 << 30;
 
 /// A snapshot whose file exists.
 #[derive(Clone, Copy)]
@@ -61,8 +65,7 @@ pub(super) struct Store {
     planned: Option<(LogIndex, Instant)>,
     /// The files that the last pruning has left.
     pruned: Vec<Snapshot>,
-    /// The largest snapshot since the start. A checkpoint says nothing of the size of the state.
-    largest_bytes: u64,
+    pub(super) quota: Quota,
     log_bytes_min: u64,
     /// For a state on disk: what it contained at the start. No earlier entry describes it.
     contained: Option<LogIndex>,
@@ -82,7 +85,11 @@ impl Store {
         snapshot: Option<Kept>,
         log_bytes_min: u64,
         contained: Option<LogIndex>,
+        mut quota: Quota,
     ) -> Self {
+        if let Some(kept) = snapshot.filter(|kept| kept.content == Content::Full) {
+            quota.note_snapshot(kept.name.size, Instant::ZERO);
+        }
         Store {
             log: Some(Box::new(log)),
             log_left: Instant::ZERO,
@@ -96,7 +103,7 @@ impl Store {
             backoff: Backoff::default(),
             planned: None,
             pruned: Vec::new(),
-            largest_bytes: 0,
+            quota,
             log_bytes_min,
             contained,
             is_wanted: false,
@@ -124,8 +131,16 @@ impl Store {
         Some(kept.name).filter(|name| name.last.index >= index)
     }
 
+    /// Tells the handles whether they are to refuse commands.
+    pub(super) fn enforce_quota(&self, env: &Env) {
+        let log_bytes = || self.index.bytes_since(self.snapshot_index());
+        let refuses = self.quota.refuses(log_bytes);
+        env.shared.is_state_full.store(refuses, Ordering::Relaxed);
+    }
+
     /// Gives out the jobs that have work.
     pub(super) fn start(&mut self, env: &mut Env, raft: &mut Machine) {
+        self.enforce_quota(env);
         if let Some(log) = &mut self.log {
             log.take(raft);
             log.chores = mem::take(&mut self.chores);
@@ -163,6 +178,7 @@ impl Store {
             if self.snapshot.is_none_or(|kept| kept.name.last != name.last) {
                 // A snapshot without bytes is the initial state, and need not have a file.
                 let content = Content::Full;
+                self.quota.note_snapshot(name.size, env.now);
                 self.snapshot = (name.size > 0).then_some(Kept { name, content });
             }
         }
@@ -193,7 +209,9 @@ impl Store {
             )
         });
         let is_requested = !self.requests.is_empty();
-        let is_long = self.index.bytes_since(last) >= size.max(self.log_bytes_min);
+        let log_bytes = self.index.bytes_since(last);
+        let is_long =
+            log_bytes >= size.max(self.log_bytes_min) || self.quota.wants_snapshot(env, log_bytes);
         let content = match self.contained {
             _ if self.is_wanted => Content::Full,
             _ if !(is_long || is_requested || self.is_disk_full) || delivered <= last => {
@@ -262,6 +280,11 @@ impl Store {
                 self.tasks.push_back(Task::Backup(export, path, reply));
                 self.saving = saving;
             }
+            (Output::Digest(hash, index), saving) => {
+                self.tasks.retain(|task| !matches!(task, Task::Digest(..)));
+                self.tasks.push_back(Task::Digest(hash, index));
+                self.saving = saving;
+            }
             (Output::Snapshot(_), saving) => self.saving = saving,
         }
     }
@@ -308,7 +331,11 @@ impl Store {
             // The member asks again with the next heartbeat. No checkpoint may come before that.
             self.backoff.fail(env);
         }
-        self.is_wanted &= kept.content != Content::Full;
+        if kept.content == Content::Full {
+            self.is_wanted = false;
+            let next = env.now.saturating_add(env.election_max);
+            self.quota.note_snapshot(kept.name.size, next);
+        }
         if mem::take(&mut self.is_disk_full) {
             self.drop_until(index);
         }
@@ -342,8 +369,11 @@ impl Store {
         };
         let kept: Vec<Snapshot> = sent.chain([name]).collect();
         let sizes = kept.iter().map(|name| name.size);
-        self.largest_bytes = sizes.fold(self.largest_bytes, u64::max);
-        let retained_max = self.largest_bytes.saturating_mul(4).max(RETAINED_BYTES_MIN);
+        let retained_max = match self.quota.state_bytes() {
+            0 if self.contained.is_some() => RETAINED_BYTES_UNSIZED,
+            // Beyond this a snapshot is much cheaper to send, and the log would only fill the disk.
+            bytes => (sizes.fold(bytes, u64::max).saturating_mul(4)).max(RETAINED_BYTES_MIN),
+        };
         let needed = Some(needed.min(last)).filter(|it| retained(*it) <= retained_max);
         self.drop_until(needed.unwrap_or(last));
         // A file that is being saved may have the index of the current one.

@@ -11,7 +11,7 @@ use super::Storage;
 use crate::files::JOURNAL;
 use crate::files::snapshots::{CHECKED, SAVED, file_of, name_of};
 use crate::server::Error;
-use crate::server::applier::{Export, Format};
+use crate::server::applier::{Export, Format, Hasher};
 use crate::server::call::{Reply, answer};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
@@ -22,6 +22,7 @@ const CHECKED_BYTES_MAX: u64 = 64 << 20;
 pub(crate) enum Task {
     Snapshot(Export, Roster, EntryId),
     Backup(Export, PathBuf, Reply),
+    Digest(Hasher, LogIndex),
     /// Removes the snapshots up to an index, except these.
     Prune(LogIndex, Vec<Snapshot>),
 }
@@ -33,6 +34,8 @@ pub(crate) struct Saver {
     pub(crate) task: Option<Task>,
     /// The result of [`Task::Snapshot`].
     pub(crate) saved: Option<io::Result<Snapshot>>,
+    /// The result of [`Task::Digest`].
+    pub(crate) digested: Option<(LogIndex, io::Result<u64>)>,
 }
 
 impl Saver {
@@ -43,6 +46,7 @@ impl Saver {
             has_checked: false,
             task: None,
             saved: None,
+            digested: None,
         }
     }
 
@@ -57,6 +61,7 @@ impl Saver {
                 Ok(()) => answer(&reply, ()),
                 Err(error) => reply.fail(Error::Backup(format!("{path:?}: {error}"))),
             },
+            Some(Task::Digest(hash, index)) => self.digested = Some((index, hash(&self.storage))),
             Some(Task::Prune(last, kept)) => {
                 let kept: Vec<String> = kept.iter().map(file_of).collect();
                 for file in self.storage.names().unwrap_or_default() {

@@ -1,0 +1,67 @@
+//! Conditions that need an operator.
+
+use std::fmt;
+
+use quorum::NodeId;
+
+/// A condition that needs an operator. A node logs it when it begins, and shows it in
+/// [`Status::alarms`](super::Status::alarms) while it lasts. Its text says what to do.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Alarm {
+    /// The state machine has been busy with one batch of commands and reads for several seconds.
+    /// The node is not ready, and a leader hands over to a voter that has got further.
+    ApplyStalled,
+    /// The state exceeds [`state_bytes_max`](super::Settings::state_bytes_max), so this node
+    /// refuses commands that do not free space.
+    StateTooLarge,
+    /// The latest [verification](super::Status::verification) has found different states.
+    StatesDiffer,
+    /// At the leader: the next entry for this member is longer than its window allows. If the
+    /// entry is committed, the member gets a snapshot instead.
+    WindowTooSmall(NodeId),
+}
+
+impl Alarm {
+    /// The labels of the metric `raft_alarm`.
+    pub(super) const NAMES: [&str; 4] = [
+        "apply_stalled",
+        "state_too_large",
+        "states_differ",
+        "window_too_small",
+    ];
+
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Alarm::ApplyStalled => Self::NAMES[0],
+            Alarm::StateTooLarge => Self::NAMES[1],
+            Alarm::StatesDiffer => Self::NAMES[2],
+            Alarm::WindowTooSmall(_) => Self::NAMES[3],
+        }
+    }
+}
+
+impl fmt::Display for Alarm {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Alarm::ApplyStalled => f.write_str(
+                "the state machine hangs or is very slow, in `apply`, `sync`, `freeze` or a read; \
+                 check its storage, or restart the node",
+            ),
+            Alarm::StateTooLarge => f.write_str(
+                "the state exceeds `state_bytes_max`, so only commands that free space are \
+                 accepted; delete data, or raise the limit",
+            ),
+            Alarm::StatesDiffer => f.write_str(
+                "the members' states have different digests; see `Status::verification`, and look \
+                 for an `apply` that is not deterministic (or define `DIGEST`, if the state holds \
+                 a `HashSet`)",
+            ),
+            Alarm::WindowTooSmall(node) => write!(
+                f,
+                "the log has an entry that is too long for node {node}; restart that node with \
+                 the `window_bytes` and `command_bytes_max` that it had"
+            ),
+        }
+    }
+}

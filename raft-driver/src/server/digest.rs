@@ -1,0 +1,152 @@
+//! Digests of states, and the result of comparing them.
+//!
+//! A digest finds accidents, not forgeries, so it is a 64-bit FNV-1a hash. Members of different
+//! releases compare digests, so the hash and the order of its input never change.
+
+use std::fmt;
+use std::io::{self, BufWriter, Write};
+
+use quorum::NodeId;
+use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
+
+use super::prelude::*;
+use super::storage::Storage;
+use super::{Frozen, codec};
+use crate::state::fnv1a;
+
+/// Writes a frozen state so that equal states give equal bytes, on every member and CPU. See
+/// [`StateMachine::DIGEST`](super::StateMachine::DIGEST).
+pub type Digest<T> = fn(T, &mut dyn Write) -> io::Result<()>;
+
+/// How the members' states compared at one index. Each member is in one of the lists.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Verification {
+    /// The index of the log at which the states were compared.
+    pub index: u64,
+    /// The largest group of members with equal digests.
+    pub agreeing: Vec<NodeId>,
+    /// The members with another digest.
+    pub differing: Vec<NodeId>,
+    /// The members without a comparable digest: they are down or behind, have restarted since,
+    /// or run another [`VERSION`](super::StateMachine::VERSION) than this node.
+    pub unchecked: Vec<NodeId>,
+}
+
+impl Verification {
+    /// Whether every member was checked, and all agree.
+    #[must_use]
+    pub const fn is_unanimous(&self) -> bool {
+        self.differing.is_empty() && self.unchecked.is_empty()
+    }
+}
+
+/// Hashes a state by its own `digest`, or else by its snapshot.
+pub(super) fn of<T: Frozen>(
+    state: T,
+    digest: Option<Digest<T>>,
+    storage: &Storage,
+) -> io::Result<u64> {
+    if digest.is_none() && T::IS_SERDE {
+        let mut bytes = Vec::new();
+        state.write(&mut bytes)?;
+        return codec::decode(&bytes).map(|Value(hash)| hash);
+    }
+    let mut out = BufWriter::new(Hashing(fnv1a(None, &[]), storage));
+    digest.unwrap_or(T::write)(state, &mut out)?;
+    Ok(out.into_inner()?.0)
+}
+
+/// The hash of a serde value. The order of a map's entries does not change it.
+struct Value(u64);
+
+impl Value {
+    fn of(kind: u8, bytes: &[u8]) -> Self {
+        Value(fnv1a(Some(fnv1a(None, &[kind])), bytes))
+    }
+
+    fn then(self, next: &Value) -> Self {
+        // The rotation brings the well-mixed high bits down, so that sums of these do not cancel.
+        Value(fnv1a(Some(self.0.rotate_left(32)), &next.0.to_le_bytes()))
+    }
+}
+
+/// Hashes what is written, until the node stops.
+struct Hashing<'a>(u64, &'a Storage);
+
+impl Write for Hashing<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.1.check()?;
+        self.0 = fnv1a(Some(self.0), bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl<'de> Deserialize<'de> for Value {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_any(AnyValue)
+    }
+}
+
+struct AnyValue;
+
+impl<'de> Visitor<'de> for AnyValue {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("any value")
+    }
+
+    fn visit_unit<E>(self) -> Result<Value, E> {
+        Ok(Value::of(0, &[]))
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<Value, E> {
+        Ok(Value::of(1, &[value.into()]))
+    }
+
+    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
+        Ok(Value::of(2, &value.to_le_bytes()))
+    }
+
+    fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
+        Ok(Value::of(3, &value.to_le_bytes()))
+    }
+
+    fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
+        Ok(Value::of(4, &value.to_le_bytes()))
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<Value, E> {
+        Ok(Value::of(5, value.as_bytes()))
+    }
+
+    fn visit_bytes<E>(self, value: &[u8]) -> Result<Value, E> {
+        Ok(Value::of(6, value))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
+        let mut hash = Value::of(7, &[]);
+        while let Some(item) = items.next_element()? {
+            hash = hash.then(&item);
+        }
+        Ok(hash)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
+        let mut sum = 0_u64;
+        while let Some((key, value)) = entries.next_entry::<Value, Value>()? {
+            sum = sum.wrapping_add(key.then(&value).0);
+        }
+        Ok(Value::of(8, &sum.to_le_bytes()))
+    }
+
+    /// An extension type of MessagePack.
+    fn visit_newtype_struct<D: Deserializer<'de>>(self, from: D) -> Result<Value, D::Error> {
+        from.deserialize_any(self)
+    }
+}

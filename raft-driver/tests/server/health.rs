@@ -1,0 +1,99 @@
+//! Readiness, alarms and metrics of nodes that run and do not serve, in virtual time.
+
+use std::time::Duration;
+
+use raft_driver::server::{Alarm, Status, Waiting};
+use raft_driver::testing::Cluster;
+
+use super::cluster::{assert_says, padding};
+use super::ledger::{Command, Ledger};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A cluster, its leader and the two followers.
+fn trio() -> (Cluster<Ledger>, [u64; 3]) {
+    let mut cluster = Cluster::new(3, |_| Ledger::default());
+    let leader = cluster.leader();
+    (cluster, [leader, leader % 3 + 1, (leader + 1) % 3 + 1])
+}
+
+fn status(cluster: &Cluster<Ledger>, id: u64) -> Status {
+    cluster.handle(id).status()
+}
+
+fn push(cluster: &mut Cluster<Ledger>, id: u64) {
+    let call = cluster.handle(id).execute(&Command::Push(1));
+    cluster.block_on(call).unwrap();
+}
+
+#[test]
+fn a_follower_whose_apply_hung_was_ready_until_its_backlog_was_large() {
+    let (mut cluster, [leader, stuck, _]) = trio();
+    cluster.delay_jobs(stuck, "apply", 20 * SECOND);
+    push(&mut cluster, leader);
+    cluster.run_for(5 * SECOND);
+    let seen = status(&cluster, stuck);
+    assert_eq!(seen.waiting, Some(Waiting::Backlog));
+    assert_eq!(seen.alarms, [Alarm::ApplyStalled]);
+    assert_says(seen.to_prometheus(), "{alarm=\"apply_stalled\"} 1");
+    let metric = format!("raft_member_ready{{member=\"{stuck}\"}} 0");
+    assert_says(status(&cluster, leader).to_prometheus(), &metric);
+
+    cluster.delay_jobs(stuck, "apply", Duration::ZERO);
+    cluster.run_for(20 * SECOND);
+    let seen = status(&cluster, stuck);
+    assert!(seen.is_ready() && seen.alarms.is_empty(), "{seen:?}");
+}
+
+#[test]
+fn a_leader_whose_apply_hung_kept_the_leadership() {
+    let (mut cluster, [stuck, other, _]) = trio();
+    cluster.delay_jobs(stuck, "apply", 1000 * SECOND);
+    push(&mut cluster, other);
+    cluster.run_for(6 * SECOND);
+    assert_ne!(cluster.leader(), stuck);
+    push(&mut cluster, other);
+}
+
+#[test]
+fn a_command_that_is_slow_at_every_member_moves_no_leadership() {
+    let (mut cluster, [leader, ..]) = trio();
+    let term = status(&cluster, leader).term;
+    cluster.run_for(SECOND);
+    (1..=3).for_each(|id| cluster.delay_jobs(id, "apply", 9 * SECOND));
+    push(&mut cluster, leader);
+    cluster.run_for(2 * SECOND);
+    assert_eq!(status(&cluster, leader).term, term);
+}
+
+#[test]
+fn a_follower_that_was_far_behind_in_the_log_was_ready() {
+    let (mut cluster, [leader, behind, _]) = trio();
+    cluster.kill(behind);
+    for _ in 0..50 {
+        let call = cluster.handle(leader).execute(&padding());
+        cluster.block_on(call).unwrap();
+    }
+    let commit = status(&cluster, leader).commit_index;
+    // Each write is quick enough that the disk is not blamed.
+    cluster.delay_jobs(behind, "journal", SECOND / 3);
+    cluster.restart(behind);
+    cluster.run_until(|it| status(it, behind).waiting == Some(Waiting::CatchingUp));
+    cluster.run_until(|it| status(it, behind).is_ready());
+    assert!(status(&cluster, behind).commit_index >= commit);
+}
+
+#[test]
+fn a_dead_member_of_an_idle_cluster_changed_no_metric() {
+    let (mut cluster, [leader, dead, other]) = trio();
+    cluster.run_for(SECOND);
+    let ready = |value| format!("raft_member_ready{{member=\"{dead}\"}} {value}");
+    assert_says(status(&cluster, leader).to_prometheus(), &ready(1));
+    cluster.kill(dead);
+    cluster.run_for(5 * SECOND + SECOND / 2);
+    for id in [leader, other] {
+        assert_says(status(&cluster, id).to_prometheus(), &ready(0));
+    }
+    let silence = format!("raft_member_silence_seconds{{member=\"{dead}\"}} 5");
+    assert_says(status(&cluster, leader).to_prometheus(), &silence);
+}

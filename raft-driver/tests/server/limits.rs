@@ -1,0 +1,158 @@
+//! Limits that are lowered, states that outgrow their disks, and the log that is kept for others.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use raft_driver::server::{Alarm, Context, Error, InMemory, Settings};
+use raft_driver::testing::Cluster as Simulated;
+use serde::{Deserialize, Serialize};
+
+use super::cluster::{Cluster, SETTINGS, Site, padding, push};
+use super::ledger::{Command, Ledger};
+
+const SECOND: Duration = Duration::from_secs(1);
+const VALUE_BYTES: u64 = 8000;
+
+/// A follower is down while the others commit a command, and then all start with these settings.
+fn lower_limits(before: Settings, command: &Command, after: [Settings; 2]) {
+    let mut cluster = Cluster::<Ledger>::on(Site::switched().with(before), 3);
+    cluster.stop(3);
+    cluster[1].execute(command).wait().unwrap();
+    push(&cluster[1], 1..=1);
+    let [of_others, of_follower] = after;
+    cluster.site.settings = of_others;
+    cluster.restart(1);
+    cluster.restart(2);
+    cluster.site.settings = of_follower;
+    cluster.start(3);
+    cluster.assert_holds([1]);
+}
+
+#[test]
+fn a_lowered_command_size_made_frames_too_short_for_the_log() {
+    let lowered = SETTINGS.command_bytes_max(256);
+    lower_limits(SETTINGS, &padding(), [lowered.clone(), lowered]);
+}
+
+#[test]
+fn a_member_with_a_lowered_window_never_got_past_a_long_entry() {
+    let large = SETTINGS.command_bytes_max(64 << 10).window_bytes(1 << 20);
+    let command = Command::Pad("x".repeat(60_000));
+    lower_limits(large.clone(), &command, [large, SETTINGS]);
+}
+
+/// With `IS_SIZED` it reports its size.
+#[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
+struct Map<const IS_SIZED: bool>(BTreeMap<u64, String>);
+
+impl<const IS_SIZED: bool> InMemory for Map<IS_SIZED> {
+    /// A key and its value, or nothing to delete all.
+    type Command = Option<(u64, String)>;
+    type Answer = ();
+
+    fn apply(&mut self, command: Self::Command, _: &Context) {
+        match command {
+            Some((key, value)) => drop(self.0.insert(key, value)),
+            None => self.0.clear(),
+        }
+    }
+
+    fn size_bytes(&self) -> Option<u64> {
+        IS_SIZED.then(|| self.0.len() as u64 * VALUE_BYTES)
+    }
+
+    fn frees_space(command: &Self::Command) -> bool {
+        command.is_none()
+    }
+}
+
+fn put<const IS_SIZED: bool>(
+    cluster: &mut Simulated<Map<IS_SIZED>>,
+    key: u64,
+) -> Result<(), Error> {
+    let value = "x".repeat(VALUE_BYTES as usize);
+    cluster.block_on(cluster.handle(1).execute(&Some((key, value))))
+}
+
+fn grow_to_the_limit<const IS_SIZED: bool>() {
+    const LIMIT: u64 = 400_000;
+    let settings = SETTINGS
+        .snapshot_log_bytes_min(16 << 20)
+        .state_bytes_max(LIMIT);
+    let mut cluster = Simulated::with_settings(3, settings, 0, |_| Map::<IS_SIZED>::default());
+    // Overwriting a small state is never refused, however long the log gets.
+    (0..150).for_each(|_| put(&mut cluster, 0).unwrap());
+    let refused = (0..200).find(|key| put(&mut cluster, *key) == Err(Error::Busy));
+    let bytes = refused.unwrap() * VALUE_BYTES;
+    assert!(
+        (LIMIT - VALUE_BYTES..LIMIT * 3 / 2).contains(&bytes),
+        "{bytes}"
+    );
+
+    cluster.restart(1);
+    cluster.run_for(3 * SECOND);
+    assert_eq!(put(&mut cluster, 0), Err(Error::Busy));
+    assert_eq!(cluster.handle(1).status().alarms, [Alarm::StateTooLarge]);
+    cluster.block_on(cluster.handle(1).execute(&None)).unwrap();
+    cluster.run_until(|it| it.handle(1).status().alarms.is_empty());
+    put(&mut cluster, 0).unwrap();
+}
+
+#[test]
+fn above_its_limit_a_state_takes_only_commands_that_free_space() {
+    grow_to_the_limit::<true>();
+    grow_to_the_limit::<false>();
+}
+
+/// The steps of `docs/operations.md`.
+#[test]
+fn full_disks_are_cured_by_room_for_a_majority_and_a_deletion() {
+    const DISK_BYTES: u64 = 2 << 20;
+    let mut cluster = Simulated::with_settings(3, SETTINGS, 0, |_| Map::<false>::default());
+    (1..=3).for_each(|id| cluster.directory(id).set_capacity(Some(DISK_BYTES)));
+    let acknowledged = (0..).find(|key| put(&mut cluster, *key).is_err()).unwrap();
+    assert!(cluster.running().len() < 3);
+
+    (1..=3).for_each(|id| cluster.kill(id));
+    for id in [1, 2] {
+        cluster.directory(id).set_capacity(None);
+        cluster.restart(id);
+    }
+    let len = cluster.block_on(cluster.handle(1).read(|map| map.0.len() as u64));
+    assert!(len.unwrap() >= acknowledged);
+    cluster.block_on(cluster.handle(1).execute(&None)).unwrap();
+    for id in [1, 2] {
+        cluster.block_on(cluster.handle(id).read(|_| ())).unwrap();
+        cluster.block_on(cluster.handle(id).snapshot()).unwrap();
+    }
+    for id in [3, 2, 1] {
+        cluster.wipe(id);
+        cluster.directory(id).set_capacity(Some(DISK_BYTES));
+        cluster.restart(id);
+        cluster.run_for(2 * SECOND);
+        assert!(cluster.handle(id).status().is_ready());
+    }
+    (0..200).for_each(|_| put(&mut cluster, 0).unwrap());
+    assert_eq!(cluster.assert_converged_by(|map| map.0.len()), 1);
+}
+
+#[test]
+fn the_log_for_a_lagging_member_grew_far_beyond_the_state() {
+    let settings = Settings::new().snapshot_log_bytes_min(4 << 20);
+    let mut cluster = Simulated::with_settings(1, settings, 0, |_| Map::<false>::default());
+    cluster.join(2);
+    let (leader, command) = (cluster.handle(1), Some((0, "x".repeat(1 << 20))));
+    cluster.block_on(leader.add_learner(2, "two")).unwrap();
+    cluster.run_for(SECOND);
+    cluster.delay_jobs(2, "journal", 20 * SECOND);
+    for _ in 0..50 {
+        cluster.block_on(leader.execute(&command)).unwrap();
+        cluster.run_for(SECOND / 5);
+        let bytes = leader.status().log_bytes;
+        assert!(bytes < 44 << 20, "{bytes}");
+    }
+    cluster.delay_jobs(2, "journal", Duration::ZERO);
+    cluster.run_for(30 * SECOND);
+    assert_eq!(cluster.assert_converged_by(|map| map.0.len()), 1);
+    assert!(cluster.handle(2).status().counters.snapshots_installed > 0);
+}

@@ -1,0 +1,140 @@
+//! Members compare their states, in virtual time.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, HashMap};
+use std::rc::Rc;
+use std::time::Duration;
+
+use raft_driver::server::{Alarm, Context, Digest, Frozen, InMemory, Settings, Verification};
+use raft_driver::testing::Cluster;
+use serde::{Deserialize, Serialize};
+
+use super::cluster::{assert_says, ids};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Its `apply` is not deterministic: it adds a number of the node's own.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Exact {
+    map: BTreeMap<u64, u64>,
+    #[serde(skip)]
+    error: u64,
+}
+
+impl InMemory for Exact {
+    type Command = u64;
+    type Answer = ();
+    const DIGEST: Option<Digest<Self>> = Some(Frozen::write);
+
+    fn apply(&mut self, key: u64, _: &Context) {
+        self.map.insert(key, key + self.error);
+    }
+}
+
+/// The same without a digest of its own. The error moves values between keys.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Unordered {
+    map: HashMap<u64, (Option<String>, f32, i8, u128)>,
+    #[serde(skip)]
+    error: u64,
+}
+
+impl InMemory for Unordered {
+    type Command = u64;
+    type Answer = ();
+
+    fn apply(&mut self, key: u64, _: &Context) {
+        let value = (Some((key ^ self.error).to_string()), 0.5, -1, 7);
+        self.map.insert(key, value);
+    }
+}
+
+fn filled<S: InMemory<Command = u64>>(nodes: u64, make: impl Fn(u64) -> S + 'static) -> Cluster<S> {
+    let mut cluster = Cluster::new(nodes, make);
+    for key in 0..32 {
+        cluster.block_on(cluster.handle(1).execute(&key)).unwrap();
+    }
+    cluster
+}
+
+fn exact(error: u64) -> Exact {
+    let map = BTreeMap::new();
+    Exact { map, error }
+}
+
+fn verify<S: InMemory>(cluster: &mut Cluster<S>, id: u64) -> Verification {
+    cluster.block_on(cluster.handle(id).verify()).unwrap()
+}
+
+#[test]
+fn a_member_that_differs_from_a_majority_stops_until_it_is_emptied() {
+    for odd in 1..=3 {
+        let error = Rc::new(Cell::new(1));
+        let own = Rc::clone(&error);
+        let mut cluster = filled(3, move |id| exact(u64::from(id == odd) * own.get()));
+        let sound = odd % 3 + 1;
+        let found = verify(&mut cluster, sound);
+        assert_eq!((found.agreeing.len(), found.differing), (2, ids(&[odd])));
+        cluster.run_for(SECOND);
+        assert_eq!(cluster.running().len(), 2);
+        assert_says(cluster.stop_reason(odd).unwrap(), "differs from");
+        assert_eq!(cluster.handle(sound).status().alarms, [Alarm::StatesDiffer]);
+        assert_says(cluster.try_restart(odd).unwrap_err(), "empty directory");
+
+        error.set(0);
+        cluster.wipe(odd);
+        cluster.restart(odd);
+        cluster.run_until(|it| it.handle(odd).status().is_ready());
+        assert!(verify(&mut cluster, odd).is_unanimous());
+        assert_eq!(cluster.handle(odd).status().alarms, []);
+    }
+}
+
+#[test]
+fn without_a_majority_for_one_digest_no_member_stops() {
+    for nodes in [2, 3] {
+        let mut cluster = filled(nodes, exact);
+        assert_eq!(verify(&mut cluster, 1).differing.len() as u64, nodes - 1);
+        cluster.run_for(SECOND);
+        for id in 1..=nodes {
+            assert_eq!(cluster.handle(id).status().alarms, [Alarm::StatesDiffer]);
+        }
+        assert_eq!(cluster.running().len() as u64, nodes);
+    }
+}
+
+#[test]
+fn the_default_digest_ignores_the_order_of_maps_and_only_reports() {
+    let mut cluster = filled(3, |id| Unordered {
+        error: u64::from(id == 3),
+        ..Unordered::default()
+    });
+    let found = verify(&mut cluster, 3);
+    assert_eq!((found.agreeing, found.differing), (ids(&[1, 2]), ids(&[3])));
+    cluster.run_for(5 * SECOND);
+    assert_eq!(cluster.running(), [1, 2, 3]);
+}
+
+#[test]
+fn a_slow_digest_is_awaited_and_a_dead_member_is_not() {
+    let mut cluster = filled(5, |_| exact(0));
+    cluster.kill(5);
+    cluster.delay_jobs(4, "save", 30 * SECOND);
+    let found = verify(&mut cluster, 2);
+    assert!(!found.is_unanimous());
+    assert_eq!(found.agreeing, ids(&[1, 2, 3, 4]));
+    assert_eq!(found.unchecked, ids(&[5]));
+}
+
+#[test]
+fn the_leader_verifies_at_its_interval() {
+    let settings = Settings::new().verify_interval(10 * SECOND);
+    let mut cluster = Cluster::with_settings(3, settings, 0, |id| exact(id / 3));
+    cluster.run_for(15 * SECOND);
+    let status = cluster.handle(1).status();
+    assert!(status.verification.unwrap().is_unanimous());
+    cluster.block_on(cluster.handle(1).execute(&0)).unwrap();
+    cluster.run_for(10 * SECOND);
+    assert_eq!(cluster.running(), [1, 2]);
+    assert!(cluster.handle(1).status().last_index <= status.last_index + 3);
+}
