@@ -7,6 +7,12 @@
 //! connection, and [`Dialer`] says when to dial again. The modules `tcp`, [`udp`] and `tokio` drive
 //! them over sockets.
 //!
+//! # Slow links
+//!
+//! Over TCP, urgent frames overtake all others, also in the middle of a long one. The sender knows
+//! its *backlog*, the bytes that have not arrived yet, so it need not repeat them. While a transfer
+//! advances, both ends get a [`Contact`].
+//!
 //! # What the handshake refuses
 //!
 //! | the other end | result |
@@ -56,7 +62,7 @@ pub use closed::{Closed, Refusal, Stop};
 pub use connection::{Connection, Phase};
 pub use dialer::Dialer;
 pub use greeting::{Greeting, Sighting};
-pub use handler::Handler;
+pub use handler::{Contact, Handler};
 pub use history::History;
 pub use legacy::{Legacy, Parsed};
 pub use peers::Peers;

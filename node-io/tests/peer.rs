@@ -1,5 +1,6 @@
 //! Peer connections: what their tests share.
 
+mod bulk;
 mod handshake;
 mod reactor;
 mod simulation;

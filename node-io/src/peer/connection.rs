@@ -1,7 +1,9 @@
 //! One end of one connection, as a state machine: bytes and time go in, bytes and frames come out.
 
+mod bulk;
 mod channel;
 mod handshake;
+mod input;
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,8 +13,9 @@ use std::time::Instant;
 use quorum::NodeId;
 
 use super::settings::TICKS_PER_TIMEOUT;
-use super::wire::{LENGTH_BYTES, PING_BYTES_MAX, PING_FLAG, Ping};
+use super::wire::Ping;
 use super::{Closed, Greeting, Legacy, Peers, Refusal};
+use bulk::{Receiving, Sending};
 use channel::Channel;
 
 /// Time is counted in ticks that this node was awake for, so its own stall closes nothing.
@@ -59,6 +62,10 @@ pub struct Connection {
     phase: Phase,
     closed: Option<Closed>,
     channel: Channel,
+    sending: Sending,
+    receiving: Receiving,
+    /// Whether bytes have got from the dialer to the acceptor since the last `poll_contact`.
+    has_advanced: bool,
     legacy: Option<Arc<dyn Legacy>>,
     peer: Option<Greeting>,
     /// Whether a frame or a ping has arrived since the handshake and the last tick. The first frame
@@ -112,6 +119,9 @@ impl Connection {
             phase: Phase::Handshake,
             closed: None,
             channel: Channel::default(),
+            sending: Sending::default(),
+            receiving: Receiving::default(),
+            has_advanced: false,
             legacy: None,
             peer: None,
             is_heard: false,
@@ -152,7 +162,10 @@ impl Connection {
         }
         if self.phase == Phase::Open {
             self.silent_ticks = 0;
+            self.has_advanced |= !self.is_dialer();
         }
+        self.receiving.arrived += bytes.len() as u64;
+        self.confirm_many();
         let received = self.channel.receive(bytes).map_err(Closed::from);
         let handled = received.and_then(|()| self.shake_hands());
         self.conclude(now, handled);
@@ -173,9 +186,10 @@ impl Connection {
 
     /// This many bytes of [`poll_output`](Self::poll_output) were sent.
     pub fn handle_sent(&mut self, len: usize) {
-        self.channel.output.take(len);
+        let len = self.channel.output.take(len).len();
         if len > 0 {
             self.stalled_ticks = 0;
+            self.note_written(len);
         }
     }
 
@@ -201,44 +215,24 @@ impl Connection {
     /// Sends a [queue of frames](super::push_frame), and empties it. Frames are dropped unless this
     /// is an open connection that was dialled. Queue more only when the output is empty.
     pub fn send(&mut self, now: Instant, frames: &mut Vec<u8>) {
-        if self.phase == Phase::Open && matches!(self.role, Role::Dialer { .. }) {
-            // A change of cluster precedes the first frame of that cluster.
-            let checked = self.ping_if_changed();
-            if checked.is_ok() {
-                self.has_sent |= !frames.is_empty();
-                self.channel.send_all(frames);
-            }
-            self.conclude(now, checked);
+        if self.prepare_to_send(now) {
+            self.has_sent |= !frames.is_empty();
+            self.channel.send_all(frames);
         }
         frames.clear();
     }
 
-    /// One or more whole frames that have arrived, each behind its length; see
-    /// [`frames`](super::frames).
-    pub fn poll_frames(&mut self, now: Instant) -> Option<&[u8]> {
-        let len = self.ready_frames(now)?;
-        Some(self.channel.input.take(len))
-    }
-
-    /// How many bytes [`poll_frames`](Self::poll_frames) would return. They stay where they are.
-    pub(super) fn ready_frames(&mut self, now: Instant) -> Option<usize> {
-        if self.phase != Phase::Open {
-            return None;
+    /// Says whether frames may be sent. A change of cluster precedes the first frame of that cluster.
+    fn prepare_to_send(&mut self, now: Instant) -> bool {
+        if self.phase == Phase::Open && self.is_dialer() {
+            let checked = self.ping_if_changed();
+            self.conclude(now, checked);
         }
-        let found = self.find_frames();
-        let len = *found.as_ref().unwrap_or(&0);
-        self.conclude(now, found.map(drop));
-        (len > 0).then_some(len)
+        self.phase == Phase::Open && self.is_dialer()
     }
 
-    #[cfg(feature = "tokio")]
-    pub(super) fn take_frames(&mut self, len: usize) -> &[u8] {
-        self.channel.input.take(len)
-    }
-
-    /// Whether a part of a message has arrived and the rest has not.
-    pub(super) fn has_partial_input(&self) -> bool {
-        !self.channel.input.front().is_empty()
+    fn is_dialer(&self) -> bool {
+        matches!(self.role, Role::Dialer { .. })
     }
 
     /// Whether another connection has taken its place.
@@ -249,38 +243,6 @@ impl Connection {
     /// Makes the next [`send`](Self::send) begin with a ping, for a transport that loses some.
     pub(super) fn forget_ping(&mut self) {
         self.pinged = None;
-    }
-
-    /// Handles the pings at the front of the input, and measures the frames that follow them.
-    fn find_frames(&mut self) -> Result<usize, Closed> {
-        let frame_bytes_max = self.peers.settings().frame_bytes_max;
-        let is_legacy = self.legacy.is_some();
-        let mut len = 0;
-        while let Some((head, rest)) = self.channel.input.front()[len..].split_first_chunk() {
-            let head = u32::from_le_bytes(*head);
-            let (is_ping, size) = (head & PING_FLAG != 0, (head & !PING_FLAG) as usize);
-            let is_skipped = is_ping || (is_legacy && size == 0);
-            let is_valid = match is_ping {
-                true => !is_legacy && size <= PING_BYTES_MAX,
-                false => size <= frame_bytes_max && matches!(self.role, Role::Acceptor { .. }),
-            };
-            match rest.get(..size) {
-                _ if len > 0 && (is_skipped || !is_valid) => break,
-                _ if !is_valid => return Err(Refusal::Frame.into()),
-                None => break,
-                Some(body) if is_skipped => {
-                    let ping = is_ping.then(|| Ping::decode(body).ok_or(Refusal::Frame));
-                    self.channel.input.take(LENGTH_BYTES + size);
-                    self.hear(ping.transpose()?)?;
-                }
-                Some(_) => len += LENGTH_BYTES + size,
-            }
-        }
-        // A node that has just joined a cluster has to remember this peer before it acts on a frame.
-        if len > 0 && !(self.is_heard && self.check()?.cluster == self.heard_in) {
-            self.hear(None)?;
-        }
-        Ok(len)
     }
 
     /// The peer has sent a ping or its first frame, so it has accepted this node.
@@ -359,7 +321,7 @@ impl Connection {
     fn tick(&mut self) -> Result<(), Closed> {
         self.silent_ticks = self.silent_ticks.saturating_add(1);
         self.stalled_ticks += u32::from(!self.poll_output().is_empty());
-        let is_dialer = matches!(self.role, Role::Dialer { .. });
+        let is_dialer = self.is_dialer();
         let silent_ticks_max = match (self.phase, &self.peer) {
             (Phase::Open, Some(peer)) if peer.is_legacy() => {
                 let is_member = self.peers.state().members.contains(&peer.node());
@@ -378,6 +340,7 @@ impl Connection {
         self.is_heard = false;
         // Frames show the acceptor that the dialer runs. The dialer has only the acceptor's pings.
         let is_sending = std::mem::take(&mut self.has_sent) || !self.poll_output().is_empty();
+        self.confirm_all();
         match self.phase {
             Phase::Open if is_sending => self.ping_if_changed(),
             Phase::Open => self.ping(),

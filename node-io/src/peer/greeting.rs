@@ -22,6 +22,8 @@ pub struct Greeting {
     pub remembers: Option<Sighting>,
     /// The program's own part, of at most 8 KiB.
     pub application: Vec<u8>,
+    /// Whether the sender joins frames that come in pieces, and sends receipts.
+    pub(super) takes_pieces: bool,
 }
 
 /// The latest that one node has seen of another.
@@ -52,6 +54,7 @@ impl Greeting {
             to: None,
             remembers: None,
             application: Vec::new(),
+            takes_pieces: false,
         }
     }
 

@@ -11,6 +11,18 @@ pub(super) const UNUSED_TIMEOUTS: u32 = 30;
 /// Connections that have not finished the handshake. One more closes the oldest.
 pub(super) const HANDSHAKES_MAX: usize = 64;
 
+/// A sign that a peer is alive while a long transfer holds up its messages.
+///
+/// It carries no term and answers no question. So it may put off an election, but must never extend
+/// a lease or confirm a read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Contact {
+    /// More of an unfinished frame has arrived from the peer.
+    Sending,
+    /// More of this node's backlog has arrived at the peer, and some is left.
+    Receiving,
+}
+
 /// The program's side of a transport. Its methods run on the transport's thread, or within a
 /// reactor's `poll`, and must be quick. They may call the transport's `Sender`.
 pub trait Handler: Send + 'static {
@@ -26,6 +38,10 @@ pub trait Handler: Send + 'static {
 
     /// A frame has arrived.
     fn handle_frame(&mut self, from: NodeId, frame: &[u8]);
+
+    /// A long transfer over TCP has advanced. [`Contact::Receiving`] is reported only while the peer
+    /// is also connected to this node.
+    fn handle_contact(&mut self, _peer: NodeId, _contact: Contact) {}
 
     /// The node has to stop. This is called once, and no frame follows.
     fn handle_stop(&mut self, stop: Stop);

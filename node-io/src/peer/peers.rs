@@ -289,6 +289,7 @@ impl State {
             to,
             remembers: remembers.cloned(),
             application: application.to_vec(),
+            takes_pieces: true,
         }
     }
 

@@ -58,7 +58,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Sleep, sleep, sleep_until, timeout};
 
 use super::handler::HANDSHAKES_MAX;
-use super::{Closed, Connection, Dialer, Greeting, Peers, Phase, Stop, socket};
+use super::{Closed, Connection, Contact, Dialer, Greeting, Peers, Phase, Stop, socket};
 
 /// The first byte of a connection for [`Listener::divert`]. No handshake begins with it.
 pub const DIVERTED: u8 = 0xd1;
@@ -99,6 +99,7 @@ pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Res
                         &link.connection,
                         peers.settings(),
                     );
+                    socket::bound_unsent((&link.stream).into());
                     dialer.handle_open();
                     return Ok(link);
                 }
@@ -281,13 +282,65 @@ impl Link {
         Ok(self.connection.take_frames(len))
     }
 
+    /// As [`receive`](Self::receive), but returns `None` whenever more of an unfinished frame has
+    /// arrived; see [`Contact::Sending`].
+    ///
+    /// # Errors
+    ///
+    /// The connection has ended.
+    pub async fn receive_or_contact(&mut self) -> Result<Option<&[u8]>, Closed> {
+        let arrival = |connection: &mut Connection, now| match connection.ready_frames(now) {
+            Some(len) => Some(Some(len)),
+            None => connection.poll_contact().map(|_| None),
+        };
+        let len = self.until(arrival).await?;
+        Ok(len.map(|len| self.connection.take_frames(len)))
+    }
+
+    /// Takes a [queue of frames](super::push_frame), which leave while a method is awaited. Queue
+    /// more only when the link [is flushed](Self::is_flushed).
+    pub fn queue(&mut self, frames: &mut Vec<u8>) {
+        self.connection.send_bulk(Instant::now(), frames);
+    }
+
+    /// Takes a queue of short frames that overtake the others, such as votes and heartbeats.
+    pub fn queue_urgent(&mut self, frames: &mut Vec<u8>) {
+        self.connection.send(Instant::now(), frames);
+    }
+
+    /// Whether the socket has taken all frames.
+    pub fn is_flushed(&self) -> bool {
+        self.connection.poll_output().is_empty()
+    }
+
+    /// The bytes that are still on their way; see [`Connection::backlog`].
+    pub fn backlog(&self) -> usize {
+        self.connection.backlog()
+    }
+
+    /// Sends until the link has become flushed, or its backlog has changed, or there is a contact.
+    ///
+    /// # Errors
+    ///
+    /// The connection has ended.
+    pub async fn advance(&mut self) -> Result<Option<Contact>, Closed> {
+        let before = (self.is_flushed(), self.backlog());
+        let change = |connection: &mut Connection, now| {
+            connection.poll_frames(now);
+            let contact = connection.poll_contact();
+            let after = (connection.poll_output().is_empty(), connection.backlog());
+            (contact.is_some() || after != before).then_some(contact)
+        };
+        self.until(change).await
+    }
+
     /// Takes a [queue of frames](super::push_frame), and waits until the socket has taken them.
     ///
     /// # Errors
     ///
     /// The connection has ended.
     pub async fn send(&mut self, frames: &mut Vec<u8>) -> Result<(), Closed> {
-        self.connection.send(Instant::now(), frames);
+        self.queue(frames);
         let is_sent = |connection: &mut Connection, now| {
             connection.poll_frames(now);
             connection.poll_output().is_empty().then_some(())

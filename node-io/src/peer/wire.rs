@@ -5,9 +5,16 @@
 //! greeting:  program | has cluster u8 | cluster u64 | node u64 | incarnation u64 | start u64
 //!            | process u64 | address | has to u8 | to u64
 //!            | remembered incarnation u64 | start u64 | address | length u16 | application
+//!            | features u8
 //! frame:     length u32 | bytes
 //! ping:      length u32 with the top bit set | has cluster u8 | cluster u64 | start u64 | challenge u64
+//! piece:     length u32 with the top two bits set | a part of one frame, which begins with its length
+//! receipt:   length u32 with the top two bits set | bytes of the connection that have arrived u64
 //! ```
+//!
+//! Bit 0 of `features` says that the sender takes pieces; commit 14c6d6c0 ends its greeting before
+//! that byte. Whole frames may come between the pieces of another. A dialer's first piece is empty,
+//! and asks for receipts.
 //!
 //! A text has a length of one byte. A later release may append to a greeting or a ping. The earlier
 //! handshakes of our programs all hang up on the first twelve bytes.
@@ -27,8 +34,37 @@ const FILLER: [u8; 3] = [0xff; 3];
 pub(super) const HANDSHAKE_BYTES_MAX: usize = 16 << 10;
 pub(super) const APPLICATION_BYTES_MAX: usize = 8 << 10;
 pub(super) const LENGTH_BYTES: usize = 4;
-pub(super) const PING_FLAG: u32 = 1 << 31;
+const PING_FLAG: u32 = 1 << 31;
 pub(super) const PING_BYTES_MAX: usize = 256;
+/// Beside [`PING_FLAG`]: a piece from the dialer, or a receipt from the acceptor.
+const PIECE_FLAG: u32 = 1 << 30;
+pub(super) const PIECE_BYTES: usize = 64 << 10;
+const TAKES_PIECES: u8 = 1;
+
+/// What follows a length on an open connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Kind {
+    Frame,
+    Ping,
+    PieceOrReceipt,
+}
+
+/// The kind and the length of a message.
+pub(super) fn read_head(head: [u8; LENGTH_BYTES]) -> (Kind, usize) {
+    match u32::from_le_bytes(head) {
+        head if head & PING_FLAG == 0 => (Kind::Frame, head as usize),
+        head if head & PIECE_FLAG == 0 => (Kind::Ping, (head ^ PING_FLAG) as usize),
+        head => (
+            Kind::PieceOrReceipt,
+            (head ^ PING_FLAG ^ PIECE_FLAG) as usize,
+        ),
+    }
+}
+
+/// The head of a piece or a receipt.
+pub(super) fn piece_head(len: usize) -> [u8; LENGTH_BYTES] {
+    (PING_FLAG | PIECE_FLAG | len as u32).to_le_bytes()
+}
 
 /// Appends one frame, which consists of these parts, to a queue of frames.
 pub fn push_frame(frames: &mut Vec<u8>, parts: &[&[u8]]) {
@@ -151,6 +187,7 @@ fn put_greeting(out: &mut Vec<u8>, greeting: &Greeting) {
     put_text(out, &sighting.address);
     out.extend((greeting.application.len() as u16).to_le_bytes());
     out.extend(&greeting.application);
+    out.push(u8::from(greeting.takes_pieces) * TAKES_PIECES);
 }
 
 fn take_greeting(mut body: &[u8]) -> Option<Greeting> {
@@ -169,7 +206,8 @@ fn take_greeting(mut body: &[u8]) -> Option<Greeting> {
     };
     greeting.remembers = (sighting.start != 0).then_some(sighting);
     let len = u16::from_le_bytes(take(rest)?);
-    greeting.application = rest.get(..len.into())?.to_vec();
+    greeting.application = rest.split_off(..len.into())?.to_vec();
+    greeting.takes_pieces = rest.first().is_some_and(|it| it & TAKES_PIECES != 0);
     Some(greeting)
 }
 

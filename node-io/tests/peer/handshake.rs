@@ -9,6 +9,7 @@ use node_io::ClusterId;
 use node_io::peer::{Closed, Connection, Dialer, History, Peers, Phase, Refusal, Security, Stop};
 use node_io::testing::SimulatedDirectory;
 
+use super::bulk::without_features;
 use super::{Pair, id, identity, node, remote, settings, start};
 
 fn with_legacy(cluster: u64, node: u64, history: History) -> Peers {
@@ -354,7 +355,7 @@ fn version_1_of_the_handshake_and_of_the_file_keeps_its_bytes() {
     dialled.handle_input(now, accepted.poll_output());
     dialled.send(now, &mut vec![1, 0, 0, 0, 9]);
     let hex = |it: &Connection| {
-        it.poll_output()
+        without_features(it.poll_output())
             .iter()
             .map(|byte| format!("{byte:02x}"))
             .collect::<String>()

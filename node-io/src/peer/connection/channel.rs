@@ -27,7 +27,15 @@ impl Queue {
         &self.bytes[start..self.taken]
     }
 
-    fn back(&mut self) -> &mut Vec<u8> {
+    /// Adds and empties a buffer, without a copy where that is possible.
+    pub(super) fn append(&mut self, bytes: &mut Vec<u8>) {
+        match self.back() {
+            back if back.is_empty() => std::mem::swap(back, bytes),
+            back => back.append(bytes),
+        }
+    }
+
+    pub(super) fn back(&mut self) -> &mut Vec<u8> {
         // Each byte is moved at most once, on average.
         if self.taken > 0 && self.taken >= self.bytes.len() / 2 {
             self.bytes.drain(..std::mem::take(&mut self.taken));
@@ -69,9 +77,9 @@ impl Channel {
 
     /// Sends and empties a buffer, without a copy where that is possible.
     pub(super) fn send_all(&mut self, bytes: &mut Vec<u8>) {
-        match !self.is_encrypted() && self.output.front().is_empty() {
-            true => std::mem::swap(self.output.back(), bytes),
-            false => self.send(bytes),
+        match self.is_encrypted() {
+            true => self.send(bytes),
+            false => self.output.append(bytes),
         }
         bytes.clear();
     }

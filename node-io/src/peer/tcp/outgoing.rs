@@ -12,7 +12,7 @@ use quorum::NodeId;
 use super::reactor::Context;
 use super::socket::Socket;
 use super::{BUSY_BYTES, QUEUE_BYTES_MAX};
-use crate::peer::{Closed, Connection, Dialer, Handler, Peers, Phase, push_frame, socket};
+use crate::peer::{Closed, Connection, Contact, Dialer, Handler, Peers, Phase, push_frame, socket};
 
 enum Step {
     Waiting,
@@ -32,6 +32,7 @@ pub(super) struct Outgoing {
     addresses: Vec<SocketAddr>,
     /// The frames that the connection has not taken yet.
     frames: Vec<u8>,
+    urgent: Vec<u8>,
     pub(super) is_member: bool,
     /// Since when it has not been needed.
     unused_since: Option<Instant>,
@@ -46,6 +47,7 @@ impl Outgoing {
             deadline: now,
             addresses: Vec::new(),
             frames: Vec::new(),
+            urgent: Vec::new(),
             is_member: false,
             unused_since: None,
         }
@@ -79,6 +81,27 @@ impl Outgoing {
         }
     }
 
+    pub(super) fn push_urgent(&mut self, frame: &[u8]) {
+        self.unused_since = None;
+        if self.urgent.len() < QUEUE_BYTES_MAX {
+            push_frame(&mut self.urgent, &[frame]);
+        }
+    }
+
+    pub(super) fn backlog(&self) -> usize {
+        match &self.step {
+            Step::Connected(_, connection) => self.frames.len() + connection.backlog(),
+            Step::Waiting | Step::Resolving(_) | Step::Connecting(..) => self.frames.len(),
+        }
+    }
+
+    pub(super) fn poll_contact(&mut self) -> Option<Contact> {
+        match &mut self.step {
+            Step::Connected(_, connection) => connection.poll_contact(),
+            Step::Waiting | Step::Resolving(_) | Step::Connecting(..) => None,
+        }
+    }
+
     /// Takes a queue of frames, if all earlier ones have left.
     pub(super) fn fetch(&mut self, queued: &mut Vec<u8>) {
         self.unused_since = None;
@@ -99,7 +122,7 @@ impl Outgoing {
     }
 
     pub(super) fn flush(&mut self, context: &mut Context) {
-        if !self.frames.is_empty() {
+        if !self.frames.is_empty() || !self.urgent.is_empty() {
             let now = Instant::now();
             if let Err(closed) = self.write(now, context) {
                 self.fail(now, &closed, context);
@@ -120,14 +143,22 @@ impl Outgoing {
         let Step::Connected(socket, connection) = &mut self.step else {
             return Ok(());
         };
-        socket.write(now, connection);
-        let is_idle = connection.phase() == Phase::Open && connection.poll_output().is_empty();
-        if is_idle && !self.frames.is_empty() {
-            connection.send(now, &mut self.frames);
+        let is_open = connection.phase() == Phase::Open;
+        let mut is_idle = connection.poll_output().is_empty();
+        if is_open && !self.urgent.is_empty() && connection.poll_output().len() < BUSY_BYTES {
+            connection.send(now, &mut self.urgent);
+        }
+        // An idle connection takes both queues with one write.
+        if !is_idle {
+            socket.write(now, connection);
+            is_idle = connection.poll_output().is_empty();
+        }
+        if is_open && is_idle && !self.frames.is_empty() {
+            connection.send_bulk(now, &mut self.frames);
             self.frames.shrink_to(2 * QUEUE_BYTES_MAX);
             context.has_news |= was_busy;
-            socket.write(now, connection);
         }
+        socket.write(now, connection);
         connection.closed().cloned().map_or(Ok(()), Err)
     }
 
@@ -189,6 +220,7 @@ impl Outgoing {
                     self.dialer.handle_open();
                     let settings = context.peers.settings();
                     socket::bound_silence((&socket.stream).into(), connection, settings);
+                    socket::bound_unsent((&socket.stream).into());
                 }
                 // Linux reports room only once a third of the send buffer is free. A slow peer may
                 // need so long for that that it would count as stalled.
@@ -257,7 +289,7 @@ impl Outgoing {
             self.deadline += self.dialer.handle_closed(closed);
             context.has_news |= self.is_busy();
             // They would only grow old.
-            self.frames = Vec::new();
+            (self.frames, self.urgent) = (Vec::new(), Vec::new());
         }
     }
 }

@@ -105,6 +105,20 @@ impl Reactor {
         }
     }
 
+    /// Queues a short frame that overtakes those of [`send`](Self::send), such as a vote or a
+    /// heartbeat. Urgent frames keep their order, and are lost in the same ways.
+    pub fn send_urgent(&mut self, to: NodeId, frame: &[u8]) {
+        if let Some(outgoing) = self.outgoing(to) {
+            outgoing.push_urgent(frame);
+        }
+    }
+
+    /// The bytes of [`send`](Self::send) that are still on their way to a node; see
+    /// [`Connection::backlog`]. Lost frames do not count.
+    pub fn backlog(&self, to: NodeId) -> usize {
+        self.outgoing.get(&to).map_or(0, Outgoing::backlog)
+    }
+
     /// Whether a node's queue is half full. Make no more frames for it for now.
     pub fn is_busy(&self, to: NodeId) -> bool {
         self.outgoing.get(&to).is_some_and(Outgoing::is_busy)
@@ -281,6 +295,9 @@ impl Reactor {
                         frames(arrived).for_each(|frame| handler.handle_frame(from, frame));
                         context.has_news = true;
                     }
+                    if let Some(contact) = connection.poll_contact() {
+                        handler.handle_contact(from, contact);
+                    }
                 }
             }
             connection.handle_timeout(now);
@@ -294,8 +311,15 @@ impl Reactor {
     fn serve_outgoing(&mut self, now: Instant, handler: &mut dyn Handler) {
         let timeout = self.context.peers.settings().timeout;
         let unused_time_max = timeout.saturating_mul(UNUSED_TIMEOUTS);
-        self.outgoing.retain(|_, outgoing| {
+        self.outgoing.retain(|node, outgoing| {
             outgoing.serve(now, &mut self.context, handler);
+            let is_its = |(_, it): &(_, Connection)| it.peer().map(Greeting::node) == Some(*node);
+            // A peer that can only receive is of no use to a leader.
+            if let Some(contact) = outgoing.poll_contact()
+                && self.incoming.iter().any(is_its)
+            {
+                handler.handle_contact(*node, contact);
+            }
             outgoing.unused_time(now) < unused_time_max
         });
     }

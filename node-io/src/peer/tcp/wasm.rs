@@ -79,6 +79,16 @@ impl Reactor {
         match self.0.0 {}
     }
 
+    /// Queues a frame that overtakes the others.
+    pub fn send_urgent(&mut self, _: NodeId, _: &[u8]) {
+        match self.0.0 {}
+    }
+
+    /// The bytes that are still on their way to a node.
+    pub fn backlog(&self, _: NodeId) -> usize {
+        match self.0.0 {}
+    }
+
     /// Whether a node's queue is half full.
     pub fn is_busy(&self, _: NodeId) -> bool {
         match self.0.0 {}

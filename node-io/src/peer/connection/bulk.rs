@@ -1,0 +1,193 @@
+//! Frames that may be overtaken, and the receipts that say how much of them has arrived.
+//!
+//! The dialer keeps such frames out of its output until that is nearly empty, and cuts long ones
+//! into pieces. So a frame that is put into the output waits for little more than one piece.
+//!
+//! A peer of an earlier release takes no pieces and sends no receipts. It is overtaken between whole
+//! frames, and bytes count as arrived when the socket has taken them.
+
+use std::collections::VecDeque;
+use std::mem::take;
+use std::time::Instant;
+
+use super::channel::Queue;
+use super::{Connection, Phase, Role};
+use crate::peer::wire::{LENGTH_BYTES, PIECE_BYTES, piece_head};
+use crate::peer::{Contact, Refusal};
+
+/// The acceptor sends a receipt after this many bytes, and with each tick for the rest.
+const RECEIPT_BYTES: u64 = 32 << 10;
+/// A backlog up to this size may be only heartbeats, so its receipts are not reported as contact.
+const IDLE_BYTES_MAX: usize = 1 << 10;
+
+/// The dialer's side.
+#[derive(Debug, Default)]
+pub(super) struct Sending {
+    /// The frames that are not in the output yet.
+    waiting: Queue,
+    /// How much of the first of them is left, if it has been cut.
+    rest: usize,
+    /// Whether the acceptor was asked for receipts.
+    has_receipts: bool,
+    /// The bytes of the connection that the socket has taken.
+    written: u64,
+    /// For each batch on its way: where it ends in the connection, and its length.
+    batches: VecDeque<(u64, usize)>,
+    backlog: usize,
+}
+
+/// The acceptor's side.
+#[derive(Debug, Default)]
+pub(super) struct Receiving {
+    /// The pieces of one frame.
+    pub(super) joined: Queue,
+    /// The bytes of the connection that have arrived.
+    pub(super) arrived: u64,
+    /// The last receipt, once the dialer has asked for them.
+    confirmed: Option<u64>,
+}
+
+/// The length of the first frame in a queue with its head, if that much of it is there.
+fn first_len(frames: &[u8]) -> Option<usize> {
+    let head = u32::from_le_bytes(*frames.first_chunk()?);
+    Some(LENGTH_BYTES.saturating_add(head as usize))
+}
+
+impl Receiving {
+    /// The length of the joined frame, if it is whole.
+    pub(super) fn whole(&self) -> Option<usize> {
+        let joined = self.joined.front();
+        first_len(joined).filter(|len| *len == joined.len())
+    }
+
+    pub(super) fn handle_piece(&mut self, piece: &[u8], bytes_max: usize) -> Result<(), Refusal> {
+        self.confirmed.get_or_insert(0);
+        self.joined.back().extend_from_slice(piece);
+        let joined = self.joined.front();
+        match first_len(joined) {
+            Some(len) if len < joined.len() || len - LENGTH_BYTES > bytes_max => {
+                Err(Refusal::Frame)
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+}
+
+impl Connection {
+    /// As [`send`](Self::send), for a transport that loses nothing and has large frames. These frames
+    /// keep their order, but those of later calls to `send` overtake them.
+    /// [`poll_output`](Self::poll_output) shows them a part at a time.
+    pub fn send_bulk(&mut self, now: Instant, frames: &mut Vec<u8>) {
+        if self.prepare_to_send(now) && !frames.is_empty() {
+            let takes_pieces = self.peer.as_ref().is_some_and(|it| it.takes_pieces);
+            if takes_pieces && self.legacy.is_none() && !self.sending.has_receipts {
+                self.sending.has_receipts = true;
+                self.channel.send(&piece_head(0));
+            }
+            self.has_sent = true;
+            self.sending.backlog += frames.len();
+            self.sending.waiting.append(frames);
+            self.refill();
+        }
+        frames.clear();
+    }
+
+    /// How many bytes of [`send_bulk`](Self::send_bulk) are not known to have arrived. The last 32 KiB
+    /// are confirmed only within an eighth of the [timeout](crate::peer::Settings::timeout).
+    pub fn backlog(&self) -> usize {
+        self.sending.backlog
+    }
+
+    /// Whether a long transfer has advanced since the last call. Call it after
+    /// [`poll_frames`](Self::poll_frames).
+    pub fn poll_contact(&mut self) -> Option<Contact> {
+        if !take(&mut self.has_advanced) || self.phase != Phase::Open {
+            return None;
+        }
+        match self.role {
+            Role::Dialer { .. } => (self.backlog() > IDLE_BYTES_MAX).then_some(Contact::Receiving),
+            Role::Acceptor { .. } => {
+                let is_cut = !self.receiving.joined.front().is_empty();
+                (is_cut || self.has_partial_input()).then_some(Contact::Sending)
+            }
+        }
+    }
+
+    pub(super) fn note_written(&mut self, len: usize) {
+        self.sending.written += len as u64;
+        if !self.sending.has_receipts {
+            self.confirm(self.sending.written);
+        }
+        self.refill();
+    }
+
+    /// So many bytes of the connection have arrived.
+    pub(super) fn confirm(&mut self, arrived: u64) {
+        let sending = &mut self.sending;
+        self.has_advanced |= !sending.batches.is_empty();
+        while let Some((_, len)) = sending.batches.pop_front_if(|(end, _)| *end <= arrived) {
+            sending.backlog -= len;
+        }
+    }
+
+    /// Sends a receipt if many bytes have arrived since the last.
+    pub(super) fn confirm_many(&mut self) {
+        self.send_receipt(RECEIPT_BYTES);
+    }
+
+    /// Sends a receipt if any have.
+    pub(super) fn confirm_all(&mut self) {
+        self.send_receipt(1);
+    }
+
+    fn send_receipt(&mut self, bytes_min: u64) {
+        let arrived = self.receiving.arrived;
+        if let Some(confirmed) = &mut self.receiving.confirmed
+            && arrived - *confirmed >= bytes_min
+            // Receipts must not pile up for a dialer that does not read.
+            && self.channel.output.front().is_empty()
+        {
+            *confirmed = arrived;
+            let body = arrived.to_le_bytes();
+            (self.channel).send(&[&piece_head(body.len())[..], &body].concat());
+        }
+    }
+
+    /// Moves waiting frames to the output while that is short.
+    fn refill(&mut self) {
+        let (sending, channel) = (&mut self.sending, &mut self.channel);
+        while self.phase == Phase::Open
+            && channel.output.front().len() < PIECE_BYTES / 4
+            && let waiting @ [_, ..] = sending.waiting.front()
+        {
+            let mut len = 0;
+            if sending.rest == 0 {
+                len = whole_frames(waiting);
+                if len > PIECE_BYTES && sending.has_receipts {
+                    sending.rest = len;
+                }
+            }
+            if sending.rest > 0 {
+                len = sending.rest.min(PIECE_BYTES);
+                sending.rest -= len;
+                channel.send(&piece_head(len));
+            }
+            channel.send(sending.waiting.take(len));
+            let end = sending.written + channel.output.front().len() as u64;
+            sending.batches.push_back((end, len));
+        }
+    }
+}
+
+/// The length of the frames at the front of a queue that fit into a piece, or else of the first.
+fn whole_frames(queue: &[u8]) -> usize {
+    let mut len = 0;
+    while len < queue.len() {
+        let end = first_len(&queue[len..]).map_or(queue.len(), |it| len.saturating_add(it));
+        if len > 0 && end > PIECE_BYTES {
+            break;
+        }
+        len = end.min(queue.len());
+    }
+    len
+}

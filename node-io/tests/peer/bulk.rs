@@ -1,0 +1,113 @@
+//! Pieces, receipts and urgent frames, without sockets.
+
+use std::time::Instant;
+
+use node_io::peer::{Connection, Contact, Dialer, Refusal, frames, push_frame};
+
+use super::{Pair, id, node, pass, remote};
+
+const LONG: usize = 500_000;
+
+fn queue(frames: &[&[u8]]) -> Vec<u8> {
+    let mut queue = Vec::new();
+    frames.iter().for_each(|it| push_frame(&mut queue, &[it]));
+    queue
+}
+
+fn long_frame() -> Vec<u8> {
+    (0..LONG).map(|it| (it % 251) as u8).collect()
+}
+
+/// The greeting of commit 14c6d6c0, which lacks the last byte, and what follows it.
+pub(super) fn without_features(bytes: &[u8]) -> Vec<u8> {
+    let len = u32::from_le_bytes(bytes[12..16].try_into().unwrap()) - 1;
+    let (greeting, rest) = bytes[16..].split_at(len as usize);
+    assert_eq!(rest[0], 1);
+    [&bytes[..12], &len.to_le_bytes(), greeting, &rest[1..]].concat()
+}
+
+impl Pair {
+    /// Passes the dialer's output once, and the answer to it.
+    fn step(&mut self) -> [Option<Contact>; 2] {
+        pass(self.now, &mut self.dialer, &mut self.acceptor);
+        while let Some(arrived) = self.acceptor.poll_frames(self.now) {
+            self.received.extend(frames(arrived).map(<[u8]>::to_vec));
+        }
+        pass(self.now, &mut self.acceptor, &mut self.dialer);
+        assert!(self.dialer.poll_frames(self.now).is_none());
+        [self.dialer.poll_contact(), self.acceptor.poll_contact()]
+    }
+}
+
+#[test]
+fn an_urgent_frame_overtakes_a_long_one_and_the_others_keep_their_order() {
+    let (mut pair, long) = (Pair::connect(&node(1, 1), &node(1, 2)), long_frame());
+    let bulk: [&[u8]; 5] = [b"first", &long, b"", &long, b"last"];
+    pair.dialer.send_bulk(pair.now, &mut queue(&bulk));
+    pair.step();
+    pair.dialer.send(pair.now, &mut queue(&[b"urgent"]));
+    pair.step();
+    assert_eq!(pair.received, [&b"first"[..], b"urgent"]);
+    pair.exchange();
+    assert!(pair.received[2..] == bulk[1..]);
+}
+
+#[test]
+fn the_backlog_lasts_until_the_receipt_and_only_a_transfer_is_contact() {
+    let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+    let mut sent = queue(&[&long_frame()]);
+    let len = sent.len();
+    pair.dialer.send_bulk(pair.now, &mut sent);
+    let written = pair.dialer.poll_output().to_vec();
+    pair.dialer.handle_sent(written.len());
+    assert_eq!(pair.dialer.backlog(), len);
+    assert_eq!(pair.dialer.poll_contact(), None);
+
+    pair.acceptor.handle_input(pair.now, &written);
+    pair.step();
+    let both = [Some(Contact::Receiving), Some(Contact::Sending)];
+    assert_eq!(pair.step(), both);
+    assert!(pair.dialer.backlog() < len && pair.received.is_empty());
+    assert_eq!(pair.acceptor.poll_contact(), None, "nothing new has come");
+
+    pair.exchange();
+    pair.tick();
+    assert_eq!((pair.dialer.backlog(), pair.received.len()), (0, 1));
+    pair.dialer.send_bulk(pair.now, &mut queue(&[b"heartbeat"]));
+    pair.tick();
+    assert_eq!(pair.step(), [None; 2]);
+}
+
+#[test]
+fn a_peer_of_the_earlier_release_gets_whole_frames_and_is_overtaken_between_them() {
+    let now = Instant::now();
+    let mut dialer = Dialer::new(&node(1, 1), Some(id(2))).connect(now, remote(), b"");
+    let mut acceptor = Connection::incoming(now, &node(1, 2), remote());
+    pass(now, &mut dialer, &mut acceptor);
+    acceptor.accept(now, b"");
+    dialer.handle_input(now, &without_features(acceptor.poll_output()));
+    dialer.handle_sent(dialer.poll_output().len());
+
+    let long = long_frame();
+    dialer.send_bulk(now, &mut queue(&[&long, &long]));
+    dialer.send(now, &mut queue(&[b"urgent"]));
+    let mut written = Vec::new();
+    while let output @ [_, ..] = dialer.poll_output() {
+        written.extend_from_slice(output);
+        dialer.handle_sent(output.len());
+    }
+    assert!(written == queue(&[&long, b"urgent", &long]));
+    assert_eq!(dialer.backlog(), 0);
+}
+
+#[test]
+fn pieces_that_exceed_their_frame_or_its_limit_end_the_connection() {
+    let piece = |body: &[u8]| [&(0xc000_0000 | body.len() as u32).to_le_bytes(), body].concat();
+    let too_long = piece(&((1_u32 << 20) + 1).to_le_bytes());
+    for bytes in [too_long, piece(&[1, 0, 0, 0, 7, 7]), piece(&[0; 65_537])] {
+        let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+        pair.acceptor.handle_input(pair.now, &bytes);
+        assert_eq!(pair.acceptor.poll_frames(pair.now), None);
+        assert_eq!(pair.acceptor.closed(), Some(&Refusal::Frame.into()));
+    }
+}
