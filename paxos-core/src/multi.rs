@@ -66,7 +66,7 @@ pub use crate::durable::log::{Recovered, Write};
 pub use crate::entry::{Entry, Slot};
 pub use chain::{Chain, ChainError, Link};
 pub use error::{ProposeError, RestoreError};
-pub use frame::{FrameError, Refused};
+pub use frame::{FrameError, Refused, may_overtake};
 pub use node::{Chosen, Multi, Role};
 pub use poll::Frame;
 pub use read::{ReadState, ReadTicket};

@@ -33,6 +33,7 @@ pub(crate) mod restore;
 mod rounds;
 mod seats;
 mod setback;
+mod slow_link;
 mod snapshot;
 mod timeout;
 mod transfer;

@@ -85,6 +85,18 @@ pub fn version(frame: &[u8]) -> Option<u8> {
     frame.first().map(|first| first >> 4)
 }
 
+/// Whether a frame is a vote, an acknowledgement, or a question or answer about a read. Raft is safe
+/// with frames in any order, but only these cause no repetition when they overtake entries.
+#[must_use]
+#[inline]
+pub fn may_overtake(frame: &[u8]) -> bool {
+    let kind = frame.first().map(|first| first ^ (VERSION << 4));
+    matches!(
+        kind,
+        Some(KIND_PRE_VOTE..=KIND_VOTE_REPLY | KIND_ACK | KIND_READ_REQUEST | KIND_READ_REPLY)
+    )
+}
+
 /// Whether a frame says that it is an acknowledgement which refuses an append.
 pub(crate) const fn is_refusal(frame: &[u8]) -> bool {
     matches!(frame, [first, flags, ..] if *first == (VERSION << 4) | KIND_ACK && *flags & FLAG_REJECT != 0)

@@ -190,6 +190,17 @@ impl<const N: usize> Elector<N> {
     }
 
     /// Whether this member leads.
+    /// The member is alive, but its answer may be late. If that arrives, it counts as well.
+    #[inline]
+    pub(crate) fn handle_contact(&mut self, me: Member, with: Member) {
+        let round = &mut self.round;
+        match self.leader.map(Ballot::member) {
+            Some(leader) if leader == me => drop(round.loyal.insert(with)),
+            Some(leader) if leader == with => round.present = round.present.max(self.leader),
+            Some(_) | None => {}
+        }
+    }
+
     fn leads(&self, me: Member) -> bool {
         self.leader.is_some_and(|leader| leader.member() == me)
     }

@@ -6,7 +6,7 @@
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 
 use super::{Entry, Slot};
-use crate::Ballot;
+use crate::{Ballot, elect};
 
 /// Why a frame was dropped. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -76,6 +76,17 @@ const ACCEPT_AND_ANSWER: u8 = 6;
 const ASK: u8 = 7;
 const HELD: u8 = 8;
 const RESIGNED: u8 = 9;
+
+/// Whether a frame is of a kind that carries no values, and causes no repetition when it overtakes
+/// frames that do. Multi-Paxos is safe with frames in any order.
+#[must_use]
+#[inline]
+pub fn may_overtake(frame: &[u8]) -> bool {
+    matches!(
+        frame.first(),
+        Some(&(elect::ASK | elect::ANSWER | PREPARE | ACCEPTED | REFUSED | ASK | HELD))
+    )
+}
 
 /// The longest head of a frame.
 pub(super) const HEAD_BYTES_MAX: usize = 1 + 8 + 3 * 8;

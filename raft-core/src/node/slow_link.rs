@@ -1,0 +1,68 @@
+//! Heartbeats that overtake entries, and contact without a message; see `raft/slow_link.rs`.
+
+use clocks::Instant;
+use quorum::NodeId;
+
+use super::{Node, Role, Timer};
+use crate::entry::Entries;
+use crate::message::{Append, Body, Message};
+use crate::slot::{Flow, Slot, find};
+use crate::types::{EntryId, LogIndex, Term};
+
+impl Node {
+    pub(crate) fn overtaking_heartbeat(&mut self, to: NodeId) -> Option<Message<'static>> {
+        let member = find(&self.slots, to).filter(|it| self.peers().contains(*it))?;
+        let may_send = self.vault.is_term_durable() && self.fault.is_none();
+        let Role::Leader(office) = &mut self.role else {
+            return None;
+        };
+        let slot = self.slots.get_mut(member.index())?;
+        if !may_send || slot.is_witness() || office.round <= slot.progress.round_sent {
+            return None;
+        }
+        let progress = &mut slot.progress;
+        (progress.round_sent, office.handed) = (office.round, office.round);
+        // Its answer says nothing about what was sent before it.
+        match &mut progress.flow {
+            Flow::Replicate(_) => {}
+            Flow::Probe { sent } => *sent = true,
+            Flow::Lend { overdue, .. } | Flow::Snapshot { overdue, .. } => *overdue = None,
+        }
+        let append = Append {
+            // Every log agrees at its beginning.
+            prev: EntryId::new(LogIndex::ZERO, Term::ZERO),
+            commit: LogIndex::ZERO,
+            round: office.round,
+            entries: Entries::EMPTY,
+        };
+        Some(self.sender().says(Body::Append(append)))
+    }
+
+    pub(crate) fn on_partial_frame(&mut self, now: Instant, from: NodeId) {
+        let is_leader = matches!(&self.role, Role::Follower(Some(it)) if it.leader.node == from);
+        if is_leader && self.fault.is_none() && !self.is_quiet() {
+            self.observe(now);
+            self.mark_heard();
+        }
+    }
+
+    pub(crate) fn on_contacts(&mut self, contacts: &[(NodeId, Instant)]) {
+        if !self.is_leader() || !self.timers.is_set(Timer::Quorum) {
+            return;
+        }
+        let latest = |slot: &Slot| {
+            let reported = contacts.iter().filter(|it| it.0 == slot.identity.node);
+            match slot.identity == self.vault.identity {
+                true => u64::MAX,
+                false => (reported.map(|it| it.1))
+                    .fold(slot.progress.contact, Instant::max)
+                    .as_micros(),
+            }
+        };
+        let contact = Instant::from_micros(self.agreed(&latest)).min(self.now);
+        let deadline = contact.saturating_add(self.authority_timeout());
+        if self.timers.deadline(Timer::Quorum) < Some(deadline) {
+            self.timers.set(Timer::Quorum, deadline);
+        }
+    }
+}
