@@ -14,7 +14,7 @@
 //! The driver's own messages begin with a byte below 16, and Raft's frames with their version in the
 //! high half of it. Unknown kinds are dropped, and so are bytes after a status or a request.
 
-use paxos_core::multi::Slot;
+use paxos_core::multi::{self, Slot};
 use raft_core::{EntryId, GroupId, Incarnation, LogIndex, Snapshot, Term};
 
 /// No log gets near it, and refusing higher indexes keeps all sums exact.
@@ -24,6 +24,16 @@ pub(crate) const HEADER_BYTES: usize = 23;
 pub(crate) const CHUNK_HEADER_BYTES: usize = HEADER_BYTES + 34;
 /// What the longest frame with one command has beside it: a promise, a vote, a length and a term.
 pub(crate) const COMMAND_OVERHEAD_BYTES: usize = HEADER_BYTES + 33 + 9 + 4 + 4;
+
+/// Whether a server lets this frame overtake those with values. A status stays in order, so that its
+/// commit index names only entries that have arrived or are lost.
+pub(crate) fn may_overtake(frame: &[u8]) -> bool {
+    match frame {
+        [0xf0, ..] => (frame.get(HEADER_BYTES..)).is_some_and(multi::may_overtake),
+        [kind, ..] => *kind == 0xf2,
+        [] => false,
+    }
+}
 
 /// `copy_from_slice` without its panic.
 pub(crate) fn copy(to: &mut [u8], from: &[u8]) {

@@ -47,6 +47,16 @@ pub(crate) trait Link {
 
     /// Whether nothing more should be sent to this node for now.
     fn is_busy(&self, to: NodeId) -> bool;
+
+    /// Queues a short frame that overtakes those of [`send`](Self::send), where the link can do that.
+    fn send_urgent(&mut self, to: NodeId, frame: &[u8]) {
+        self.send(to, frame);
+    }
+
+    /// The bytes of [`send`](Self::send) that are still on their way, if the link knows that.
+    fn backlog(&self, _to: NodeId) -> usize {
+        0
+    }
 }
 
 pub(crate) enum Protocol {
@@ -267,6 +277,15 @@ impl Link for Network {
 
     fn is_busy(&self, to: NodeId) -> bool {
         self.carrier.is_busy(to)
+    }
+
+    fn send_urgent(&mut self, to: NodeId, frame: &[u8]) {
+        self.look_for(to);
+        self.carrier.send_urgent(to, frame);
+    }
+
+    fn backlog(&self, to: NodeId) -> usize {
+        self.carrier.backlog(to)
     }
 }
 

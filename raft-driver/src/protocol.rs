@@ -288,6 +288,27 @@ pub trait Protocol {
     /// At the leader: asks the group to adopt this stickiness.
     fn set_stickiness(&mut self, _stickiness: Duration) {}
 
+    /// Whether a frame of this node may overtake earlier ones without causing a repetition.
+    fn may_overtake(&self, _frame: &[u8]) -> bool {
+        false
+    }
+    /// At the leader: the link still carries much for this member, or has just delivered it. Nothing is
+    /// to be sent again for now.
+    fn handle_backlog(&mut self, _to: NodeId) {}
+    /// At the leader: writes a heartbeat that may overtake the backlog, if its usual ones may not.
+    fn poll_overtaking_heartbeat<'f>(
+        &mut self,
+        _to: NodeId,
+        _buffer: &'f mut [u8],
+    ) -> Option<&'f [u8]> {
+        None
+    }
+    /// A part of a frame has arrived from this node.
+    fn handle_partial_frame(&mut self, _now: Instant, _from: NodeId) {}
+    /// Transfers to or from these nodes have advanced lately, at these times. That may put off an
+    /// election, and must not count for a lease or a read.
+    fn handle_contacts(&mut self, _contacts: &[(NodeId, Instant)]) {}
+
     /// The id of the last delivered entry.
     fn last_delivered(&self) -> EntryId {
         (self.entry(self.delivered())).map_or(self.base(), |entry| entry.id)

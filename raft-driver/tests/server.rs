@@ -12,6 +12,7 @@ mod limits;
 mod membership;
 mod on_disk;
 mod origin;
+mod slow_links;
 mod snapshots;
 mod status;
 mod switch;

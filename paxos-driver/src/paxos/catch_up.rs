@@ -16,6 +16,10 @@ use crate::configuration::Configuration;
 use crate::log::slot_after;
 use crate::wire::{self, Body, CHUNK_HEADER_BYTES, Chunk, HEADER_BYTES, Header, Want};
 
+/// Arriving bytes put off a request for at most so many election timeouts without progress, because
+/// they may be of other frames than its answer.
+const TRANSFER_TIMEOUTS_MAX: u64 = 16;
+
 /// A member whose log is longer than this node's.
 #[derive(Clone, Copy, Debug)]
 struct Source {
@@ -107,6 +111,21 @@ where
 
     pub(super) fn is_source(&self, node: NodeId) -> bool {
         self.source().is_some_and(|source| source.node == node)
+    }
+
+    /// A part of a frame has arrived from this node, which may hold the entries that are missing.
+    pub(super) fn note_partial_frame(&mut self, from: NodeId) {
+        let (now, timeout) = (self.clock.now(), self.settings.election_timeout_max);
+        let is_late =
+            self.since(self.catch_up.progressed) > timeout.saturating_mul(TRANSFER_TIMEOUTS_MAX);
+        if let Some(source) = self.catch_up.source.as_mut().filter(|it| it.node == from) {
+            source.heard = now;
+            self.catch_up.asked = if is_late {
+                self.catch_up.asked
+            } else {
+                Some(now)
+            };
+        }
     }
 
     /// The next request, unless Multi-Paxos is about to deliver the next entry itself.

@@ -1,5 +1,6 @@
 //! What arrives, and what leaves.
 
+use clocks::Instant;
 use paxos_core::multi::{self, Multi, Slot};
 use quorum::systems::Threshold;
 use quorum::{Member, NodeId};
@@ -87,7 +88,9 @@ where
         if is_friend && self.leader == Some(from) {
             self.leader_heard = now;
         }
-        if is_friend || self.is_source(from) {
+        // The entries up to its commit index may still be on their way. Only servers reorder frames.
+        let is_early = cfg!(feature = "std") && wire::may_overtake(frame);
+        if !is_early && (is_friend || self.is_source(from)) {
             self.note_source(from, header);
         }
         if header.epoch > self.entered.epoch {
@@ -104,6 +107,24 @@ where
             _ => {}
         }
         None
+    }
+
+    /// A long transfer to or from a member has advanced, which counts like a frame that says nothing.
+    pub(super) fn note_contact(&mut self, node: NodeId, at: Instant) -> Option<()> {
+        let (position, me) = (
+            self.entered.position(node)?,
+            self.owner.identity.incarnation,
+        );
+        let peer = self.peers.get_mut(position)?;
+        peer.status
+            .filter(|it| it.hears_you && it.seat == Some(me))?;
+        let at = at.min(self.clock.now());
+        (peer.heard, peer.contact) = (peer.heard.max(at), peer.contact.max(at));
+        if self.leader == Some(node) {
+            self.leader_heard = self.leader_heard.max(at);
+        }
+        (self.acceptor.as_mut()?.multi).handle_contact(Member::new(position)?);
+        Some(())
     }
 
     /// `None` if it shows that this node has lost what it had stored.

@@ -409,4 +409,27 @@ where
     fn has_amnesia(&self) -> bool {
         self.has_amnesia
     }
+
+    fn may_overtake(&self, frame: &[u8]) -> bool {
+        wire::may_overtake(frame)
+    }
+
+    fn handle_backlog(&mut self, to: NodeId) {
+        if let Some(member) = self.entered.position(to).and_then(Member::new)
+            && let Some(Acceptor { multi, .. }) = &mut self.acceptor
+        {
+            multi.handle_backlog(member);
+        }
+    }
+
+    fn handle_partial_frame(&mut self, now: Instant, from: NodeId) {
+        self.observe(now);
+        self.note_partial_frame(from);
+    }
+
+    fn handle_contacts(&mut self, contacts: &[(NodeId, Instant)]) {
+        for (node, at) in contacts {
+            self.note_contact(*node, *at);
+        }
+    }
 }

@@ -159,4 +159,18 @@ impl Link for Carrier {
             Kind::Custom(custom) => custom.transport.is_busy(to),
         }
     }
+
+    fn send_urgent(&mut self, to: NodeId, frame: &[u8]) {
+        match &mut self.kind {
+            Kind::Tcp(reactor, _) => reactor.send_urgent(to, frame),
+            Kind::Udp(..) | Kind::Custom(_) => self.send(to, frame),
+        }
+    }
+
+    fn backlog(&self, to: NodeId) -> usize {
+        match &self.kind {
+            Kind::Tcp(reactor, _) => reactor.backlog(to),
+            Kind::Udp(..) | Kind::Custom(_) => 0,
+        }
+    }
 }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use std::vec::Vec;
 
 use node_io::Complaints;
+use node_io::peer::Contact;
 use quorum::NodeId;
 
 use super::lock;
@@ -21,6 +22,8 @@ const KEPT_BYTES_MAX: usize = 8 << 20;
 pub(crate) struct Inbound {
     bytes: Vec<u8>,
     frames: Vec<(NodeId, Range<usize>)>,
+    /// The long transfers that have advanced, each once.
+    pub(crate) contacts: Vec<(NodeId, Contact)>,
 }
 
 impl Inbound {
@@ -32,6 +35,7 @@ impl Inbound {
 
     pub(crate) fn clear(&mut self) {
         self.frames.clear();
+        self.contacts.clear();
         self.bytes.clear();
         self.bytes.shrink_to(KEPT_BYTES_MAX);
     }

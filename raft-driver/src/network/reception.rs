@@ -5,7 +5,7 @@ use std::string::{String, ToString as _};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use node_io::peer::{Greeting, Handler, Stop};
+use node_io::peer::{Contact, Greeting, Handler, Stop};
 use quorum::NodeId;
 
 use super::bootstrap::Witness;
@@ -55,6 +55,12 @@ impl Handler for Reception {
         match &self.queue {
             Some(queue) => queue.push(from, frame),
             None => self.inbound.push(from, frame),
+        }
+    }
+
+    fn handle_contact(&mut self, peer: NodeId, contact: Contact) {
+        if !self.inbound.contacts.contains(&(peer, contact)) {
+            self.inbound.contacts.push((peer, contact));
         }
     }
 

@@ -83,6 +83,13 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
         fn is_witness([&] self) -> bool;
         fn is_quiet([&] self) -> bool;
         fn wake([&mut] self, now: Instant) -> Result<(), HandleError>;
+        fn poll_overtaking_heartbeat<'f>([&mut] self, to: NodeId, buffer: &'f mut [u8]) -> Option<&'f [u8]>;
+        fn handle_partial_frame([&mut] self, now: Instant, from: NodeId);
+        fn handle_contacts([&mut] self, contacts: &[(NodeId, Instant)]);
+    }
+
+    fn may_overtake(&self, frame: &[u8]) -> bool {
+        wire::may_overtake(frame)
     }
 
     fn set_group(&mut self, group: GroupId) {

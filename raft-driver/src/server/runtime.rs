@@ -294,6 +294,9 @@ impl Loop {
         self.check_peers()?;
         self.is_served = false;
         let now = self.read_clock();
+        for &(peer, contact) in &self.inbound.contacts {
+            self.replica.handle_contact(now, peer, contact);
+        }
         for (from, frame) in self.inbound.iter() {
             self.replica
                 .handle_frame(now, from, frame, &mut self.network)?;

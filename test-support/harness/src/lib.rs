@@ -1,7 +1,7 @@
 //! Test code that several crates share: tests, fuzz targets, benchmarks, the lab and the firmware.
 //!
-//! Each module but [`bytes`] and `soak` has a feature of its name. `async-flash` and `raft-group`
-//! are `no_std`; the other features need the standard library.
+//! Each module but [`bytes`], `slow_link` and `soak` has a feature of its name. `async-flash` and
+//! `raft-group` are `no_std`; the other features need the standard library.
 #![cfg_attr(not(feature = "std"), no_std)]
 
 #[cfg(feature = "allocator")]
@@ -41,5 +41,7 @@ pub mod runner_histories;
 pub mod secrets;
 #[cfg(feature = "settings-histories")]
 pub mod settings_histories;
+#[cfg(feature = "std")]
+pub mod slow_link;
 #[cfg(feature = "std")]
 pub mod soak;

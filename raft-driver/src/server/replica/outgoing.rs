@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
 
-use clocks::Duration;
+use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::error::LendError;
 use raft_core::{CatchingUp, Entries, Fetch, LogIndex, Snapshot, Term};
@@ -81,6 +81,13 @@ impl Outgoing {
             && let Some(stored) = raft.stored_bytes(frame, &transfer.name)
         {
             transfer.handle_ack(env.now, stored);
+        }
+    }
+
+    /// At that time the link still carried data for this member.
+    pub(super) fn handle_backlog(&mut self, to: NodeId, at: Instant) {
+        if let Some(transfer) = self.transfers.get_mut(&to) {
+            transfer.handle_backlog(at);
         }
     }
 

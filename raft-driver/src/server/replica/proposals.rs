@@ -18,6 +18,7 @@ use super::clock::LeaderClock;
 use super::env::Env;
 use super::forwarded::{FORGOTTEN, Fate, Forwarded, REFUSED, SPAN};
 use super::membership;
+use super::pacing::is_congested;
 use crate::disk::low_half;
 use crate::letter::{COMMAND_HEADER_BYTES, Letter, Number};
 use crate::network::Link;
@@ -33,6 +34,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 const OVERHEAD_BYTES: usize = 256;
 /// Forwarded commands without an answer take at most this much, and at most 32 frames.
 const SENT_BYTES_MAX: usize = 1 << 20;
+/// A longer command is not sent again. Its sender asks what has become of it instead.
+const REPEATED_BYTES_MAX: usize = 1 << 10;
 /// A leader drops forwarded commands while this much of them waits. They are sent again.
 const QUEUED_BYTES_MAX: usize = 64 << 20;
 
@@ -197,7 +200,8 @@ impl Proposals {
                 if env.format.has_envelopes {
                     envelope::set_tag(&mut proposal.bytes, self.nonce.wrapping_add(self.next));
                 }
-                env.send(link, leader, self.letter(env, raft, self.next, &proposal));
+                let letter = self.letter(env, raft, self.next, &proposal.bytes);
+                env.send(link, leader, letter);
                 env.counters.commands_forwarded += 1;
                 self.sent_bytes += cost(&proposal.bytes);
                 self.sent.insert(self.next, (raft.term(), proposal));
@@ -207,7 +211,7 @@ impl Proposals {
         }
     }
 
-    fn letter<'a>(&self, env: &Env, raft: &Machine, count: u64, of: &'a Proposal) -> Letter<'a> {
+    fn letter<'a>(&self, env: &Env, raft: &Machine, count: u64, command: &'a [u8]) -> Letter<'a> {
         Letter::Command {
             // Commit a278bbd8 cannot read the group.
             group: env.format.has_envelopes.then(|| raft.group()),
@@ -216,20 +220,24 @@ impl Proposals {
                 start: low_half(self.nonce),
                 count: low_half(count),
             },
-            command: &of.bytes,
+            command,
         }
     }
 
-    /// The leader has answered nothing for a while.
+    /// The leader has answered nothing for a while. A long command may still be on its way, or
+    /// wait there for room, so only its number is sent again. That is no valid envelope: a leader that
+    /// does not have the command refuses the number for good, and the command gets a new one.
     fn send_again(&mut self, env: &mut Env, raft: &Machine, link: &mut dyn Link) {
         let times = self.repeat.map_or(0, |(_, times)| times + 1).min(3);
         self.repeat = (!self.sent.is_empty()).then(|| (repeat_time(env, times), times));
-        let Some(leader) = raft.leader() else {
+        let Some(leader) = raft.leader().filter(|it| !is_congested(link, *it)) else {
             return;
         };
         for (count, (term, proposal)) in &self.sent {
             if *term == raft.term() && !link.is_busy(leader) {
-                env.send(link, leader, self.letter(env, raft, *count, proposal));
+                let is_long = env.format.has_envelopes && proposal.bytes.len() > REPEATED_BYTES_MAX;
+                let command = if is_long { &[][..] } else { &proposal.bytes };
+                env.send(link, leader, self.letter(env, raft, *count, command));
             }
         }
     }

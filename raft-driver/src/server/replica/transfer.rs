@@ -66,6 +66,11 @@ impl Transfer {
         self.waits_since.get_or_insert(now);
     }
 
+    /// The timeout begins only when the link has delivered the chunks.
+    pub(super) fn handle_backlog(&mut self, at: Instant) {
+        self.waits_since = self.waits_since.map(|since| since.max(at));
+    }
+
     /// The receiver has so many bytes.
     pub(super) fn handle_ack(&mut self, now: Instant, stored: u64) {
         self.reported = stored;
