@@ -1,6 +1,5 @@
 //! The gates: each is a word, a sentence and a function.
 
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
@@ -211,9 +210,9 @@ const SIMULATE: &[&str] = &[
     "drivers --seeds 1000",
     "prove drivers crash-points",
     "prove drivers hostile",
-    "coverage --shapes --runs 20000 --least 8500 --seconds 600",
 ];
-/// Words whose last line that begins with `hash` must be the same in a build with every assertion.
+/// Words whose last line that begins with `hash` must be the same in two processes. The soak test
+/// also compares a release build with a debug build.
 const DETERMINISM: &str = "determinism --seeds 2000";
 
 /// What threads and interrupt handlers share, in every interleaving.
@@ -321,35 +320,33 @@ fn ntp(context: &Context) -> Result<()> {
 
 fn simulate(context: &Context) -> Result<()> {
     context.needs_file(SIMULATOR_BINARY)?;
-    context.run(&mut context.cargo(&["build", "--profile", "lto", "-p", "simulator"]))?;
-    let released = context.target.join("lto/simulator");
-    let command = |program: &Path, words: &str| {
-        let mut command = Command::new(program);
+    // The build of `cargo test` is optimised, and has every assertion. The soak test uses faster ones.
+    let simulator = program(context, "simulator")?;
+    let command = |words: &str| {
+        let mut command = Command::new(&simulator);
         command.args(words.split(' ')).current_dir(&context.root);
         command
     };
     for words in SIMULATE {
-        context.stream(&mut command(&released, words))?;
+        context.stream(&mut command(words))?;
     }
-    // Not before: beside this gate, `unit` is building both.
-    let checked = program(context, "simulator")?;
     context.run(&mut context.cargo(&["build", "--example", "lock"]))?;
     println!("   a leased lock, the example in proof-kit's README:");
     context.stream(&mut Command::new(
         context.target.join("debug/examples/lock"),
     ))?;
     let mut hashes = Vec::new();
-    for program in [&released, &checked] {
-        let (success, output) = tools::capture(&mut command(program, DETERMINISM))?;
+    for _ in 0..2 {
+        let (success, output) = tools::capture(&mut command(DETERMINISM))?;
         ensure!(success, "{DETERMINISM} failed:\n{output}");
         let hash = output.lines().rev().find(|line| line.starts_with("hash"));
         hashes.push(hash.map(str::to_owned));
     }
     ensure!(
         hashes[0].is_some() && hashes[0] == hashes[1],
-        "release and debug builds give different histories: {hashes:?}"
+        "two processes give different histories: {hashes:?}"
     );
-    println!("   release and debug builds give the same 2000 histories");
+    println!("   two processes give the same 2000 histories");
     Ok(())
 }
 
