@@ -1,19 +1,27 @@
 //! Deterministic simulation of the server's engine, on `testing::Cluster`.
 //!
-//! A seed draws the settings, the kinds of faults and a workload. Clients and an operator act for a
-//! while, then all faults end and the cluster has to recover. [`Invariant`] lists what is checked.
+//! A seed draws the settings, the kinds of faults, some [`Operation`]s and a workload. Clients and
+//! an operator act for a while, then all faults end and the cluster has to recover. [`Invariant`]
+//! lists what is checked.
 //!
 //! `SEEDS=N` runs the seeds up to N, from `FIRST_SEED` on. `SEED=N` runs one, and prints its trace.
+//! `OPERATIONS=Origins,Snapshots` gives each run exactly these operations.
 
 mod clients;
 mod ledger;
 mod operator;
 mod regressions;
 mod run;
+mod starts;
+mod watch;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::panic::catch_unwind;
+
+use operator::Action;
+use proof_kit::Random;
+use proof_kit::random::Stream;
 
 const SEEDS: u64 = 200;
 
@@ -31,6 +39,18 @@ enum Invariant {
     Linearizable,
     /// All members apply the same commands to the same states, with the same contexts.
     Agreement,
+    /// Replicas of one cluster id that have applied the same index are equal, whatever program
+    /// they run and wherever their state came from.
+    Equal,
+    /// A node that stays ready on a sound network answers its calls. With a majority of sound
+    /// voters, only a node that has a fault of its own may name a reason instead.
+    Answers,
+    /// The first of several initial members applies no command while it is the only voter.
+    Formed,
+    /// Slow links alone cause no election.
+    Steady,
+    /// A node that has lost its disk creates no second cluster beside one that can reach it.
+    OneCluster,
     /// `Context::elapsed` never runs back, nor faster than time.
     Clock,
     /// Every call and every shutdown ends in time.
@@ -47,6 +67,99 @@ impl Invariant {
     #[track_caller]
     fn broken(self, how: impl Display) -> ! {
         panic!("{self:?}: {how}")
+    }
+}
+
+/// What operators do beyond restarting a node as it was, and what their machines do to them.
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Operation {
+    /// Any node takes a snapshot at any moment.
+    Snapshots,
+    /// Initial members fail while the cluster forms.
+    InterruptBootstrap,
+    /// A node with data starts with any origin, list of members and addresses.
+    Origins,
+    /// Each start has settings of its own.
+    Settings,
+    /// Each start runs the old or the new program.
+    Versions,
+    /// A new cluster replaces the old one, from a backup or from a survivor.
+    Rebuild,
+
+    /// One node's `apply` hangs among the other faults.
+    Hang,
+    /// After the faults, one node's `apply` hangs while more than a window of commands arrives.
+    HangUnderLoad,
+    /// After the faults, commands arrive that take longer than an election timeout to send.
+    SlowLinks,
+}
+
+impl Operation {
+    /// With the thousandths of the runs that have each. The last two are costly.
+    const ALL: [(Self, u64); 9] = [
+        (Self::Snapshots, 300),
+        (Self::InterruptBootstrap, 150),
+        (Self::Origins, 300),
+        (Self::Settings, 250),
+        (Self::Versions, 200),
+        (Self::Rebuild, 150),
+        (Self::Hang, 100),
+        (Self::HangUnderLoad, 10),
+        (Self::SlowLinks, 15),
+    ];
+
+    fn draw(seed: u64) -> Vec<Self> {
+        let mut random = Random::new(seed, Stream::Network);
+        let drawn = Self::ALL.into_iter().filter(|it| random.chance(it.1));
+        drawn.map(|it| it.0).collect()
+    }
+
+    fn named(name: &str) -> Self {
+        let mut all = Self::ALL.into_iter().map(|it| it.0);
+        all.find(|it| format!("{it:?}") == name)
+            .unwrap_or_else(|| panic!("{name} is none of {:?}", Self::ALL.map(|it| it.0)))
+    }
+
+    /// What the operator has to do more often for it.
+    const fn actions(self) -> &'static [Action] {
+        match self {
+            Self::Snapshots => &[Action::Snapshot; 3],
+            Self::Origins | Self::Settings | Self::Versions => &[Action::Kill, Action::ShutDown],
+            Self::Rebuild => &[Action::Backup, Action::Backup, Action::Wipe],
+            Self::Hang => &[Action::Hang],
+            Self::InterruptBootstrap | Self::HangUnderLoad | Self::SlowLinks => &[],
+        }
+    }
+}
+
+/// A planted bug, which an invariant has to catch.
+#[derive(Clone, Copy, PartialEq)]
+enum Flaw {
+    /// Clients use the new program's feature without waiting for `common_version`.
+    EarlyFeature,
+    /// The status of each node says that it is ready.
+    AlwaysReady,
+    /// The first node takes itself for the only initial member.
+    LoneFounder,
+    /// The transport holds frames back, and reports no progress meanwhile.
+    SilentLinks,
+}
+
+#[derive(Default)]
+struct Options {
+    /// By default the seed draws them.
+    operations: Option<Vec<Operation>>,
+    flaw: Option<Flaw>,
+    is_traced: bool,
+}
+
+impl Options {
+    /// Each node restarts as it was.
+    fn plain() -> Self {
+        Options {
+            operations: Some(Vec::new()),
+            ..Options::default()
+        }
     }
 }
 
@@ -91,6 +204,19 @@ const REQUIRED: &[&str] = &[
     "demote",
     "remove",
     "transfer",
+    "snapshot on demand",
+    "other origin",
+    "other settings",
+    "restored",
+    "recovered",
+    "second restore stopped",
+    "states compared",
+    "outdated program stopped",
+    "outdated program refused",
+    "origin refused",
+    "hung apply",
+    "slow links",
+    "timeout with a reason",
 ];
 
 fn variable(name: &str) -> Option<u64> {
@@ -103,14 +229,20 @@ fn variable(name: &str) -> Option<u64> {
 
 #[test]
 fn the_engine_keeps_its_invariants_under_faults() {
+    let names = std::env::var("OPERATIONS").ok();
+    let options = Options {
+        operations: names.map(|it| it.split_terminator(',').map(Operation::named).collect()),
+        flaw: None,
+        is_traced: variable("SEED").is_some(),
+    };
     if let Some(seed) = variable("SEED") {
-        return println!("{:#?}", run::run(seed, true));
+        return println!("{:#?}", run::run(seed, &options));
     }
     let seeds = variable("FIRST_SEED").unwrap_or(1)..variable("SEEDS").unwrap_or(SEEDS) + 1;
     let seeds = harness::soak::seeds(seeds);
     let (mut coverage, mut failed) = (Coverage::default(), Vec::new());
     for seed in seeds.clone() {
-        match catch_unwind(|| run::run(seed, false)) {
+        match catch_unwind(|| run::run(seed, &options)) {
             Ok(reached) => (reached.0.into_iter()).for_each(|(case, n)| coverage.add(case, n)),
             Err(_) => {
                 eprintln!("replay: SEED={seed} cargo test -p raft-driver the_engine_keeps\n");
@@ -123,7 +255,7 @@ fn the_engine_keeps_its_invariants_under_faults() {
     }
     println!("{coverage:#?}");
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
-    if seeds.count() as u64 >= SEEDS {
+    if seeds.count() as u64 >= SEEDS && options.operations.is_none() {
         for case in REQUIRED {
             assert!(coverage.0.get(case) > Some(&0), "never reached: {case}");
         }
@@ -133,12 +265,48 @@ fn the_engine_keeps_its_invariants_under_faults() {
 #[test]
 fn a_seed_gives_the_same_run_twice() {
     for seed in 1..=4 {
-        assert_eq!(run::run(seed, false), run::run(seed, false), "seed {seed}");
+        let run = || run::run(seed, &Options::default());
+        assert_eq!(run(), run(), "seed {seed}");
     }
+}
+
+/// Asserts that the first run that fails with this bug breaks this invariant.
+fn assert_catches(invariant: Invariant, flaw: Flaw, operation: Operation) {
+    let options = Options {
+        operations: Some(vec![operation]),
+        flaw: Some(flaw),
+        is_traced: false,
+    };
+    let panic = (1..=20).find_map(|seed| catch_unwind(|| run::run(seed, &options)).err());
+    let how = panic
+        .expect("a run that fails")
+        .downcast::<String>()
+        .unwrap();
+    assert!(how.starts_with(&format!("{invariant:?}:")), "{how}");
+}
+
+#[test]
+fn replicas_that_differ_at_one_index_are_caught() {
+    assert_catches(Invariant::Equal, Flaw::EarlyFeature, Operation::Versions);
+}
+
+#[test]
+fn a_ready_node_that_does_not_answer_is_caught() {
+    assert_catches(Invariant::Answers, Flaw::AlwaysReady, Operation::Hang);
+}
+
+#[test]
+fn an_election_on_slow_links_is_caught() {
+    assert_catches(Invariant::Steady, Flaw::SilentLinks, Operation::SlowLinks);
+}
+
+#[test]
+fn a_founder_that_does_not_wait_for_the_others_is_caught() {
+    assert_catches(Invariant::Formed, Flaw::LoneFounder, Operation::Snapshots);
 }
 
 /// In this run a member is wiped twice, and a request of its first new incarnation arrives late.
 #[test]
 fn late_request_of_a_replaced_incarnation_removed_its_successor() {
-    assert!(run::run(790, false).0.get("acknowledged") > Some(&0));
+    assert!(run::run(790, &Options::plain()).0.get("acknowledged") > Some(&0));
 }

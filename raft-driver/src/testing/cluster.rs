@@ -18,13 +18,13 @@ use node_io::testing::SimulatedDirectory;
 use quorum::NodeId;
 
 use super::check::contrast;
-use super::host::{Host, Node};
+use super::host::{Host, Node, handle_of};
 use super::network::{Network, micros};
 use crate::protocol::Server;
 use crate::server::Machine;
 use crate::server::prelude::*;
 use crate::server::replica::open::{Begin, Parts};
-use crate::server::runtime::Running;
+use crate::server::shared::Shared;
 use crate::server::typed::Typed;
 use crate::server::{Handle, Settings, StateMachine, Stop, check_size};
 
@@ -258,23 +258,33 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
             true => seed.value() != id,
             false => (1..=self.initial).contains(&seed.value()),
         });
+        let listed = seeds.map(|seed| (seed, format!("node-{seed}"))).collect();
+        let (settings, state) = (self.settings.clone(), (self.make)(id));
+        self.launch(id, &settings, listed, Begin::Seeds, state)
+            .map(drop)
+    }
+
+    fn launch<T: StateMachine>(
+        &mut self,
+        id: u64,
+        settings: &Settings,
+        listed: BTreeMap<NodeId, String>,
+        begin: Begin,
+        state: T,
+    ) -> io::Result<Arc<Shared>> {
         let parts = Parts {
             id: NodeId::new(id),
-            settings: self.settings.clone(),
-            listed: seeds.map(|seed| (seed, format!("node-{seed}"))).collect(),
-            frame_bytes: self.settings.frame_bytes(),
-            begin: Begin::Seeds,
-            app: Box::new(Typed::new((self.make)(id))),
-            format: Typed::<S>::FORMAT,
+            settings: settings.clone(),
+            listed,
+            frame_bytes: settings.frame_bytes(),
+            begin,
+            app: Box::new(Typed::new(state)),
+            format: Typed::<T>::FORMAT,
         };
         let position = self.position(id);
-        let running = Running {
-            shared: self.host.nodes[position].start(P::engine(), parts, &mut self.host.network)?,
-            is_address: |_| true,
-            thread: None,
-        };
-        (self.handles).insert(id, Handle::new(running, &self.settings));
-        Ok(())
+        let shared = self.host.nodes[position].start(P::engine(), parts, &mut self.host.network)?;
+        self.handles.insert(id, handle_of(&shared, settings));
+        Ok(shared)
     }
 
     /// Kills the node and empties its directory. After a [`restart`](Self::restart) it rejoins. If

@@ -7,19 +7,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use clocks::Instant;
+use node_io::peer::Contact;
 use node_io::testing::{Fault, SimulatedDirectory};
 use quorum::NodeId;
 
 use super::network::{Network, micros};
 use crate::protocol::Engine;
 use crate::server::Machine;
-use crate::server::Stop;
 use crate::server::job::Job;
 use crate::server::prelude::*;
 use crate::server::replica::Replica;
 use crate::server::replica::open::{Found, Parts};
+use crate::server::runtime::Running;
 use crate::server::shared::{Mail, Shared};
 use crate::server::storage::Storage;
+use crate::server::{Handle, Settings, StateMachine, Stop};
 
 /// The wall clock when a cluster begins: 2024-01-01 00:00:00 UTC.
 pub(super) const WALL_CLOCK_START: Duration = Duration::from_secs(1_704_067_200);
@@ -28,6 +30,15 @@ const SPINS_MAX: u32 = 10_000;
 
 /// How long each kind of job takes at least, in microseconds.
 type JobDelays = [u64; Job::KINDS.len()];
+
+pub(super) fn handle_of<S: StateMachine>(shared: &Arc<Shared>, settings: &Settings) -> Handle<S> {
+    let running = Running {
+        shared: Arc::clone(shared),
+        is_address: |_| true,
+        thread: None,
+    };
+    Handle::new(running, settings)
+}
 
 /// A job that was given out, and is not back yet.
 struct Away {
@@ -127,7 +138,7 @@ pub(super) struct Node {
     pub(super) directory: SimulatedDirectory,
     /// Whether it is started to join, and not to bootstrap.
     pub(super) joins: bool,
-    pub(super) job_delays: JobDelays,
+    job_delays: JobDelays,
     /// Why its last process has ended, unless one runs.
     pub(super) stop: Option<Stop>,
     /// A real node leaves a file that keeps it from starting again.
@@ -142,6 +153,20 @@ impl Node {
 
     pub(super) const fn is_running(&self) -> bool {
         self.process.is_some()
+    }
+
+    /// A job that has hung, with an endless delay, goes on after the new one.
+    pub(super) fn delay_jobs(&mut self, kind: usize, delay: u64, now: u64) {
+        self.job_delays[kind] = delay;
+        let Some(process) = &mut self.process else {
+            return;
+        };
+        for away in &mut process.away {
+            if away.job.kind() == kind && away.due == u64::MAX {
+                away.due = now.saturating_add(delay);
+                process.due = process.due.min(away.due);
+            }
+        }
     }
 
     fn end(&mut self, stop: Stop) {
@@ -246,7 +271,7 @@ impl Host {
     /// `until`, it goes there instead, and returns `false`.
     pub(super) fn step(&mut self, until: u64) -> bool {
         let network = &mut self.network;
-        let mut next = network.next_arrival();
+        let mut next = network.next_arrival().min(network.next_contact);
         for process in self.nodes.iter_mut().filter_map(|it| it.process.as_mut()) {
             if process.has_mail.load(Ordering::Relaxed) {
                 process.due = network.now;
@@ -256,6 +281,17 @@ impl Host {
         network.now = next.min(until).max(network.now);
         if next > until || next == u64::MAX {
             return false;
+        }
+        for (from, to) in network.poll_contacts() {
+            let ends = [(to, from, Contact::Sending), (from, to, Contact::Receiving)];
+            for (id, peer, contact) in ends {
+                let node = self.nodes.iter_mut().find(|node| node.id == id);
+                if let Some(process) = node.and_then(|node| node.process.as_mut()) {
+                    process.due = network.now;
+                    let now = process.clock(network.now);
+                    process.replica.handle_contact(now, peer, contact);
+                }
+            }
         }
         while let Some(frame) = network.poll() {
             if let Some(node) = self.nodes.iter_mut().find(|node| node.id == frame.to)

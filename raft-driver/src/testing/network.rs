@@ -1,13 +1,19 @@
 //! The simulated network, with the virtual clock and the random numbers of a cluster.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::time::Duration;
 
 use quorum::NodeId;
 
 use crate::network::Link;
 use crate::server::prelude::*;
+
+/// A link with this much to send is busy, as one of `node_io::peer::tcp` is.
+const BUSY_BYTES: usize = 2 << 20;
+
+/// How often both ends of a link learn that a long transfer advances.
+const CONTACT_INTERVAL_MICROS: u64 = 50_000;
 
 /// Disturbances for the tests of the engine itself. The default has none.
 #[derive(Clone, Copy, Default, Debug)]
@@ -72,6 +78,12 @@ pub(super) struct Network {
     pub(super) latency: (u64, u64),
     pub(super) loss: f64,
     pub(super) chaos: Chaos,
+    /// Of each link, in bytes per second.
+    pub(super) bandwidth: Option<u64>,
+    /// When each link will have sent all that it has been given.
+    idle_at: BTreeMap<(NodeId, NodeId), u64>,
+    /// When the links are next looked at, while any is sending.
+    pub(super) next_contact: u64,
     /// Each set is cut off from all other nodes.
     pub(super) partitions: Vec<Vec<NodeId>>,
     /// Senders and receivers between which nothing arrives.
@@ -93,6 +105,9 @@ impl Network {
             latency: (100, 100),
             loss: 0.0,
             chaos: Chaos::default(),
+            bandwidth: None,
+            idle_at: BTreeMap::new(),
+            next_contact: u64::MAX,
             partitions: Vec::new(),
             cuts: BTreeSet::new(),
             sender: NodeId::new(0),
@@ -123,6 +138,33 @@ impl Network {
         None
     }
 
+    /// Queues bytes on the sender's link, and returns how long it takes until they have left.
+    fn transmit(&mut self, to: NodeId, bytes: usize) -> u64 {
+        let Some(bandwidth) = self.bandwidth else {
+            return 0;
+        };
+        let idle_at = self.idle_at.entry((self.sender, to)).or_default();
+        *idle_at = self.now.max(*idle_at) + bytes as u64 * 1_000_000 / bandwidth;
+        self.next_contact = self.next_contact.min(self.now + CONTACT_INTERVAL_MICROS);
+        *idle_at - self.now
+    }
+
+    /// The sender and the receiver of each transfer in flight, once per interval.
+    pub(super) fn poll_contacts(&mut self) -> Vec<(NodeId, NodeId)> {
+        if self.now < self.next_contact {
+            return Vec::new();
+        }
+        self.idle_at.retain(|_, idle_at| *idle_at > self.now);
+        self.next_contact = match self.idle_at.is_empty() {
+            true => u64::MAX,
+            false => self.now + CONTACT_INTERVAL_MICROS,
+        };
+        let links = self.idle_at.keys().copied();
+        links
+            .filter(|(from, to)| self.connects(*from, *to))
+            .collect()
+    }
+
     pub(super) fn recycle(&mut self, frame: Frame) {
         self.spare.push(frame.bytes);
     }
@@ -139,22 +181,39 @@ impl Network {
             bytes,
         }));
     }
-}
 
-impl Link for Network {
-    fn send(&mut self, to: NodeId, frame: &[u8]) {
+    /// The frame leaves after `wait`.
+    fn carry(&mut self, to: NodeId, frame: &[u8], wait: u64) {
         if !self.connects(self.sender, to) || self.random.happens(self.loss) {
             return;
         }
         let delay = self.latency.0 + self.random.up_to(self.latency.1 - self.latency.0);
+        let delay = delay.saturating_add(wait);
         self.push(self.sender, to, frame, delay);
         if self.random.happens(self.chaos.duplication) {
             let extra = self.random.skewed(micros(self.chaos.duplicate_delay_max));
             self.push(self.sender, to, frame, delay.saturating_add(extra));
         }
     }
+}
 
-    fn is_busy(&self, _: NodeId) -> bool {
-        self.is_congested
+impl Link for Network {
+    fn send(&mut self, to: NodeId, frame: &[u8]) {
+        let wait = self.transmit(to, frame.len());
+        self.carry(to, frame, wait);
+    }
+
+    fn send_urgent(&mut self, to: NodeId, frame: &[u8]) {
+        self.carry(to, frame, 0);
+    }
+
+    fn is_busy(&self, to: NodeId) -> bool {
+        self.is_congested || self.backlog(to) >= BUSY_BYTES
+    }
+
+    fn backlog(&self, to: NodeId) -> usize {
+        let idle_at = self.idle_at.get(&(self.sender, to)).unwrap_or(&0);
+        let bytes = idle_at.saturating_sub(self.now) * self.bandwidth.unwrap_or(0) / 1_000_000;
+        usize::try_from(bytes).unwrap_or(usize::MAX)
     }
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 use proof_kit::Random;
 use raft_driver::server::{Call, Error};
 
-use super::Invariant;
-use super::ledger::Tally;
+use super::ledger::{BONUS, Tally};
 use super::run::World;
+use super::{Flaw, Invariant, Operation};
 
 /// A node looks for expired calls at most about once per millisecond.
 const LATE_MAX: Duration = Duration::from_millis(5);
@@ -18,6 +18,7 @@ const LATE_MAX: Duration = Duration::from_millis(5);
 pub(super) struct Timed<T> {
     call: Call<T>,
     pub(super) node: u64,
+    began: Duration,
     deadline: Duration,
 }
 
@@ -26,6 +27,7 @@ impl<T> Timed<T> {
         Timed {
             call,
             node,
+            began: world.cluster.elapsed(),
             deadline: world.cluster.elapsed() + timeout + LATE_MAX,
         }
     }
@@ -39,6 +41,17 @@ impl<T> Timed<T> {
                 self.node, self.deadline, world.cluster
             )),
         }
+    }
+
+    /// As [`poll`](Self::poll), for a call that a ready node has to answer.
+    fn poll_served(&mut self, world: &mut World) -> Option<Result<T, Error>> {
+        let result = self.poll(world)?;
+        if let Err(error @ (Error::Unavailable(_) | Error::Unknown)) = &result
+            && world.cluster.elapsed() + LATE_MAX >= self.deadline
+        {
+            world.check_timeout(self.node, self.began, error);
+        }
+        Some(result)
     }
 }
 
@@ -87,12 +100,12 @@ impl Clients {
         }
         let node = self.random.pick(&running);
         let timeout = Duration::from_millis(self.random.pick(&[3, 100, 1500, 10_000, 10_000]));
-        let handle = world.cluster.handle(node).with_timeout(timeout);
+        // The longest is the node's own.
+        let timeout = Some(timeout).filter(|it| it.as_secs() < 10);
         let burst = if self.random.chance(30) { 40 } else { 1 };
         for _ in 0..self.random.between(1, burst) {
             if self.random.chance(250) {
-                let call = handle.read(|ledger| ledger.tally);
-                (self.reads).push((Timed::new(world, node, timeout, call), self.seen));
+                self.read(world, node, timeout);
                 continue;
             }
             let key = self.random.chance(300).then(|| {
@@ -101,26 +114,49 @@ impl Clients {
                 self.last_key.saturating_sub(age)
             });
             let longest = world.plan.padding_max >> self.random.pick(&[0, 0, 3, 6]);
-            let padding = "x".repeat(self.random.index(longest + 1));
-            let command = (self.next_id(), key, padding);
-            let call = match key {
-                Some(key) => handle.execute_once(key.to_le_bytes(), &command),
-                None => handle.execute(&command),
-            };
-            (self.commands).push((Timed::new(world, node, timeout, call), command.0, key));
+            let bytes = self.random.index(longest + 1);
+            self.execute(world, node, timeout, key, bytes);
         }
+    }
+
+    pub(super) fn read(&mut self, world: &World, node: u64, timeout: Option<Duration>) {
+        let process = &world.processes[&node];
+        let (call, limit) = (process.read(timeout), process.limits.call_timeout);
+        let call = Timed::new(world, node, timeout.unwrap_or(limit), call);
+        self.reads.push((call, self.seen));
+    }
+
+    /// The command has `bytes` of padding, or as much as the node takes.
+    pub(super) fn execute(
+        &mut self,
+        world: &World,
+        node: u64,
+        timeout: Option<Duration>,
+        key: Option<u64>,
+        bytes: usize,
+    ) {
+        let (process, id) = (&world.processes[&node], self.next_id());
+        let limits = &process.limits;
+        let mut padding = "x".repeat(bytes.min(limits.padding_max()));
+        if world.watch.common_version(node) > 0 || world.flaw == Some(Flaw::EarlyFeature) {
+            padding.insert(0, BONUS);
+        }
+        (world.oracle.history().retentions).insert(id, limits.key_retention);
+        let call = process.execute(timeout, &(id, key, padding));
+        let call = Timed::new(world, node, timeout.unwrap_or(limits.call_timeout), call);
+        self.commands.push((call, id, key));
     }
 
     pub(super) fn collect(&mut self, world: &mut World) {
         let mut commands = std::mem::take(&mut self.commands);
         commands.retain_mut(|(call, id, key)| {
-            let result = call.poll(world);
+            let result = call.poll_served(world);
             let ended = result.map(|result| self.check_command(world, *id, *key, result));
             ended.is_none()
         });
         self.commands = commands;
         self.reads.retain_mut(|(call, least)| {
-            match call.poll(world) {
+            match call.poll_served(world) {
                 None => return true,
                 Some(Err(Error::Busy | Error::Unavailable(_) | Error::Stopped(_))) => {}
                 Some(Err(error)) => Invariant::HonestError.broken(format!("a read: {error:?}")),
@@ -167,17 +203,34 @@ impl Clients {
             Err(error @ (Error::Busy | Error::Unavailable(_) | Error::Stopped(_))) => {
                 self.refused.push((id, error));
             }
+            // The leader may have a lower limit.
+            Err(error @ Error::TooLarge { .. }) if world.has(Operation::Settings) => {
+                self.refused.push((id, error));
+            }
             Err(error) => Invariant::HonestError.broken(format!("command {id}: {error:?}")),
         }
     }
 
     /// Once all members have this state, and no command is on its way.
-    pub(super) fn finish(&self, world: &mut World, tally: Tally) {
+    pub(super) fn finish(&mut self, world: &mut World, tally: Tally) {
         let history = world.oracle.history();
         if Some(tally) != history.applied.last().map(|it| it.after) {
             let last = history.applied.last();
             Invariant::Durable.broken(format!("the members end with {tally:?}, after {last:?}"));
         }
+        world.coverage.add("expired key", history.expired_keys);
+        drop(history);
+        self.check_failures(world);
+    }
+
+    /// Before a new cluster goes on from the first `count` commands. No call is in flight.
+    pub(super) fn fork(&mut self, world: &mut World, count: u64) {
+        self.check_failures(world);
+        self.seen = self.seen.min(count);
+    }
+
+    fn check_failures(&mut self, world: &mut World) {
+        let history = world.oracle.history();
         for (id, error) in &self.refused {
             if let Some(position) = history.positions.get(id) {
                 let how = format!("command {id} is at position {position}, after {error:?}");
@@ -185,9 +238,9 @@ impl Clients {
             }
         }
         world.coverage.add("refused", self.refused.len() as u64);
-        world.coverage.add("expired key", history.expired_keys);
-        for id in &self.unknown {
-            match history.positions.contains_key(id) {
+        self.refused.clear();
+        for id in self.unknown.drain(..) {
+            match history.positions.contains_key(&id) {
                 true => world.coverage.add("unknown and applied", 1),
                 false => world.coverage.add("unknown and not applied", 1),
             }

@@ -8,27 +8,39 @@ use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use raft_driver::server::{Context, Frozen, SnapshotReader, StateMachine};
+use raft_driver::raft_core::GroupId;
+use raft_driver::server::{Context, Digest, Frozen, SnapshotReader, StateMachine};
 
 use super::Invariant;
 
-/// A unique id, the idempotency key if there is one, and padding.
+/// A unique id, the idempotency key if there is one, and padding, which may begin with [`BONUS`].
 pub(super) type Command = (u64, Option<u64>, String);
 
-/// The whole state.
+/// Like a new field of a command: version 1 of the program counts it, and version 0 ignores it.
+pub(super) const BONUS: char = '+';
+
+/// What all versions of the program compute alike.
 #[derive(Clone, Copy, PartialEq, Default, Debug)]
 pub(super) struct Tally {
     pub(super) count: u64,
     /// Of the ids of all commands, in their order.
     hash: u64,
-    index: u64,
+    pub(super) index: u64,
+}
+
+/// The whole state.
+#[derive(Clone, Copy, PartialEq, Default, Debug)]
+pub(super) struct State {
+    pub(super) tally: Tally,
+    bonuses: u64,
 }
 
 /// The storage of a state on disk.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Disk {
-    pub(super) written: Tally,
-    pub(super) synced: Tally,
+    pub(super) written: State,
+    pub(super) synced: State,
+    owner: Option<GroupId>,
 }
 
 #[derive(PartialEq, Debug)]
@@ -44,10 +56,14 @@ pub(super) struct History {
     pub(super) applied: Vec<Applied>,
     /// The position of each command's id, from 1 on.
     pub(super) positions: HashMap<u64, u64>,
-    /// When each key was executed last.
+    /// The retention of each command's key, by the command's id.
+    pub(super) retentions: HashMap<u64, Duration>,
+    /// Until when each key is remembered.
     pub(super) keys: HashMap<u64, Duration>,
     pub(super) expired_keys: u64,
     pub(super) disks: BTreeMap<u64, Disk>,
+    /// What each node's latest instance holds.
+    pub(super) states: BTreeMap<u64, State>,
     /// A panic in `apply` would only stop that node.
     violation: Option<(Invariant, String)>,
 }
@@ -57,7 +73,6 @@ pub(super) struct History {
 pub(super) struct Oracle {
     pub(super) is_on_disk: bool,
     pub(super) snapshot_bytes: usize,
-    pub(super) key_retention: Duration,
     pub(super) history: Arc<Mutex<History>>,
 }
 
@@ -66,10 +81,12 @@ impl Oracle {
         self.history.lock().unwrap_or_else(|it| it.into_inner())
     }
 
-    pub(super) fn open(&self, node: u64) -> Ledger {
+    pub(super) fn open<const VERSION: u8>(&self, node: u64) -> Ledger<VERSION> {
         let disk = self.history().disks.get(&node).copied();
+        let state = disk.unwrap_or_default().written;
+        self.history().states.insert(node, state);
         Ledger {
-            tally: disk.unwrap_or_default().written,
+            state,
             node,
             oracle: self.clone(),
         }
@@ -83,7 +100,15 @@ impl Oracle {
 }
 
 impl History {
-    fn record(&mut self, new: Applied, retention: Duration) -> Result<(), (Invariant, String)> {
+    /// Forgets all but the first `count` commands, from which a new cluster goes on.
+    pub(super) fn fork(&mut self, count: u64) {
+        self.applied.truncate(count as usize);
+        self.positions.retain(|_, position| *position <= count);
+        let until = |it: &Applied| Some((it.key?, it.context.elapsed + self.retentions[&it.id]));
+        self.keys = self.applied.iter().filter_map(until).collect();
+    }
+
+    fn record(&mut self, new: Applied) -> Result<(), (Invariant, String)> {
         let position = new.after.count;
         if let Some(old) = self.applied.get(position as usize - 1) {
             let invariant = match old.context.index == new.context.index && old.id != new.id {
@@ -98,10 +123,11 @@ impl History {
             return Err((Invariant::AtMostOnce, how));
         }
         let elapsed = new.context.elapsed;
-        if let Some(first) = new.key.and_then(|key| self.keys.insert(key, elapsed)) {
+        let remember = |key| self.keys.insert(key, elapsed + self.retentions[&new.id]);
+        if let Some(until) = new.key.and_then(remember) {
             self.expired_keys += 1;
-            if elapsed <= first + retention {
-                let how = format!("the key of {new:?} was executed at {first:?}");
+            if elapsed <= until {
+                let how = format!("the key of {new:?} is remembered until {until:?}");
                 return Err((Invariant::OncePerKey, how));
             }
         }
@@ -122,13 +148,19 @@ impl History {
     }
 }
 
-pub(super) struct Ledger {
-    pub(super) tally: Tally,
+pub(super) struct Ledger<const VERSION: u8 = 0> {
+    pub(super) state: State,
     node: u64,
     oracle: Oracle,
 }
 
-impl Ledger {
+impl<const VERSION: u8> Ledger<VERSION> {
+    fn set(&mut self, state: State) {
+        self.state = state;
+        self.oracle.history().states.insert(self.node, state);
+        self.store(|disk| disk.written = state);
+    }
+
     fn store(&self, change: impl FnOnce(&mut Disk)) {
         if self.oracle.is_on_disk {
             change(self.oracle.history().disks.entry(self.node).or_default());
@@ -136,19 +168,24 @@ impl Ledger {
     }
 }
 
-impl StateMachine for Ledger {
+impl<const VERSION: u8> StateMachine for Ledger<VERSION> {
     type Command = Command;
     type Answer = u64;
     type Snapshot = Padded;
+    const VERSION: u8 = VERSION;
+    const DIGEST: Option<Digest<Padded>> = Some(Frozen::write);
 
-    fn apply(&mut self, (id, key, _): Command, context: &Context) -> u64 {
+    fn apply(&mut self, (id, key, padding): Command, context: &Context) -> u64 {
+        let State { tally, bonuses } = self.state;
         let after = Tally {
-            count: self.tally.count + 1,
-            hash: (self.tally.hash.rotate_left(5) ^ id).wrapping_mul(0x0100_0000_01b3),
+            count: tally.count + 1,
+            hash: (tally.hash.rotate_left(5) ^ id).wrapping_mul(0x0100_0000_01b3),
             index: context.index,
         };
-        self.tally = after;
-        self.store(|disk| disk.written = after);
+        self.set(State {
+            tally: after,
+            bonuses: bonuses + u64::from(VERSION > 0 && padding.starts_with(BONUS)),
+        });
         let applied = Applied {
             id,
             key,
@@ -156,7 +193,7 @@ impl StateMachine for Ledger {
             after,
         };
         let mut history = self.oracle.history();
-        if let Err((invariant, how)) = history.record(applied, self.oracle.key_retention) {
+        if let Err((invariant, how)) = history.record(applied) {
             let how = format!("at node {}, {how}", self.node);
             history.violation.get_or_insert((invariant, how));
         }
@@ -164,17 +201,30 @@ impl StateMachine for Ledger {
     }
 
     fn freeze(&self) -> Padded {
-        Padded(self.tally, self.oracle.snapshot_bytes)
+        Padded(self.state, self.oracle.snapshot_bytes)
     }
 
-    fn restore(&mut self, Padded(tally, _): Padded) -> io::Result<()> {
-        self.tally = tally;
-        self.store(|disk| disk.written = tally);
+    fn restore(&mut self, Padded(state, _): Padded) -> io::Result<()> {
+        self.set(state);
         Ok(())
     }
 
     fn applied_index(&self) -> Option<u64> {
-        self.oracle.is_on_disk.then_some(self.tally.index)
+        self.oracle.is_on_disk.then_some(self.state.tally.index)
+    }
+
+    fn size_bytes(&self) -> Option<u64> {
+        let bytes = self.oracle.snapshot_bytes as u64;
+        self.oracle.is_on_disk.then_some(bytes)
+    }
+
+    fn owner(&self) -> Option<GroupId> {
+        self.oracle.history().disks.get(&self.node)?.owner
+    }
+
+    fn set_owner(&mut self, cluster: GroupId) -> io::Result<()> {
+        self.store(|disk| disk.owner = Some(cluster));
+        Ok(())
     }
 
     fn sync(&mut self) -> io::Result<()> {
@@ -184,20 +234,22 @@ impl StateMachine for Ledger {
 }
 
 /// A state, and the number of bytes that follow it in a snapshot.
-pub(super) struct Padded(Tally, usize);
+pub(super) struct Padded(State, usize);
 
 impl Frozen for Padded {
     fn write(self, out: &mut dyn Write) -> io::Result<()> {
-        let Padded(Tally { count, hash, index }, len) = self;
-        (count, hash, index, len).write(out)?;
+        let Padded(State { tally, bonuses }, len) = self;
+        let Tally { count, hash, index } = tally;
+        (count, hash, index, bonuses, len).write(out)?;
         out.write_all(&vec![hash as u8; len])
     }
 
     fn read(mut snapshot: SnapshotReader) -> io::Result<Self> {
-        let ((count, hash, index, len), mut padding) = (snapshot.value()?, Vec::new());
+        let ((count, hash, index, bonuses, len), mut padding) = (snapshot.value()?, Vec::new());
+        let tally = Tally { count, hash, index };
         snapshot.read_to_end(&mut padding)?;
         match padding == vec![hash as u8; len] {
-            true => Ok(Padded(Tally { count, hash, index }, len)),
+            true => Ok(Padded(State { tally, bonuses }, len)),
             false => Err(io::Error::other("the padding is wrong")),
         }
     }

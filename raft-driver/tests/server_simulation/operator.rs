@@ -3,6 +3,8 @@
 //! The operator does nothing that may lose a majority for good: it wipes a member only while the
 //! configuration stands still, and changes that only once the wiped member has been replaced.
 
+mod rebuild;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -16,6 +18,8 @@ use super::Invariant;
 use super::clients::Timed;
 use super::ledger::Ledger;
 use super::run::{ELECTION_MIN, FRAME_DELAY_MAX, World};
+use super::starts::{Origin, Starts};
+use rebuild::Backups;
 
 /// The highest id of a node.
 pub(super) const NODES_MAX: u64 = 6;
@@ -33,6 +37,9 @@ pub(super) enum Action {
     Weather,
     Change,
     Transfer,
+    Snapshot,
+    Backup,
+    Hang,
 }
 
 #[derive(Default)]
@@ -47,11 +54,12 @@ struct Node {
     full_until: Option<Duration>,
     shutdown: Option<Timed<()>>,
     may_be_removed: bool,
-    must_join: bool,
 }
 
 pub(super) struct Operator {
     random: Random,
+    pub(super) starts: Starts,
+    backups: Backups,
     nodes: BTreeMap<u64, Node>,
     /// With the name of the call, and the node that it is about.
     changes: Vec<(Timed<()>, &'static str, u64)>,
@@ -62,6 +70,8 @@ pub(super) struct Operator {
     /// A wiped incarnation that may still be in the configuration.
     lost: Option<Identity>,
     has_removed: bool,
+    /// The node whose `apply` hangs, and until when.
+    hung: Option<(u64, Duration)>,
 }
 
 fn takes_a_vote(change: &str) -> bool {
@@ -69,15 +79,18 @@ fn takes_a_vote(change: &str) -> bool {
 }
 
 impl Operator {
-    pub(super) fn new(random: Random, nodes: u64) -> Self {
+    pub(super) fn new(random: Random, starts: Starts, nodes: u64) -> Self {
         Operator {
             random,
+            starts,
+            backups: Backups::default(),
             nodes: (1..=nodes).map(|id| (id, Node::default())).collect(),
             changes: Vec::new(),
             leaving: Vec::new(),
             quiet_at: Duration::ZERO,
             lost: None,
             has_removed: false,
+            hung: None,
         }
     }
 
@@ -131,19 +144,69 @@ impl Operator {
             Action::Wipe => self.wipe_member(world, id),
             Action::Partition => {
                 world.cluster.heal();
+                world.watch.is_connected = false;
                 world
                     .cluster
                     .partition(&[id, other][..self.random.index(2) + 1]);
             }
-            Action::CutLink => world.cluster.cut(id, other),
-            Action::Heal => world.cluster.heal(),
+            Action::CutLink => {
+                world.cluster.cut(id, other);
+                world.watch.is_connected = false;
+            }
+            Action::Heal => world.heal(),
             Action::Weather => world.change_weather(&mut self.random),
             Action::Change => self.change(world, id, other),
             Action::Transfer => {
                 let to = self.random.chance(600).then_some(id);
                 let call = world.cluster.handle(other).transfer(to);
-                let call = Timed::new(world, other, Duration::from_secs(10), call);
+                let timeout = world.processes[&other].limits.call_timeout;
+                let call = Timed::new(world, other, timeout, call);
                 self.changes.push((call, "transfer", id));
+            }
+            Action::Snapshot => {
+                drop(world.cluster.handle(id).snapshot());
+                world.coverage.add("snapshot on demand", 1);
+            }
+            Action::Backup => self.backups.take(world, id),
+            Action::Hang if self.hung.is_none() => self.hang(world, id, later + 24 * ELECTION_MIN),
+            Action::Hang => {}
+        }
+    }
+
+    pub(super) fn hang(&mut self, world: &mut World, id: u64, until: Duration) {
+        world.trace(format_args!("`apply` hangs at node {id}"));
+        world.cluster.delay_jobs(id, "apply", Duration::MAX);
+        world.coverage.add("hung apply", 1);
+        self.hung = Some((id, until));
+    }
+
+    pub(super) fn end_hang(&mut self, world: &mut World) {
+        if let Some((id, _)) = self.hung.take() {
+            world.trace(format_args!("`apply` goes on at node {id}"));
+            world.cluster.delay_jobs(id, "apply", Duration::ZERO);
+        }
+    }
+
+    /// Lets most initial members fail for long, soon after the first has created the cluster.
+    pub(super) fn interrupt_bootstrap(&mut self, world: &mut World) {
+        self.attend(world);
+        world.cluster.run_until(|it| it.raft(1).is_some());
+        let micros = self.random.below(400_000) >> self.random.below(16);
+        world.cluster.run_for(Duration::from_micros(micros));
+        for id in 2..=world.plan.nodes {
+            if self.random.chance(800) {
+                self.kill(world, id);
+                self.node(id).restart_at += 20 * ELECTION_MIN;
+            }
+        }
+    }
+
+    /// Restarts at once the nodes that this chooses.
+    pub(super) fn restart(&mut self, world: &mut World, is_chosen: fn(&World, u64) -> bool) {
+        for id in world.cluster.running() {
+            if is_chosen(world, id) {
+                self.kill(world, id);
+                self.start(world, id);
             }
         }
     }
@@ -167,7 +230,6 @@ impl Operator {
         let restart_at = self.later(world);
         let node = self.nodes.entry(id).or_insert_with(|| Node {
             restart_at,
-            must_join: true,
             ..Node::default()
         });
         node.may_be_removed |= name == "remove";
@@ -175,6 +237,7 @@ impl Operator {
         self.quiet_at = (self.quiet_at).max(world.cluster.elapsed() + timeout + FRAME_DELAY_MAX);
         (self.changes).push((Timed::new(world, at, timeout, call), name, id));
         self.leaving.extend(takes_a_vote(name).then_some(id));
+        world.watch.needs_two_voters &= matches!(name, "add" | "promote");
     }
 
     /// A leader that has delivered its whole log, while no change of members can be pending.
@@ -204,9 +267,13 @@ impl Operator {
         self.quiet_at = world.cluster.elapsed() + FRAME_DELAY_MAX;
         world.coverage.add("wiped voter", raft.is_voter().into());
         self.kill(world, id);
-        // Once all initial members are empty, they would bootstrap a second cluster.
+        // Once all initial members are empty, they would bootstrap a second cluster. So would a
+        // node that restores while it is cut off.
         let is_initial = |node: u64| node <= world.plan.nodes;
-        self.node(id).must_join = self.has_removed || !is_initial(id) || self.random.chance(300);
+        let must_join = self.has_removed || !is_initial(id) || self.random.chance(300);
+        if must_join || *self.starts.origin(id) != Origin::Bootstrap {
+            self.starts.set_origin(id, Origin::Join);
+        }
         self.wipe(world, id);
     }
 
@@ -215,6 +282,7 @@ impl Operator {
         let is_quiet = self.settled(world).is_some();
         world.cluster.wipe(id);
         world.oracle.history().disks.remove(&id);
+        world.watch.forget_data(id);
         let node = self.node(id);
         (node.fault, node.full_until) = (None, None);
         node.may_be_removed &= !is_quiet;
@@ -224,7 +292,7 @@ impl Operator {
     fn reset(&mut self, world: &mut World, id: u64) {
         self.kill(world, id);
         self.wipe(world, id);
-        self.node(id).must_join = true;
+        self.starts.set_origin(id, Origin::Join);
     }
 
     fn kill(&mut self, world: &mut World, id: u64) {
@@ -257,9 +325,10 @@ impl Operator {
     fn read_events(&mut self, world: &mut World, id: u64) {
         let node = self.node(id);
         let is_faulty = node.fault.is_some() || node.full_until.is_some();
-        while let Some(event) = node.process.as_mut().and_then(|it| it.1.try_recv()) {
+        while let Some(event) = (self.node(id).process.as_mut()).and_then(|it| it.1.try_recv()) {
             world.trace(format_args!("node {id}: {event:?}"));
             match event {
+                Event::SnapshotRefused(why) if self.starts.is_outdated(id, &why) => {}
                 Event::StorageFull if is_faulty => world.coverage.add("full disk", 1),
                 Event::StorageFull
                 | Event::StorageDamaged(_)
@@ -275,7 +344,7 @@ impl Operator {
     }
 
     fn handle_stop(&mut self, world: &mut World, id: u64, stop: &Stop) {
-        let node = self.node(id);
+        let node = &self.nodes[&id];
         let is_faulty = node.fault.is_some() || node.full_until.is_some();
         match stop {
             Stop::Shutdown if node.shutdown.is_some() => world.coverage.add("shut down", 1),
@@ -284,22 +353,22 @@ impl Operator {
                 world.coverage.add("removed", 1);
                 return self.reset(world, id);
             }
+            Stop::State(why) if self.starts.is_outdated(id, why) => {
+                world.coverage.add("outdated program stopped", 1);
+            }
             _ => Invariant::Cause.broken(format!("node {id} has stopped: {stop:?}")),
         }
         self.note_down(world, id);
     }
 
     fn start(&mut self, world: &mut World, id: u64) {
-        world.trace(format_args!("node {id} starts"));
         let restart_at = self.later(world);
-        let (node, now) = (self.node(id), world.cluster.elapsed());
+        let (node, now) = (
+            self.nodes.get_mut(&id).expect("a known node"),
+            world.cluster.elapsed(),
+        );
         node.full_until.take_if(|until| *until <= now);
-        let mut started = Ok(());
-        match std::mem::take(&mut node.must_join) {
-            true => world.cluster.join(id),
-            false => started = world.cluster.try_restart(id),
-        }
-        match started {
+        match self.starts.start(world, id, self.backups.latest()) {
             Ok(()) => {
                 let handle = world.cluster.handle(id);
                 node.process = Some((handle.clone(), handle.events()));
@@ -314,6 +383,10 @@ impl Operator {
     /// Looks after all nodes and changes.
     pub(super) fn attend(&mut self, world: &mut World) {
         let now = world.cluster.elapsed();
+        if self.hung.is_some_and(|(_, until)| until <= now) {
+            self.end_hang(world);
+        }
+        self.backups.attend(world);
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
             self.read_events(world, id);
             if self.node(id).process.is_some()
@@ -369,7 +442,7 @@ impl Operator {
                     .full_until
                     .is_none_or(|it| it < world.cluster.elapsed())
         };
-        self.nodes.values().all(has_ended) && self.settled(world).is_some()
+        self.nodes.values().all(has_ended) && self.hung.is_none() && self.settled(world).is_some()
     }
 
     pub(super) fn may_be_removed(&self, id: u64) -> bool {

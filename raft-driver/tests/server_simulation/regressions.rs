@@ -100,7 +100,7 @@ impl Scene {
     fn assert_serves(&mut self, node: u64) {
         let call = self.submit(node);
         self.complete(call);
-        self.cluster.assert_converged_by(|ledger| ledger.tally);
+        self.cluster.assert_converged_by(|ledger| ledger.state);
         self.oracle.check();
     }
 }
@@ -261,7 +261,7 @@ fn fixed_admission_timers_kept_a_cluster_from_forming_on_a_slow_network() {
         .call_timeout(600 * SECOND)
         .command_bytes_max(2048);
     let oracle = Oracle::default();
-    let mut cluster = Cluster::unstarted(3, settings, 1, move |id| oracle.open(id));
+    let mut cluster = Cluster::<Ledger>::unstarted(3, settings, 1, move |id| oracle.open(id));
     cluster.set_latency(2 * SECOND, 2 * SECOND);
     (1..=3).for_each(|id| cluster.restart(id));
     let call = cluster.handle(2).execute(&(1, None, String::new()));
@@ -308,5 +308,5 @@ fn a_learner_was_promoted_before_it_had_the_configuration() {
     cluster.block_on(promotion).unwrap();
 
     // With Paxos, the second of two voters stopped at an earlier removal here.
-    super::run::run(100_001_311, false);
+    super::run::run(100_001_311, &super::Options::plain());
 }

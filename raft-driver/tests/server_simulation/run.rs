@@ -1,21 +1,24 @@
 //! One run: its plan, the time of faults, and the recovery.
 
+mod strain;
+
+use std::collections::BTreeMap;
 use std::fmt::Arguments;
 use std::time::Duration;
 
 use proof_kit::Random;
 use proof_kit::random::Stream;
-use raft_driver::node_io::journal::Options;
-use raft_driver::node_io::{Directory as _, Journal};
+use raft_driver::node_io::{Directory as _, Journal, journal};
 use raft_driver::protocol::Hosted;
-use raft_driver::server::Settings;
 use raft_driver::testing::{Chaos, Cluster};
 use raft_driver::{LogIndex, NodeId};
 
 use super::clients::Clients;
-use super::ledger::{Ledger, Oracle};
+use super::ledger::{Ledger, Oracle, Tally};
 use super::operator::{Action, NODES_MAX, Operator};
-use super::{Coverage, Invariant};
+use super::starts::{Limits, Process, Starts};
+use super::watch::Watch;
+use super::{Coverage, Flaw, Invariant, Operation, Options};
 
 pub(super) const ELECTION_MIN: Duration = Duration::from_millis(500);
 /// No frame is on its way for longer, nor a copy of it.
@@ -23,14 +26,13 @@ pub(super) const FRAME_DELAY_MAX: Duration = Duration::from_millis(1500);
 const FAULTS_TIME: Duration = Duration::from_secs(25);
 /// The longest pause after failed snapshots is 64 seconds, at the leader and at a member.
 const RECOVERY_TIME_MAX: Duration = Duration::from_secs(150);
-const COMMAND_BYTES_MAX: usize = 2048;
+const CALL_TIMEOUT: Option<Duration> = Some(Limits::USUAL.call_timeout);
 
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) nodes: u64,
-    window_bytes: usize,
-    log_bytes_min: u64,
-    queue_bytes_max: usize,
+    /// Of all starts, unless the operator changes the settings.
+    pub(super) limits: Limits,
     pub(super) padding_max: usize,
     /// What the operator chooses from.
     pub(super) actions: Vec<Action>,
@@ -39,12 +41,12 @@ pub(super) struct Plan {
     call_rate: u64,
     is_on_disk: bool,
     snapshot_bytes: usize,
-    key_retention: Duration,
+    operations: Vec<Operation>,
 }
 
 impl Plan {
     /// Each run leaves some kinds of faults out, so that the others get further.
-    fn draw(random: &mut Random) -> Self {
+    fn draw(random: &mut Random, operations: Vec<Operation>) -> Self {
         use Action::*;
         let mut actions = vec![Heal, Heal, Weather];
         for action in [
@@ -55,18 +57,29 @@ impl Plan {
         if random.chance(250) {
             actions.extend([Change; 12]);
         }
-        Plan {
-            nodes: random.pick(&[1, 2, 3, 3, 3, 3, 4, 5]),
+        for operation in &operations {
+            actions.extend(operation.actions());
+        }
+        let nodes = random.pick(&[1, 2, 3, 3, 3, 3, 4, 5]);
+        let limits = Limits {
             window_bytes: random.pick(&[16 << 10, 16 << 10, 64 << 10]),
             log_bytes_min: random.pick(&[1, 16 << 10, 100 << 10, 1 << 20]),
             queue_bytes_max: random.pick(&[8 << 10, 1 << 20, 1 << 20]),
-            padding_max: random.pick(&[20, 500, COMMAND_BYTES_MAX - 32]),
+            ..Limits::USUAL
+        };
+        Plan {
+            nodes,
+            padding_max: random.pick(&[20, 500, limits.padding_max()]),
             actions,
             action_rate: random.pick(&[5, 15, 40, 80]),
             call_rate: random.pick(&[30, 200, 500]),
             is_on_disk: random.chance(400),
             snapshot_bytes: random.pick(&[0, 5000, 80_000]),
-            key_retention: Duration::from_secs(random.pick(&[1, 300])),
+            limits: Limits {
+                key_retention: Duration::from_secs(random.pick(&[1, 300])),
+                ..limits
+            },
+            operations,
         }
     }
 }
@@ -76,23 +89,21 @@ pub(super) struct World {
     pub(super) oracle: Oracle,
     pub(super) plan: Plan,
     pub(super) coverage: Coverage,
+    /// The latest of each node.
+    pub(super) processes: BTreeMap<u64, Process>,
+    pub(super) watch: Watch,
+    pub(super) flaw: Option<Flaw>,
     is_traced: bool,
 }
 
 impl World {
-    fn new(seed: u64, is_traced: bool) -> Self {
-        let plan = Plan::draw(&mut Random::new(seed, Stream::Swarm));
-        let settings = Settings::new()
-            .election_timeout(ELECTION_MIN, 2 * ELECTION_MIN)
-            .command_bytes_max(COMMAND_BYTES_MAX)
-            .window_bytes(plan.window_bytes)
-            .snapshot_log_bytes_min(plan.log_bytes_min)
-            .queue_bytes_max(plan.queue_bytes_max)
-            .key_retention(plan.key_retention);
+    fn new(seed: u64, options: &Options) -> Self {
+        let operations = (options.operations.clone()).unwrap_or_else(|| Operation::draw(seed));
+        let plan = Plan::draw(&mut Random::new(seed, Stream::Swarm), operations);
+        let settings = plan.limits.settings();
         let oracle = Oracle {
             is_on_disk: plan.is_on_disk,
             snapshot_bytes: plan.snapshot_bytes,
-            key_retention: plan.key_retention,
             ..Oracle::default()
         };
         let shared = oracle.clone();
@@ -105,10 +116,22 @@ impl World {
         World {
             cluster,
             oracle,
+            watch: Watch::new(plan.nodes),
             plan,
             coverage: Coverage::default(),
-            is_traced,
+            processes: BTreeMap::new(),
+            flaw: options.flaw,
+            is_traced: options.is_traced,
         }
+    }
+
+    pub(super) fn has(&self, operation: Operation) -> bool {
+        self.plan.operations.contains(&operation)
+    }
+
+    pub(super) fn heal(&mut self) {
+        self.cluster.heal();
+        self.watch.is_connected = true;
     }
 
     pub(super) fn trace(&self, line: Arguments<'_>) {
@@ -144,6 +167,7 @@ impl World {
             .set_latency(latency / random.pick(&[1, 100]), latency);
         self.cluster.set_loss(loss);
         self.cluster.set_chaos(chaos);
+        self.watch.is_quick = loss < 0.1 && latency.max(chaos.job_delay_max) < ELECTION_MIN / 10;
     }
 
     fn note_coverage(&mut self) {
@@ -172,12 +196,13 @@ struct Run {
     random: Random,
 }
 
-pub(super) fn run(seed: u64, is_traced: bool) -> Coverage {
-    let world = World::new(seed, is_traced);
+pub(super) fn run(seed: u64, options: &Options) -> Coverage {
+    let world = World::new(seed, options);
+    let starts = Starts::new(Random::new(seed, Stream::Disk), world.plan.nodes);
     world.trace(format_args!("{:?}", world.plan));
     let mut run = Run {
         clients: Clients::new(Random::new(seed, Stream::Workload)),
-        operator: Operator::new(Random::new(seed, Stream::Faults), world.plan.nodes),
+        operator: Operator::new(Random::new(seed, Stream::Faults), starts, world.plan.nodes),
         random: Random::new(seed, Stream::Hosts),
         world,
     };
@@ -190,10 +215,16 @@ pub(super) fn run(seed: u64, is_traced: bool) -> Coverage {
         members = run.recover();
         run.serve(&members);
     }
-    let tally = (run.world.cluster).assert_converged_by(|ledger| ledger.tally);
-    run.world.oracle.check();
-    run.clients.finish(&mut run.world, tally);
+    if run.operator.restore_again(&mut run.world) {
+        members = run.recover();
+        run.serve(&members);
+    }
     members.iter().for_each(|id| run.check_bounds(*id));
+    if run.world.has(Operation::SlowLinks) || run.world.has(Operation::HangUnderLoad) {
+        members = run.strain();
+    }
+    let tally = run.converge(&members);
+    run.clients.finish(&mut run.world, tally);
     run.operator.finish(&mut run.world);
     run.world.coverage
 }
@@ -202,13 +233,21 @@ impl Run {
     fn step(&mut self, pause: Duration) {
         self.world.cluster.run_for(pause);
         self.world.oracle.check();
+        self.world.observe();
         self.clients.collect(&mut self.world);
         self.operator.attend(&mut self.world);
     }
 
     fn disturb(&mut self) {
         self.world.change_weather(&mut self.random);
+        if self.world.has(Operation::InterruptBootstrap) {
+            self.operator.interrupt_bootstrap(&mut self.world);
+        }
+        let mut must_rebuild = self.world.has(Operation::Rebuild);
         while self.world.cluster.elapsed() < FAULTS_TIME {
+            if must_rebuild && self.world.cluster.elapsed() > FAULTS_TIME / 3 {
+                must_rebuild = !self.operator.rebuild(&mut self.world, &mut self.clients);
+            }
             let pause = self.random.below(100_000) >> self.random.below(8);
             self.step(Duration::from_micros(pause));
             if self.random.chance(self.world.plan.call_rate) {
@@ -226,8 +265,15 @@ impl Run {
     /// Ends all faults. The members have to catch up while calls go on.
     fn heal(&mut self) {
         self.world.trace(format_args!("the faults end"));
+        self.world.heal();
+        self.world.watch.is_quick = true;
+        self.operator.starts.settle();
+        self.operator.restart(&mut self.world, |world, id| {
+            let process = &world.processes[&id];
+            let is_old = world.has(Operation::Versions) && process.version() == 0;
+            is_old || process.limits.state_bytes_max.is_some()
+        });
         let cluster = &mut self.world.cluster;
-        cluster.heal();
         cluster.set_loss(0.0);
         cluster.set_latency(Duration::from_micros(100), Duration::from_millis(2));
         cluster.set_chaos(Chaos {
@@ -328,13 +374,12 @@ impl Run {
     /// Each member takes commands and reads, and no leader is lost over that.
     fn serve(&mut self, members: &[u64]) {
         for id in members.iter().chain(members) {
-            let handle = self.world.cluster.handle(*id);
+            let (process, cluster) = (&self.world.processes[id], &mut self.world.cluster);
             let command = (self.clients.next_id(), None, String::new());
-            let written = self.world.cluster.block_on(handle.execute(&command));
-            let read = self
-                .world
-                .cluster
-                .block_on(handle.read(|it| it.tally.count));
+            let written = cluster.block_on(process.execute(CALL_TIMEOUT, &command));
+            let read = cluster
+                .block_on(process.read(CALL_TIMEOUT))
+                .map(|it| it.count);
             if written.is_err() || written != read {
                 self.stuck(&format!(
                     "node {id} answers {written:?}, and reads {read:?}"
@@ -344,22 +389,34 @@ impl Run {
         }
     }
 
+    /// The state that all members end with.
+    fn converge(&mut self, members: &[u64]) -> Tally {
+        let (processes, cluster) = (&self.world.processes, &mut self.world.cluster);
+        let read = |id| cluster.block_on(processes[id].read(CALL_TIMEOUT));
+        let reads: Vec<_> = members.iter().map(read).collect();
+        self.step(Duration::ZERO);
+        match reads[0] {
+            Ok(tally) if reads.iter().all(|it| *it == Ok(tally)) => tally,
+            _ => self.stuck(&format!("the members end with {reads:?}")),
+        }
+    }
+
     /// A node may pause for a minute after snapshots have failed.
     fn check_bounds(&mut self, id: u64) {
         let until = self.world.cluster.elapsed() + RECOVERY_TIME_MAX;
         loop {
-            let (plan, cluster) = (&self.world.plan, &self.world.cluster);
+            let (limits, cluster) = (&self.world.processes[&id].limits, &self.world.cluster);
             let (status, mut directory) =
                 (cluster.handle(id).status(), cluster.directory(id).fork());
             let mut files = directory.names().expect("a healthy disk");
             files.retain(|it| it.starts_with("snapshot"));
             // The files of the journal say little, because it keeps spare segments.
-            let mut journal = Journal::new(directory, Options::new());
+            let mut journal = Journal::new(directory, journal::Options::new());
             journal.recover(|_, _| ()).expect("a whole journal");
             let (counted, stored) = (status.log_bytes, journal.bytes());
-            let log_max = plan.log_bytes_min.max(status.snapshot_bytes);
+            let log_max = limits.log_bytes_min.max(status.snapshot_bytes);
             // The first record holds up to a window, and the end of a segment may be unused.
-            let stored_max = 2 * (log_max + plan.window_bytes as u64);
+            let stored_max = 2 * (log_max + limits.window_bytes as u64);
             // A crash may leave a newer file, whose cut was not durable, until the next snapshot.
             let index = |file: &String| file.split('-').nth(1)?.parse().ok();
             let is_pruned = files
@@ -367,7 +424,7 @@ impl Run {
                 .all(|it| index(it) >= Some(status.snapshot_index));
             if is_pruned
                 && files.len() <= 3
-                && counted <= log_max + plan.window_bytes as u64
+                && counted <= log_max + limits.window_bytes as u64
                 && stored <= stored_max
             {
                 return;

@@ -1,20 +1,56 @@
 //! What only the tests of the engine itself need of a cluster. None of it is a stable API.
 
+use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use quorum::NodeId;
+use raft_core::GroupId;
 
 use super::Cluster;
 use crate::protocol::Server;
 use crate::server::Machine;
-use crate::server::StateMachine;
 use crate::server::job::Job;
+use crate::server::prelude::*;
+use crate::server::replica::open::Begin;
+use crate::server::{Handle, Settings, StateMachine};
+use crate::testing::host::handle_of;
 use crate::testing::network::{Chaos, micros};
 
 #[doc(hidden)]
 impl<S: StateMachine, P: Server> Cluster<S, P> {
     pub const fn set_chaos(&mut self, chaos: Chaos) {
         self.host.network.chaos = chaos;
+    }
+
+    /// Limits each link, in each direction. By default there is no limit.
+    pub const fn set_bandwidth(&mut self, bytes_per_second: Option<u64>) {
+        self.host.network.bandwidth = bytes_per_second;
+    }
+
+    /// Starts a node that is down, with arguments of its own and any program. It restores a
+    /// `backup`, or recovers from the cluster `lost`; else it bootstraps if it is one of the
+    /// `members`, and joins if not. Only the returned handle can read the state.
+    pub fn start<T: StateMachine>(
+        &mut self,
+        id: u64,
+        settings: &Settings,
+        members: &[(u64, String)],
+        (backup, lost): (Option<&Path>, Option<GroupId>),
+        state: T,
+    ) -> io::Result<Handle<T>> {
+        assert!(!self.node(id).is_running(), "node {id} runs already");
+        settings.check()?;
+        let begin = match (backup, lost) {
+            (Some(backup), _) => Begin::Restore(backup.to_owned()),
+            (None, Some(lost)) => Begin::Recover(lost),
+            (None, None) => Begin::Seeds,
+        };
+        let listed = members
+            .iter()
+            .map(|(id, at)| (NodeId::new(*id), at.clone()));
+        let shared = self.launch(id, settings, listed.collect(), begin, state)?;
+        Ok(handle_of(&shared, settings))
     }
 
     /// The node's consensus protocol, while it runs and has a cluster.
@@ -35,12 +71,13 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
     }
 
     /// Lets a node's jobs of one kind take this much longer: `journal`, `apply`, `save`, `receive`
-    /// or `fetch`.
+    /// or `fetch`. With `Duration::MAX` they hang until the next call.
     pub fn delay_jobs(&mut self, id: u64, kind: &str, delay: Duration) {
         let (position, kind) = (
             self.position(id),
             Job::KINDS.iter().position(|it| *it == kind),
         );
-        self.host.nodes[position].job_delays[kind.expect("a kind of job")] = micros(delay);
+        let (kind, now) = (kind.expect("a kind of job"), self.host.network.now);
+        self.host.nodes[position].delay_jobs(kind, micros(delay), now);
     }
 }

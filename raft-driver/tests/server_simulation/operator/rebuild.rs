@@ -1,0 +1,148 @@
+//! Takes backups, and replaces the cluster by one that is restored or recovered.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use raft_driver::server::Stop;
+use raft_driver::testing::Cluster;
+use tempfile::TempDir;
+
+use super::super::Invariant;
+use super::super::clients::{Clients, Timed};
+use super::super::ledger::Ledger;
+use super::super::run::{FRAME_DELAY_MAX, World};
+use super::super::starts::Origin;
+use super::{NODES_MAX, Operator};
+
+/// A backup has no deadline once it is being written.
+const BACKUP_TIME_MAX: Duration = Duration::from_secs(60);
+/// A restored node first listens for another cluster from its backup.
+const ADD_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Backups are real files. One is enough for a run.
+#[derive(Default)]
+pub(super) struct Backups {
+    folder: Option<TempDir>,
+    call: Option<Timed<()>>,
+    written: Option<PathBuf>,
+}
+
+impl Backups {
+    fn path(&mut self) -> PathBuf {
+        let folder = (self.folder).get_or_insert_with(|| TempDir::new().expect("a folder"));
+        folder.path().join("backup")
+    }
+
+    pub(super) fn take(&mut self, world: &World, id: u64) {
+        if self.call.is_none() && self.written.is_none() {
+            let call = world.cluster.handle(id).backup(self.path());
+            self.call = Some(Timed::new(world, id, BACKUP_TIME_MAX, call));
+        }
+    }
+
+    pub(super) fn attend(&mut self, world: &World) {
+        if let Some(result) = self.call.as_mut().and_then(|call| call.poll(world)) {
+            (self.call, self.written) = (None, result.ok().map(|()| self.path()));
+        }
+    }
+
+    pub(super) fn latest(&self) -> Option<&Path> {
+        self.written.as_deref()
+    }
+}
+
+impl Operator {
+    /// Does what the manual says: stops all nodes, starts one as a new cluster, and lets the others
+    /// join with empty directories. Returns `false` if there is nothing to begin from yet.
+    pub(in super::super) fn rebuild(&mut self, world: &mut World, clients: &mut Clients) -> bool {
+        let id = self.random.between(1, world.plan.nodes);
+        let raft = world.cluster.raft(id).filter(|it| it.is_voter());
+        let Some(lost) = raft
+            .filter(|_| world.watch.has_data(id))
+            .map(|it| it.group())
+        else {
+            return false;
+        };
+        let origin = match self.backups.latest() {
+            Some(backup) if self.random.chance(700) => Origin::Restore(backup.to_owned()),
+            _ => Origin::Recover(lost),
+        };
+        world.trace(format_args!(
+            "the cluster is given up for {origin:?} at node {id}"
+        ));
+        for node in world.cluster.running() {
+            self.kill(world, node);
+        }
+        // No connection outlives its process.
+        world.cluster.run_for(FRAME_DELAY_MAX);
+        clients.collect(world);
+        let is_restored = matches!(origin, Origin::Restore(_));
+        let survived = world.oracle.history().states[&id].tally.count;
+        for node in self.nodes.keys().copied().collect::<Vec<_>>() {
+            if node != id || is_restored {
+                self.wipe(world, node);
+            }
+            self.node(node).may_be_removed = false;
+            self.node(node).full_until = None;
+        }
+        world.cluster.directory(id).set_capacity(None);
+        (1..=NODES_MAX).for_each(|node| self.starts.set_origin(node, Origin::Join));
+        self.starts.set_origin(id, origin);
+        (self.starts.lost, self.lost) = (Some(lost), None);
+        self.changes.clear();
+        self.leaving.clear();
+        // So that this start gets no other origin.
+        world.watch.forget_data(id);
+        if !is_restored {
+            world.oracle.history().fork(survived);
+        }
+        self.start(world, id);
+        let count = match is_restored {
+            true => world.oracle.history().states[&id].tally.count,
+            false => survived,
+        };
+        clients.fork(world, count);
+        if is_restored {
+            world.oracle.history().fork(count);
+        }
+        (world.coverage).add(if is_restored { "restored" } else { "recovered" }, 1);
+        let handle = world.cluster.handle(id).with_timeout(ADD_TIMEOUT);
+        for node in (1..=world.plan.nodes).filter(|it| *it != id) {
+            let call = Timed::new(world, id, ADD_TIMEOUT, handle.add(node, "somewhere"));
+            self.changes.push((call, "add", node));
+        }
+        self.quiet_at = world.cluster.elapsed() + ADD_TIMEOUT + FRAME_DELAY_MAX;
+        true
+    }
+
+    /// The node that has restored the backup loses its disk, and keeps its command line. It has to
+    /// stop, provided that the others can reach it. Returns whether there was such a node.
+    pub(in super::super) fn restore_again(&mut self, world: &mut World) -> bool {
+        let is_restored = |id: &u64| matches!(self.starts.origin(*id), Origin::Restore(_));
+        let Some(id) = world.cluster.running().into_iter().find(is_restored) else {
+            return false;
+        };
+        let (origin, status) = (
+            self.starts.origin(id).clone(),
+            world.cluster.handle(id).status(),
+        );
+        if status.members.iter().all(|it| it.id.value() != id) {
+            return false;
+        }
+        self.wipe_member(world, id);
+        if self.lost.is_none() {
+            return false;
+        }
+        self.starts.set_origin(id, origin);
+        self.start(world, id);
+        let has_decided =
+            |it: &Cluster<Ledger>| it.stop_reason(id).is_some() || it.raft(id).is_some();
+        world.cluster.run_until(has_decided);
+        match world.cluster.stop_reason(id) {
+            Some(Stop::Network(_)) => world.coverage.add("second restore stopped", 1),
+            _ => Invariant::OneCluster.broken(format!("node {id} restores\n{:?}", world.cluster)),
+        }
+        self.reset(world, id);
+        true
+    }
+}

@@ -1,0 +1,314 @@
+//! The arguments of each start: the origin, the list of members, the settings and the program.
+//!
+//! A node with data may get any arguments. An empty node keeps its origin and its list, because no
+//! program can tell a wrong list from the wish for another cluster.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use proof_kit::Random;
+use raft_driver::raft_core::GroupId;
+use raft_driver::server::{Call, Handle, Settings};
+
+use super::ledger::{Command, Ledger, Tally};
+use super::operator::NODES_MAX;
+use super::run::{ELECTION_MIN, World};
+use super::{Flaw, Operation};
+
+/// The fields of [`Settings`], which has no getters.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limits {
+    pub(super) election_timeout: (Duration, Duration),
+    pub(super) heartbeat_interval: Duration,
+    pub(super) call_timeout: Duration,
+    pub(super) key_retention: Duration,
+    pub(super) command_bytes_max: usize,
+    pub(super) queue_bytes_max: usize,
+    pub(super) window_bytes: usize,
+    pub(super) log_bytes_min: u64,
+    pub(super) state_bytes_max: Option<u64>,
+    pub(super) verify_interval: Option<Duration>,
+    pub(super) version_held: Option<u8>,
+}
+
+impl Limits {
+    pub(super) const USUAL: Limits = Limits {
+        election_timeout: (ELECTION_MIN, ELECTION_MIN.saturating_mul(2)),
+        heartbeat_interval: Duration::from_millis(100),
+        call_timeout: Duration::from_secs(10),
+        key_retention: Duration::from_secs(300),
+        command_bytes_max: 2048,
+        queue_bytes_max: 1 << 20,
+        window_bytes: 16 << 10,
+        log_bytes_min: 1 << 20,
+        state_bytes_max: None,
+        verify_interval: None,
+        version_held: None,
+    };
+
+    /// Any two of these go together, as in a rolling restart.
+    fn draw(random: &mut Random) -> Self {
+        let election_min = ELECTION_MIN * random.pick(&[3, 4, 5]) / 5;
+        Limits {
+            election_timeout: (election_min, election_min * random.pick(&[3, 4]) / 2),
+            heartbeat_interval: Duration::from_millis(random.pick(&[60, 100, 140])),
+            call_timeout: Duration::from_secs(random.pick(&[2, 10, 15])),
+            key_retention: Duration::from_secs(random.pick(&[1, 5, 300])),
+            command_bytes_max: random.pick(&[100, 2048]),
+            queue_bytes_max: random.pick(&[8 << 10, 1 << 20]),
+            window_bytes: random.pick(&[16 << 10, 64 << 10]),
+            log_bytes_min: random.pick(&[1, 16 << 10, 100 << 10, 1 << 20]),
+            state_bytes_max: random.pick(&[None, None, Some(50_000), Some(1 << 20)]),
+            verify_interval: random.pick(&[None, Some(ELECTION_MIN), Some(6 * ELECTION_MIN)]),
+            version_held: random.pick(&[None, None, None, Some(0)]),
+        }
+    }
+
+    pub(super) const fn padding_max(&self) -> usize {
+        self.command_bytes_max - 32
+    }
+
+    pub(super) fn settings(&self) -> Settings {
+        let mut settings = Settings::new();
+        if let Some(bytes) = self.state_bytes_max {
+            settings = settings.state_bytes_max(bytes);
+        }
+        if let Some(interval) = self.verify_interval {
+            settings = settings.verify_interval(interval);
+        }
+        if let Some(version) = self.version_held {
+            settings = settings.hold_version(version);
+        }
+        settings
+            .election_timeout(self.election_timeout.0, self.election_timeout.1)
+            .heartbeat_interval(self.heartbeat_interval)
+            .call_timeout(self.call_timeout)
+            .key_retention(self.key_retention)
+            .command_bytes_max(self.command_bytes_max)
+            .queue_bytes_max(self.queue_bytes_max)
+            .window_bytes(self.window_bytes)
+            .snapshot_log_bytes_min(self.log_bytes_min)
+    }
+}
+
+enum Program {
+    Old(Handle<Ledger<0>>),
+    New(Handle<Ledger<1>>),
+}
+
+/// One start of a node. Its calls have the node's own timeout, unless they are given one.
+pub(super) struct Process {
+    program: Program,
+    pub(super) limits: Limits,
+}
+
+fn timed<const VERSION: u8>(
+    handle: &Handle<Ledger<VERSION>>,
+    timeout: Option<Duration>,
+) -> Handle<Ledger<VERSION>> {
+    timeout.map_or_else(|| handle.clone(), |it| handle.with_timeout(it))
+}
+
+impl Process {
+    pub(super) const fn version(&self) -> u8 {
+        match self.program {
+            Program::Old(_) => 0,
+            Program::New(_) => 1,
+        }
+    }
+
+    pub(super) fn execute(&self, timeout: Option<Duration>, command: &Command) -> Call<u64> {
+        match (&self.program, command.1.map(u64::to_le_bytes)) {
+            (Program::Old(it), Some(key)) => timed(it, timeout).execute_once(key, command),
+            (Program::New(it), Some(key)) => timed(it, timeout).execute_once(key, command),
+            (Program::Old(it), None) => timed(it, timeout).execute(command),
+            (Program::New(it), None) => timed(it, timeout).execute(command),
+        }
+    }
+
+    pub(super) fn read(&self, timeout: Option<Duration>) -> Call<Tally> {
+        match &self.program {
+            Program::Old(it) => timed(it, timeout).read(|ledger| ledger.state.tally),
+            Program::New(it) => timed(it, timeout).read(|ledger| ledger.state.tally),
+        }
+    }
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub(super) enum Origin {
+    Bootstrap,
+    Join,
+    Restore(PathBuf),
+    Recover(GroupId),
+}
+
+#[derive(Clone, Debug)]
+struct Arguments {
+    origin: Origin,
+    members: Vec<(u64, String)>,
+    limits: Limits,
+    version: u8,
+}
+
+impl Arguments {
+    fn start(&self, world: &mut World, id: u64) -> io::Result<()> {
+        world.trace(format_args!("node {id} starts with {self:?}"));
+        let from = match &self.origin {
+            Origin::Bootstrap | Origin::Join => (None, None),
+            Origin::Restore(backup) => (Some(backup.as_path()), None),
+            Origin::Recover(lost) => (None, Some(*lost)),
+        };
+        let (settings, members) = (&self.limits.settings(), &self.members);
+        let (cluster, oracle) = (&mut world.cluster, &world.oracle);
+        let program = match self.version {
+            0 => Program::Old(cluster.start(id, settings, members, from, oracle.open(id))?),
+            _ => Program::New(cluster.start(id, settings, members, from, oracle.open(id))?),
+        };
+        let limits = self.limits;
+        world.processes.insert(id, Process { program, limits });
+        world.watch.note_started(id);
+        Ok(())
+    }
+}
+
+pub(super) struct Starts {
+    random: Random,
+    /// How each node has begun, or has to begin. Any other joins.
+    origins: BTreeMap<u64, Origin>,
+    /// The cluster that was given up.
+    pub(super) lost: Option<GroupId>,
+    /// The settings of all further starts.
+    pub(super) limits: Option<Limits>,
+    /// The program of each node's last start, and whether any node has run the new one.
+    versions: (BTreeMap<u64, u8>, bool),
+    is_settled: bool,
+}
+
+impl Starts {
+    pub(super) fn new(random: Random, nodes: u64) -> Self {
+        Starts {
+            random,
+            origins: (1..=nodes).map(|id| (id, Origin::Bootstrap)).collect(),
+            lost: None,
+            limits: None,
+            versions: Default::default(),
+            is_settled: false,
+        }
+    }
+
+    pub(super) fn origin(&self, id: u64) -> &Origin {
+        self.origins.get(&id).unwrap_or(&Origin::Join)
+    }
+
+    pub(super) fn set_origin(&mut self, id: u64, origin: Origin) {
+        self.origins.insert(id, origin);
+    }
+
+    /// From now on each start has the new program, and room for the state.
+    pub(super) const fn settle(&mut self) {
+        self.is_settled = true;
+    }
+
+    /// Whether a node rightly says that its program is too old.
+    pub(super) fn is_outdated(&self, id: u64, why: &str) -> bool {
+        let (versions, has_upgraded) = &self.versions;
+        *has_upgraded && versions[&id] == 0 && why.contains("version")
+    }
+
+    /// A refused start is corrected as its message says, if the arguments have deserved that.
+    pub(super) fn start(
+        &mut self,
+        world: &mut World,
+        id: u64,
+        backup: Option<&Path>,
+    ) -> io::Result<()> {
+        let right = self.right(world, id);
+        let mut given = self.vary(world, id, right.clone(), backup);
+        loop {
+            self.versions.0.insert(id, given.version);
+            self.versions.1 |= given.version > 0;
+            let Err(error) = given.start(world, id) else {
+                return Ok(());
+            };
+            let why = error.to_string();
+            world.trace(format_args!("node {id} does not start: {why}"));
+            let is_misplaced = match given.origin {
+                Origin::Bootstrap | Origin::Join => false,
+                Origin::Restore(_) => why.contains("backup"),
+                Origin::Recover(_) => why.contains("cluster"),
+            };
+            if self.is_outdated(id, &why) {
+                world.coverage.add("outdated program refused", 1);
+                given.version = 1;
+            } else if is_misplaced && given.origin != right.origin {
+                world.coverage.add("origin refused", 1);
+                (given.origin, given.members) = (right.origin.clone(), right.members.clone());
+            } else if why.contains("window_bytes") && given.limits.window_bytes < 64 << 10 {
+                world.coverage.add("settings refused", 1);
+                given.limits.window_bytes = 64 << 10;
+            } else {
+                return Err(error);
+            }
+        }
+    }
+
+    fn right(&self, world: &World, id: u64) -> Arguments {
+        let origin = self.origin(id).clone();
+        let is_listed = |it: &u64| match origin {
+            Origin::Bootstrap if id == 1 && world.flaw == Some(Flaw::LoneFounder) => *it == id,
+            Origin::Bootstrap => *it <= world.plan.nodes,
+            Origin::Join => *it != id,
+            Origin::Restore(_) | Origin::Recover(_) => *it == id,
+        };
+        let members = (1..=NODES_MAX).filter(is_listed);
+        Arguments {
+            members: members.map(|it| (it, format!("node-{it}"))).collect(),
+            origin,
+            limits: self.limits.unwrap_or(world.plan.limits),
+            version: world.has(Operation::Versions).into(),
+        }
+    }
+
+    fn vary(
+        &mut self,
+        world: &mut World,
+        id: u64,
+        mut given: Arguments,
+        backup: Option<&Path>,
+    ) -> Arguments {
+        if world.has(Operation::Versions) && !self.is_settled && self.random.chance(250) {
+            given.version = 0;
+        }
+        if world.has(Operation::Settings) && self.limits.is_none() && self.random.chance(600) {
+            given.limits = Limits::draw(&mut self.random);
+            given.limits.state_bytes_max.take_if(|_| self.is_settled);
+            world.coverage.add("other settings", 1);
+        }
+        if world.has(Operation::Origins) && world.watch.has_data(id) && self.random.chance(700) {
+            given.origin = match (self.random.below(6), backup, self.lost) {
+                (0, Some(backup), _) => Origin::Restore(backup.to_owned()),
+                (1, _, Some(lost)) => Origin::Recover(lost),
+                (0..3, ..) => Origin::Bootstrap,
+                _ => Origin::Join,
+            };
+            given.members = self.any_members(id, &given.origin);
+            world.coverage.add("other origin", 1);
+        }
+        given
+    }
+
+    fn any_members(&mut self, id: u64, origin: &Origin) -> Vec<(u64, String)> {
+        // A node that is not let in yet has to know the founder.
+        let seed = if id == 1 { 2 } else { 1 };
+        let mut members: Vec<u64> = (1..=NODES_MAX).collect();
+        members.retain(|it| match origin {
+            Origin::Bootstrap => *it == id || *it == 1 || self.random.chance(500),
+            Origin::Join => *it != id && (*it == seed || self.random.chance(500)),
+            Origin::Restore(_) | Origin::Recover(_) => *it == id,
+        });
+        let address = |it| (it, format!("node-{it}:{}", self.random.below(3)));
+        members.into_iter().map(address).collect()
+    }
+}

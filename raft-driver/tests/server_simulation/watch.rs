@@ -1,0 +1,131 @@
+//! Looks at each node's status and state after each step, as a monitoring system would.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use raft_driver::server::{Error, Status};
+
+use super::ledger::State;
+use super::run::World;
+use super::{Flaw, Invariant};
+
+/// A ready node on a sound network answers a call within this time.
+pub(super) const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+struct Seen {
+    /// Since when it has been ready, on a sound network.
+    ready_since: Option<Duration>,
+    common_version: u8,
+}
+
+#[derive(Default)]
+pub(super) struct Watch {
+    /// No link is cut.
+    pub(super) is_connected: bool,
+    /// Few frames are lost, and frames and jobs take far less than an election timeout.
+    pub(super) is_quick: bool,
+    /// There are several initial members, and none has had a cause to lose its vote.
+    pub(super) needs_two_voters: bool,
+    /// Of each node's latest start.
+    seen: BTreeMap<u64, Seen>,
+    /// The nodes whose directory is known to hold a log.
+    with_data: BTreeSet<u64>,
+    /// By cluster id and the index of the last command: a state, and the node that had it first.
+    states: BTreeMap<(u64, u64), (State, u64)>,
+}
+
+impl Watch {
+    pub(super) fn new(nodes: u64) -> Self {
+        Watch {
+            is_connected: true,
+            needs_two_voters: nodes > 1,
+            ..Watch::default()
+        }
+    }
+
+    pub(super) fn note_started(&mut self, id: u64) {
+        self.seen.remove(&id);
+    }
+
+    pub(super) fn forget_data(&mut self, id: u64) {
+        self.with_data.remove(&id);
+        self.needs_two_voters = false;
+    }
+
+    pub(super) fn has_data(&self, id: u64) -> bool {
+        self.with_data.contains(&id)
+    }
+
+    pub(super) fn common_version(&self, id: u64) -> u8 {
+        self.seen.get(&id).map_or(0, |it| it.common_version)
+    }
+}
+
+impl World {
+    pub(super) fn observe(&mut self) {
+        for id in self.cluster.running() {
+            let (status, watch) = (self.cluster.handle(id).status(), &mut self.watch);
+            let is_ready = status.is_ready() || self.flaw == Some(Flaw::AlwaysReady);
+            let seen = watch.seen.entry(id).or_default();
+            let since = seen.ready_since.or(Some(self.cluster.elapsed()));
+            seen.ready_since = since.filter(|_| is_ready && watch.is_connected && watch.is_quick);
+            seen.common_version = status.common_version;
+            if status.applied_index > 0 {
+                watch.with_data.insert(id);
+            }
+            let state = self.oracle.history().states[&id];
+            self.check_equal(id, &status, state);
+            self.check_formed(id, state);
+        }
+    }
+
+    fn check_equal(&mut self, id: u64, status: &Status, state: State) {
+        let Some(cluster) = status.cluster.map(|it| it.value()) else {
+            return;
+        };
+        let states = &mut self.watch.states;
+        states
+            .entry((cluster, state.tally.index))
+            .or_insert((state, id));
+        // The status may be older than the state, and not every entry is a command.
+        let index = status.applied_index.max(state.tally.index);
+        let (_, (first, other)) = states.range(..=(cluster, index)).next_back().unwrap();
+        if *first != state {
+            Invariant::Equal.broken(format!(
+                "at index {index}, node {id} has {state:?}, and node {other} had {first:?}"
+            ));
+        }
+        self.coverage.add("states compared", (*other != id).into());
+    }
+
+    fn check_formed(&self, id: u64, state: State) {
+        let raft = self.cluster.raft(id);
+        let Some(leader) = raft.filter(|it| it.is_leader() && state.tally.count > 0) else {
+            return;
+        };
+        let voters = leader.members().filter(|it| it.standing.is_in_incoming());
+        if voters.count() == 1 && self.watch.needs_two_voters {
+            Invariant::Formed.broken(format!(
+                "node {id} has applied commands as the only voter\n{:?}",
+                self.cluster
+            ));
+        }
+    }
+
+    /// A call has just reached its deadline.
+    pub(super) fn check_timeout(&mut self, id: u64, began: Duration, error: &Error) {
+        let (now, seen) = (self.cluster.elapsed(), self.watch.seen.get(&id));
+        if now < began + ANSWER_TIME_MAX || self.cluster.stop_reason(id).is_some() {
+            return;
+        }
+        match seen.and_then(|it| it.ready_since) {
+            Some(since) if since <= began => Invariant::Answers.broken(format!(
+                "node {id} has been ready since {since:?}, and its call of {began:?} ends in \
+                 {error:?}\n{:?}",
+                self.cluster
+            )),
+            _ => self.coverage.add("timeout with a reason", 1),
+        }
+    }
+}
