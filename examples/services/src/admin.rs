@@ -8,6 +8,7 @@ use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
+use raft_driver::NodeId;
 use raft_driver::server::{Handle, MemberStatus, StateMachine};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -22,6 +23,7 @@ pub(crate) fn routes<S: StateMachine>(node: Handle<S>, backups: Option<PathBuf>)
         .route("/members", get(members))
         .route("/members/{id}", put(add).delete(remove))
         .route("/transfer", post(transfer))
+        .route("/verify", post(verify))
         .route("/backup", post(|State(node)| backup(node, backups)))
         .with_state(node)
 }
@@ -34,6 +36,7 @@ async fn status<S: StateMachine>(State(node): State<Handle<S>>) -> Json<Value> {
         "leader": status.leader.map(|id| id.value()),
         "term": status.term,
         "waiting": status.waiting.map(|why| why.to_string()),
+        "alarms": status.alarms.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "commit_index": status.commit_index,
         "applied_index": status.applied_index,
         "snapshot_index": status.snapshot_index,
@@ -62,6 +65,7 @@ async fn members<S: StateMachine>(State(node): State<Handle<S>>) -> Json<Value> 
             "incarnation": member.incarnation.map(|it| it.value()),
             "has_joined": member.has_joined,
             "is_voter": member.is_voter,
+            "is_ready": member.is_ready,
             "lag": member.lag,
         })
     };
@@ -98,6 +102,17 @@ async fn transfer<S: StateMachine>(
 ) -> Result<StatusCode, Failure> {
     node.transfer(to).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+async fn verify<S: StateMachine>(State(node): State<Handle<S>>) -> Result<Json<Value>, Failure> {
+    let found = node.verify().await?;
+    let ids = |nodes: &[NodeId]| nodes.iter().map(|id| id.value()).collect::<Vec<_>>();
+    Ok(Json(json!({
+        "index": found.index,
+        "agreeing": ids(&found.agreeing),
+        "differing": ids(&found.differing),
+        "unchecked": ids(&found.unchecked),
+    })))
 }
 
 /// No part of the path comes from the request.

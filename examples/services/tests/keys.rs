@@ -104,6 +104,8 @@ fn bad_requests_get_a_fitting_status_and_change_nothing(protocol: Protocol) {
         404,
         "it is on the admin port"
     );
+    let verified = node.operate("POST /verify", "").text().unwrap();
+    assert!(verified.contains(r#""agreeing":[1]"#), "{verified}");
     assert_eq!(node.operate("PUT /members/2", "no address").status, 400);
     assert_eq!(node.operate("POST /transfer?to=9", "").status, 404);
     assert_eq!(node.operate("DELETE /members/1", "").status, 409);

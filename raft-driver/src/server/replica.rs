@@ -36,8 +36,8 @@ use raft_core::error::{FrameError, HandleError};
 use raft_core::{Committed, Event as RaftEvent, GroupId, LogIndex};
 
 use super::applier::{Item, Output};
-use super::call::answer;
-use super::envelope::Note;
+use super::call::{Slot, answer};
+use super::envelope::{Note, Readers};
 use super::job::{Job, Work};
 use super::prelude::*;
 use super::shared::{Mail, Request};
@@ -353,6 +353,10 @@ impl Replica {
             if let Some(list) = self.membership.list(raft) {
                 self.floor.review(env, raft, list, proposals);
                 self.verifier.propose(env, raft, proposals);
+                if self.store.quota.poll_expiry(env) {
+                    let no_op = envelope::note(Note::Floor(0), Readers::All);
+                    proposals.push(no_op, Slot::<()>::new(None));
+                }
             }
         }
         if self.env.format.has_envelopes {

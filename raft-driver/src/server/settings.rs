@@ -113,6 +113,7 @@ impl Settings {
 
     /// The memory for the newest part of the log; older entries are read from disk. It is at least
     /// eight times the longest command, and at most 1 GiB. By default it is that minimum, or 32 MiB.
+    /// A frame takes at most half of it, or what a custom transport carries.
     pub const fn window_bytes(mut self, bytes: usize) -> Self {
         self.window_bytes = Some(bytes);
         self
@@ -131,7 +132,7 @@ impl Settings {
     /// [free space](super::StateMachine::frees_space). There is no limit by default.
     ///
     /// The size is the state's own [`size_bytes`](super::StateMachine::size_bytes), or else that of
-    /// its snapshot. Commands in flight still take effect. Without `size_bytes` the state may also
+    /// its snapshot with the idempotency keys. Commands in flight still take effect. Without `size_bytes` the state may also
     /// grow by half of the limit, or by 1 MiB, until a snapshot has measured it.
     #[doc(alias("quota", "quota_backend_bytes"))]
     pub const fn state_bytes_max(mut self, bytes: u64) -> Self {

@@ -104,6 +104,17 @@ fn above_its_limit_a_state_takes_only_commands_that_free_space() {
     grow_to_the_limit::<false>();
 }
 
+#[test]
+fn idempotency_keys_above_the_limit_never_expired() {
+    let settings = SETTINGS.state_bytes_max(4000).key_retention(5 * SECOND);
+    let mut cluster = Simulated::with_settings(1, settings, 0, |_| Map::<false>::default());
+    let (node, command) = (cluster.handle(1), Some((0, String::new())));
+    let mut keyed = |key| cluster.block_on(node.execute_once([key; 200], &command));
+    assert!((0..=255).any(|key| keyed(key) == Err(Error::Busy)));
+    cluster.run_for(12 * SECOND);
+    cluster.block_on(node.execute(&command)).unwrap();
+}
+
 /// The steps of `docs/operations.md`.
 #[test]
 fn full_disks_are_cured_by_room_for_a_majority_and_a_deletion() {

@@ -127,6 +127,19 @@ fn a_slow_digest_is_awaited_and_a_dead_member_is_not() {
 }
 
 #[test]
+fn later_calls_prolonged_the_wait_for_a_dead_member() {
+    let mut cluster = filled(3, |_| exact(0));
+    cluster.kill(3);
+    let first = cluster.handle(1).verify();
+    for _ in 0..8 {
+        cluster.run_for(SECOND);
+        drop(cluster.handle(1).verify());
+    }
+    assert!(first.is_finished());
+    assert_eq!(first.wait().unwrap().unchecked, ids(&[3]));
+}
+
+#[test]
 fn the_leader_verifies_at_its_interval() {
     let settings = Settings::new().verify_interval(10 * SECOND);
     let mut cluster = Cluster::with_settings(3, settings, 0, |id| exact(id / 3));
@@ -137,4 +150,30 @@ fn the_leader_verifies_at_its_interval() {
     cluster.run_for(10 * SECOND);
     assert_eq!(cluster.running(), [1, 2]);
     assert!(cluster.handle(1).status().last_index <= status.last_index + 3);
+}
+
+/// The end of a member's summary after a verification: the hash, its kind, and that no later one is
+/// being computed.
+fn sent_digest<S: InMemory>(mut cluster: Cluster<S>) -> Vec<u8> {
+    assert!(verify(&mut cluster, 1).is_unanimous());
+    cluster.run_for(SECOND);
+    let mut summary = Vec::new();
+    cluster.run_until(|it| {
+        let mut frames = it.frames().map(|(_, _, frame)| frame);
+        summary = frames.find(|it| it[0] == 11).unwrap_or_default().to_vec();
+        !summary.is_empty()
+    });
+    summary.split_off(summary.len() - 12)
+}
+
+/// Members of different releases compare them.
+#[test]
+fn digests_never_change() {
+    let sent = [
+        sent_digest(filled(2, |_| exact(0))),
+        sent_digest(filled(2, |_| Unordered::default())),
+    ];
+    let exact = [1, 189, 249, 182, 195, 149, 186, 238, 136, 71, 1, 0];
+    let by_default = [1, 198, 246, 162, 189, 249, 210, 157, 199, 33, 0, 0];
+    assert_eq!(sent, [exact, by_default]);
 }

@@ -233,3 +233,37 @@ fn an_upgrade_is_tested_without_a_node() {
     );
     assert_says(reader(1).value::<New>().unwrap_err(), "versions::New");
 }
+
+raft_only! {
+    /// The snapshot has the floor 1. The log has the floor 2, and a request for digests.
+    #[test]
+    fn the_stored_floors_are_read() {
+        let site = Site::switched();
+        super::cluster::copy_directory(&crate::stored::fixtures().join("floor"), &site.path(1));
+        let stop = start::<Old>(&site, 1).map(|old| stop_of(&old).to_string());
+        assert_says(stop.unwrap_or_else(|it| it.to_string()), "has used version 2");
+        let new = start::<New>(&site, 1).unwrap();
+        assert!(new.status().common_version >= 1);
+        assert_eq!(new.read(|new| new.total).wait(), Ok(10));
+    }
+
+    #[test]
+    #[ignore = "writes the fixtures, which never change"]
+    fn floor_fixtures_are_written() {
+        let site = Site::switched();
+        let old = start::<Old>(&site, 1).unwrap();
+        status_when(&old, |status| status.common_version == 1);
+        old.execute(&OldCommand::Add { amount: 5 }).wait().unwrap();
+        old.snapshot().wait().unwrap();
+        drop(old);
+        let new = start::<New>(&site, 1).unwrap();
+        status_when(&new, |status| status.common_version == 2);
+        new.verify().wait().unwrap();
+        new.execute(&NewCommand::Double).wait().unwrap();
+        drop(new);
+        let all = std::env::var_os("SPECIMENS").expect("where to write them");
+        let to = std::path::Path::new(&all).join("floor");
+        super::cluster::copy_directory(&site.path(1), &to);
+        std::fs::remove_file(to.join("reserve")).unwrap();
+    }
+}

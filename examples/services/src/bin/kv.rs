@@ -9,7 +9,7 @@ use axum::routing::get;
 use axum::{Json, Router};
 use bytes::Bytes;
 use clap::Parser;
-use raft_driver::server::{Context, Handle, InMemory};
+use raft_driver::server::{Context, Digest, Frozen, Handle, InMemory};
 use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
 use services::{Consistency, Failure, Options, Routes};
@@ -42,6 +42,12 @@ enum Answer {
 impl InMemory for Store {
     type Command = Command;
     type Answer = Answer;
+    /// The map is sorted, so equal states have equal snapshots.
+    const DIGEST: Option<Digest<Self>> = Some(Frozen::write);
+
+    fn frees_space(command: &Command) -> bool {
+        matches!(command, Command::Delete { .. })
+    }
 
     fn apply(&mut self, command: Command, _: &Context) -> Answer {
         match command {

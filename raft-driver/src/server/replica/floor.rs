@@ -6,7 +6,8 @@
 //! such a program stops at that entry. Snapshots need no more: each has the version of its writer.
 //!
 //! Commit 14c6d6c0 knows no floor. While a member may run it, the entry has a form that it ignores.
-//! Otherwise the entry has one at which it stops, so that a rollback to it is safe too.
+//! So it has while the version is held. Otherwise the entry has a form at which that release stops,
+//! so that a rollback to it is safe too.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -43,10 +44,13 @@ impl Floor {
         let is_new = |node| env.summary(node).is_some();
         let has_waited =
             env.since(*self.exceeded_since.get_or_insert(env.now)) > env.summary_age_max();
-        let readers = match raft.is_leader() {
-            true if others(raft).all(is_new) => Readers::Current,
-            _ if has_waited && raft.leader().is_some_and(|it| !is_new(it)) => Readers::All,
-            _ => return,
+        let is_certain = raft.is_leader() && others(raft).all(is_new);
+        let readers = match is_certain {
+            true if env.settings.version_held == u8::MAX => Readers::Current,
+            true => Readers::All,
+            // A follower may have lost the floor in a snapshot of commit 14c6d6c0.
+            false if has_waited => Readers::All,
+            false => return,
         };
         let reply = self.proposal.insert(Slot::<()>::new(None)).clone();
         proposals.push(envelope::note(Note::Floor(common), readers), reply);

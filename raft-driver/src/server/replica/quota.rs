@@ -23,6 +23,8 @@ pub(super) struct Quota {
     saved: u64,
     /// Above the limit, no snapshot is made just to measure the state before this.
     next_measurement: Instant,
+    /// When the idempotency keys in a snapshot that exceeds the limit have expired.
+    keys_expiry: Option<Instant>,
 }
 
 impl Quota {
@@ -38,6 +40,7 @@ impl Quota {
             reported,
             saved: 0,
             next_measurement: Instant::ZERO,
+            keys_expiry: None,
         })
     }
 
@@ -66,6 +69,18 @@ impl Quota {
                 true => env.now >= self.next_measurement,
                 false => log_bytes > (max - self.saved).max(max / 8),
             })
+    }
+
+    /// A snapshot also holds the idempotency keys, which expire only when an entry is applied. Says
+    /// whether one has to be proposed for that, since commands are refused.
+    pub(super) fn poll_expiry(&mut self, env: &Env) -> bool {
+        if self.unmeasured_max().is_none_or(|max| self.saved <= max) {
+            self.keys_expiry = None;
+            return false;
+        }
+        let expiry = env.now.saturating_add(env.settings.key_retention.into());
+        self.keys_expiry.get_or_insert(expiry);
+        self.keys_expiry.take_if(|at| *at <= env.now).is_some()
     }
 
     /// Whether commands that free no space are refused now.

@@ -49,8 +49,8 @@ pub(super) struct Verifier {
     pub(super) digested: Digested,
     /// Calls whose entry is not proposed yet.
     unsent: Vec<Reply>,
-    /// Calls whose entry is committed, with its index.
-    callers: Vec<(LogIndex, Reply)>,
+    /// Calls whose entry is committed, with its index and when that was.
+    callers: Vec<(LogIndex, Instant, Reply)>,
     /// The last call that `verify_interval` has made.
     periodic: Option<Reply>,
     pub(super) latest: Option<Verification>,
@@ -101,7 +101,8 @@ impl Verifier {
     ) {
         if index > self.replayed || caller.is_some() {
             self.begun = (index, env.now);
-            self.callers.extend(caller.map(|reply| (index, reply)));
+            self.callers
+                .extend(caller.map(|reply| (index, env.now, reply)));
             batch.items.retain(|item| !matches!(item, Item::Digest(_)));
             batch.push(Item::Digest(index));
         }
@@ -109,15 +110,15 @@ impl Verifier {
 
     /// The state is frozen. Hashing it may take longer than any deadline.
     pub(super) fn handle_frozen(&self, index: LogIndex, deadlines: &mut Deadlines) {
-        let served = self.callers.iter().filter(|(at, _)| *at <= index);
-        served.for_each(|(_, reply)| deadlines.lift(reply));
+        let served = self.callers.iter().filter(|(at, ..)| *at <= index);
+        served.for_each(|(.., reply)| deadlines.lift(reply));
     }
 
     pub(super) fn handle_digested(&mut self, env: &Env, index: LogIndex, hash: io::Result<u64>) {
         if let Err(error) = &hash {
             tracing::warn!("the state at index {index} has no digest: {error}");
-            let served = self.callers.extract_if(.., |(at, _)| *at <= index);
-            served.for_each(|(_, reply)| reply.fail(Error::Snapshot(error.to_string())));
+            let served = self.callers.extract_if(.., |(at, ..)| *at <= index);
+            served.for_each(|(.., reply)| reply.fail(Error::Snapshot(error.to_string())));
         }
         self.digested = Digested {
             index: index.value(),
@@ -187,7 +188,7 @@ impl Verifier {
 
     /// Ends the calls once no running member is still expected to send its digest.
     pub(super) fn answer_callers(&mut self, env: &Env, raft: &Machine) {
-        let Some(latest) = self.latest.as_ref().filter(|_| !self.callers.is_empty()) else {
+        let (Some(latest), Some(&(_, oldest, _))) = (&self.latest, self.callers.first()) else {
             return;
         };
         let is_expected = |node| match env.summary(node) {
@@ -197,11 +198,11 @@ impl Verifier {
             Some(it) if it.digested.index == latest.index => false,
             Some(it) if it.is_ready => it.is_digesting || it.applied < latest.index,
             // It may have started just now.
-            Some(_) | None => env.since(self.begun.1) < env.summary_age_max(),
+            Some(_) | None => env.since(oldest) < env.summary_age_max(),
         };
         if !others(raft).any(is_expected) {
-            let served = (self.callers).extract_if(.., |(at, _)| at.value() <= latest.index);
-            served.for_each(|(_, reply)| answer(&reply, latest.clone()));
+            let served = (self.callers).extract_if(.., |(at, ..)| at.value() <= latest.index);
+            served.for_each(|(.., reply)| answer(&reply, latest.clone()));
         }
     }
 }
