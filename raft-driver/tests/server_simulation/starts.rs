@@ -237,7 +237,7 @@ impl Starts {
             let is_misplaced = match given.origin {
                 Origin::Bootstrap | Origin::Join => false,
                 Origin::Restore(_) => why.contains("backup"),
-                Origin::Recover(_) => why.contains("cluster"),
+                Origin::Recover(_) => why.contains("cluster") || why.contains("recovered from"),
             };
             if self.is_outdated(id, &why) {
                 world.coverage.add("outdated program refused", 1);
