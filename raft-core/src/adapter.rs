@@ -54,7 +54,7 @@ pub const TICKET: Ticket = Ticket {
     version: 0,
 };
 
-/// Replaces the id of a group that this node has just begun. Nothing of it may be stored or sent yet.
+/// Replaces the id of a group that this node has just begun, before its first record.
 pub fn set_group<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize>(
     raft: &mut crate::Raft<B, N>,
     group: GroupId,

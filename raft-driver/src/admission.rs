@@ -6,8 +6,8 @@
 //! - *One group*: the lowest seed founds it, when all others have just answered that they are blank. So a seed that lost its disk founds no
 //!   second one, and waits instead.
 //! - *No early loss*: the founder takes no command while it is alone, and the group grows from one voter to all seeds in one step. Of two
-//!   members either could stop the other. It stores the initial members until then, so neither a compaction nor the arguments of a
-//!   restart change that: in its [records](founders), or on a server in the file `origin`.
+//!   members either could stop the other. It stores the initial members until then, whatever the
+//!   arguments of a restart say: in its [records](founders), or on a server in the file `origin`.
 //! - *A lost disk* comes back as a new life of the node. Its old life is removed first, because what that has promised is forgotten.
 //! - *A voter that this leader never heard* keeps newcomers out, because nobody knows how many members it can hold. An operator removes one
 //!   that is gone.
@@ -59,8 +59,8 @@ pub(crate) struct Admission<const N: usize> {
 enum Stage {
     /// This node is the founder. Its seeds are the initial members, and it keeps them stored.
     Founding,
-    /// It seems not, and nothing is stored: the node is another initial member, or its storage is of
-    /// an earlier release. A wrong guess only refuses commands.
+    /// A guess of another initial member, or from storage of an earlier release. Nothing is stored,
+    /// and a wrong guess only refuses commands.
     Forming,
     Formed,
 }
@@ -155,10 +155,10 @@ impl<const N: usize> Admission<N> {
         self.pace.backs_off = true;
     }
 
-    /// Takes the initial members that a founder has stored, if there are any, in place of the seeds.
+    /// Takes the initial members that a founder has stored, if any, in place of the seeds.
     pub(crate) fn resume_founding(&mut self, founders: &[NodeId]) {
         if !founders.is_empty() {
-            self.seeds = founders.iter().copied().take(N).collect();
+            self.seeds = Vec::from_slice(founders).unwrap_or_default();
             self.stage = Stage::Founding;
         }
     }

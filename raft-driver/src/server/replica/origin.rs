@@ -1,12 +1,12 @@
-//! The file `origin`: how this node came into its cluster. A start trusts it, and not its arguments.
+//! The file `origin`: how this node came into its cluster. A start trusts it over its arguments.
 //!
 //! It is stored before the first record of that cluster, and counts only if the journal names the
 //! same cluster. Directories of earlier releases have none, and those releases ignore it.
 //!
 //! A node that restores a backup may only have lost its disk, while the cluster that it restored
-//! earlier still runs. So the low bits of a restored cluster's id come from the backup, and the node
-//! listens for members with those bits before it serves. Members of the cluster that the backup was
-//! taken from have other bits, and do not stop it.
+//! earlier still runs. So the low bits of a restored cluster's id come from the backup, and the
+//! node listens for members with those bits before it serves. Members of the cluster that the
+//! backup was taken from have other bits, and do not stop it.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -123,7 +123,7 @@ pub(super) fn is_new_cluster(
 }
 
 impl Origin {
-    /// The file of a directory without a journal is left over from a start that stored nothing else.
+    /// The file of a directory without a journal is left over from an interrupted start.
     pub(super) fn load(
         mut storage: Storage,
         records: Option<&dyn Replay>,
@@ -302,7 +302,7 @@ impl Replica {
         origin.replace(raft.group(), began).map_err(Stop::storage)
     }
 
-    /// Ends a start, once the journal names its cluster: binds the state, which completes a recovery.
+    /// Ends a start, once the journal names its cluster. Binding the state completes a recovery.
     /// A restored node is then in no cluster, as far as others can tell, until it has listened.
     pub(super) fn finish_origin(&mut self) -> io::Result<()> {
         let (origin, Some(raft)) = (&mut self.origin, self.machine.raft()) else {
