@@ -25,6 +25,7 @@ mod removal;
 mod scripts;
 mod shard_traps;
 mod shutdown;
+mod slow_links;
 mod status;
 mod stored;
 mod stored_types;

@@ -3,6 +3,8 @@
 //! A node dials every member and sends only on the connections that it has dialled. A peer that is
 //! not connected, or has not taken what was sent, is not [ready](Links::ready), so no messages are
 //! made for it: what is due to it gathers in the engine, and is up to date when it leaves.
+//!
+//! On a [congested](Link::is_congested) link, votes and heartbeats overtake the other frames.
 
 pub mod handshake;
 pub mod released;
@@ -15,7 +17,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Instant as Clock;
 
-use node_io::peer::push_frame;
+use node_io::peer::{Contact, push_frame};
 use quorum::NodeId;
 use raft_core::{Identity, wire};
 use tokio::sync::Notify;
@@ -27,11 +29,26 @@ use handshake::Hello;
 pub const FRAME_BYTES_MAX: usize = 1024 * 1024;
 /// With more than this unsent, a peer gets no more for now.
 const QUEUED_BYTES_MAX: usize = 1024 * 1024;
+/// A link with more than this on its way is congested. Less may only await its receipt.
+const CONGESTED_BYTES: usize = 64 * 1024;
+/// A step of a transfer counts as contact for this long.
+const CONTACT_TIME: Duration = Duration::from_millis(400);
+/// The time that a peer gets to store what a transfer has delivered.
+const STORING_TIME: Duration = Duration::from_secs(1);
 
 /// What is queued for one peer.
 #[derive(Debug, Default)]
 pub struct Link {
     pub(crate) queued: RefCell<Vec<u8>>,
+    pub(crate) urgent: RefCell<Vec<u8>>,
+    /// What the connection has taken from `queued`, and has not delivered yet.
+    pub(crate) backlog: Cell<usize>,
+    /// When a long transfer in either direction has last advanced, and one to the peer.
+    advanced: Cell<Option<Clock>>,
+    delivered: Cell<Option<Clock>>,
+    congested: Cell<Option<Clock>>,
+    /// How many connections the peer has to this node.
+    pub(crate) incoming: Cell<usize>,
     pub(crate) is_connected: Cell<bool>,
     waker: RefCell<Option<Waker>>,
     /// The peer has dialled this node, so it is worth dialling at once.
@@ -103,6 +120,52 @@ impl Link {
         self.heard.set(Some(Clock::now()));
     }
 
+    /// A long transfer has advanced.
+    pub fn note_contact(&self, contact: Contact) {
+        let now = Some(Clock::now());
+        match contact {
+            Contact::Sending => self.heard.set(now),
+            Contact::Receiving => self.delivered.set(now),
+        }
+        // A peer that can only receive is of no use to a leader.
+        if self.incoming.get() > 0 {
+            self.advanced.set(now);
+        }
+    }
+
+    /// How long ago a transfer in either direction has advanced, if that was lately.
+    pub fn advanced(&self) -> Option<Duration> {
+        recent(&self.advanced, CONTACT_TIME)
+    }
+
+    /// Whether a frame that is queued now has to wait for much.
+    pub fn is_congested(&self) -> bool {
+        self.queued() + self.backlog.get() > CONGESTED_BYTES
+    }
+
+    /// Whether the link is congested, or the peer may still be storing what has congested it.
+    pub fn was_congested(&self) -> bool {
+        if self.is_congested() {
+            self.congested.set(Some(Clock::now()));
+        }
+        recent(&self.congested, STORING_TIME).is_some()
+    }
+
+    /// Whether entries are on their way to the peer, or have just arrived. None is sent again then.
+    pub fn is_carrying(&self) -> bool {
+        self.was_congested() || recent(&self.delivered, STORING_TIME).is_some()
+    }
+
+    /// The connection has ended, and what it had not delivered is lost.
+    pub(crate) fn disconnect(&self) {
+        self.is_connected.set(false);
+        self.queued.borrow_mut().clear();
+        self.urgent.borrow_mut().clear();
+        self.backlog.set(0);
+        self.delivered.set(None);
+        self.congested.set(None);
+    }
+
     /// Whether the peer is connected, and has room for more.
     pub fn is_ready(&self) -> bool {
         self.is_connected.get() && !self.is_full()
@@ -139,9 +202,21 @@ impl Link {
     /// Queues a frame of `raft-core`, unless it is of a version that the peer does not read. That can only be a greeting, which
     /// may get lost. The first release would report each one as a damaged frame.
     pub fn push_frame(&self, frame: &[u8]) {
-        if wire::version(frame) <= Some(self.reads_frames.get()) {
+        if wire::may_overtake(frame) {
+            self.push_urgent(&[frame]);
+        } else if wire::version(frame) <= Some(self.reads_frames.get()) {
             self.push_parts(&[frame]);
         }
+    }
+
+    /// Queues a short frame that overtakes the others if the link is congested.
+    pub fn push_urgent(&self, parts: &[&[u8]]) {
+        let queue = match self.is_congested() {
+            true => &self.urgent,
+            false => &self.queued,
+        };
+        push_frame(&mut queue.borrow_mut(), parts);
+        self.wake();
     }
 
     /// Queues a frame that is made of these parts. Together they are not longer than a frame may be.
@@ -149,6 +224,13 @@ impl Link {
         push_frame(&mut self.queued.borrow_mut(), parts);
         self.wake();
     }
+}
+
+/// The age of a step of a transfer. An old one is forgotten, so that idle links read no clock.
+fn recent(step: &Cell<Option<Clock>>, age_max: Duration) -> Option<Duration> {
+    let age = Some(step.get()?.elapsed()).filter(|age| *age < age_max);
+    step.set(age.and(step.get()));
+    age
 }
 
 /// The links to all peers.
@@ -167,6 +249,11 @@ impl Links {
     /// The link to a peer, if there is one.
     pub fn find(&self, peer: NodeId) -> Option<&Rc<Link>> {
         self.links.get(&peer)
+    }
+
+    /// Each peer with its link.
+    pub fn iter(&self) -> impl Iterator<Item = (NodeId, &Link)> {
+        self.links.iter().map(|(peer, link)| (*peer, &**link))
     }
 
     /// Makes a link to a peer that has none; the caller starts its task.

@@ -12,6 +12,7 @@
 //! - `members`: who is let in, promoted, and removed; `newcomer`: who is not let in.
 //! - `office`: handing over the office.
 //! - `catch_up`, `format`: the log before the window, and snapshots, for members that lag.
+//! - `slow_links`: heartbeats and contact while entries are on their way.
 //! - `amnesia`: members that have lost acknowledged entries.
 //! - `readiness`: whether clients should be sent here.
 //! - `events`, `status`: what is told about all that, to the log and to clients.
@@ -30,6 +31,7 @@ pub(crate) mod readiness;
 pub(crate) mod reads;
 mod replica;
 mod requests;
+mod slow_links;
 pub(crate) mod status;
 
 use std::time::Instant as Clock;
@@ -225,6 +227,7 @@ impl Engine {
     /// The node cannot go on.
     pub fn pump(&mut self) -> anyhow::Result<bool> {
         let now = self.now();
+        self.report_contacts(now);
         self.raft.handle_timeout(now)?;
         self.give_way(now);
         // Before a snapshot of the next leader can replace what they were to see.
@@ -361,6 +364,7 @@ impl Engine {
     }
 
     fn transmit(&mut self, now: Instant) -> anyhow::Result<()> {
+        self.overtake_backlogs();
         let (raft, common) = (&mut self.raft, &mut self.common);
         let is_staying = raft.is_leader() && raft.transferring_to().is_none();
         // A leader that has removed itself has no later turn to say so.

@@ -219,6 +219,9 @@ pub trait Replica: Debug {
     /// The node cannot go on.
     fn receive(&mut self, from: NodeId, frame: &[u8]) -> anyhow::Result<()>;
 
+    /// More of an unfinished frame has arrived.
+    fn receive_part(&mut self, from: NodeId);
+
     /// The connection to a peer broke.
     ///
     /// # Errors

@@ -268,6 +268,20 @@ impl Node {
         self.notify();
     }
 
+    /// More of an unfinished frame has arrived from a peer.
+    pub fn receive_part(&self, peer: NodeId) {
+        let mut engine = self.engine.borrow_mut();
+        if let Some(link) = engine.links().find(peer) {
+            link.note_contact(peer::Contact::Sending);
+        }
+        engine.receive_part(peer);
+    }
+
+    /// The link to a peer, if there is one.
+    pub fn link(&self, peer: NodeId) -> Option<Rc<Link>> {
+        self.engine.borrow_mut().links().find(peer).cloned()
+    }
+
     /// Makes the loop end before its next turn if a peer has stopped this node.
     pub fn check_stop(&self) {
         if let Some(stop) = self.network.peers().stop() {

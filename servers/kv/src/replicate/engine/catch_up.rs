@@ -72,7 +72,8 @@ impl CatchUp {
                 sent: None,
             };
             let transfer = self.transfers.entry(to).or_insert(new);
-            transfer.sent.take_if(|at| at.elapsed() >= RESEND_DELAY);
+            let is_carried = common.links.find(to).is_some_and(|link| link.is_carrying());
+            (transfer.sent).take_if(|at| !is_carried && at.elapsed() >= RESEND_DELAY);
         }
     }
 

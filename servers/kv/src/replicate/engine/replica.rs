@@ -125,6 +125,10 @@ impl Replica for Engine {
         self.receive(from, frame)
     }
 
+    fn receive_part(&mut self, from: NodeId) {
+        self.hear_part(from);
+    }
+
     fn unreachable(&mut self, peer: NodeId) -> anyhow::Result<()> {
         let now = self.now();
         Ok(self.raft.handle_unreachable(now, peer)?)

@@ -40,7 +40,11 @@ impl Engine {
         let laggards = self.laggards();
         let (loans, common) = (&mut self.loans, &mut self.common);
         loans.begun.retain(|node, (first, at)| {
-            laggards.contains(&(*node, *first)) && at.elapsed() < RESEND_DELAY
+            let is_carried = common
+                .links
+                .find(*node)
+                .is_some_and(|link| link.is_carrying());
+            laggards.contains(&(*node, *first)) && (is_carried || at.elapsed() < RESEND_DELAY)
         });
         for (node, first) in laggards {
             let is_begun =

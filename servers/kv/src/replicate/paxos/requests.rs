@@ -206,6 +206,10 @@ impl Replica for Engine {
         self.hear(from, frame)
     }
 
+    fn receive_part(&mut self, from: NodeId) {
+        self.transfer.hear_part(from);
+    }
+
     fn unreachable(&mut self, _: NodeId) -> anyhow::Result<()> {
         // What was lost is said again when nothing comes of it.
         Ok(())

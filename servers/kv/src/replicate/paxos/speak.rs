@@ -3,6 +3,7 @@
 use std::time::Instant as Clock;
 
 use anyhow::anyhow;
+use paxos_core::multi::may_overtake;
 use quorum::{MemberSet, NodeId};
 
 use super::Engine;
@@ -16,6 +17,21 @@ impl Engine {
         Whereabouts {
             epoch: self.state.seats.epoch(),
             decided: self.machine.chosen().number(),
+        }
+    }
+
+    /// Tells the machine of long transfers, so that they cause no election and no repetition.
+    pub(super) fn report_links(&mut self) {
+        for (node, link) in self.common.links.iter() {
+            let Some(member) = self.state.seats.member(node) else {
+                continue;
+            };
+            if link.advanced().is_some() {
+                self.machine.handle_contact(member);
+            }
+            if link.is_carrying() {
+                self.machine.handle_backlog(member);
+            }
         }
     }
 
@@ -61,7 +77,11 @@ impl Engine {
             let Some(link) = link.filter(|link| link.is_connected()) else {
                 continue;
             };
-            link.push_parts(&[&message::encode(here, &Body::Frame(&[])), frame.bytes]);
+            let parts = [&message::encode(here, &Body::Frame(&[]))[..], frame.bytes];
+            match may_overtake(frame.bytes) {
+                true => link.push_urgent(&parts),
+                false => link.push_parts(&parts),
+            }
             if link.is_full() {
                 ready.remove(frame.to);
             }

@@ -81,6 +81,13 @@ impl Transfer {
         Some((incoming.from, fetch))
     }
 
+    /// The piece that was asked for may be arriving.
+    pub(super) fn hear_part(&mut self, from: NodeId) {
+        if let Some(incoming) = self.incoming.as_mut().filter(|it| it.from == from) {
+            (incoming.asked, incoming.progress) = (Clock::now(), Clock::now());
+        }
+    }
+
     /// What to ask again, and whom; gives up a source that does not answer.
     pub(super) fn tick(&mut self) -> Option<(NodeId, Body<'static>)> {
         let incoming = self.incoming.as_ref().filter(|it| !it.is_storing)?;

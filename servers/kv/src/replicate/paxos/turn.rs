@@ -27,7 +27,10 @@ impl Engine {
         self.end_epoch()?;
         let now = self.now();
         if now >= self.timeouts_from() {
+            self.report_links();
             self.machine.handle_timeout(now);
+            // A new round may have begun.
+            self.report_links();
         }
         self.succeed();
         self.follow_office();

@@ -28,11 +28,18 @@ async fn receive(node: Rc<Node>, mut connection: Connection) {
     if let Some(link) = node.greet(&hello) {
         spawn_local(outgoing::run(Rc::clone(&node), peer, link));
     }
-    loop {
-        match connection.receive().await {
-            Ok(frames) => node.receive(peer, frames),
-            Err(Closed::Stop(_)) => return node.check_stop(),
-            Err(closed) => return debug!("the connection from node {peer} has ended: {closed}"),
+    let link = node.link(peer);
+    link.iter().for_each(|it| it.incoming.update(|n| n + 1));
+    let closed = loop {
+        match connection.receive_or_contact().await {
+            Ok(Some(frames)) => node.receive(peer, frames),
+            Ok(None) => node.receive_part(peer),
+            Err(closed) => break closed,
         }
+    };
+    link.iter().for_each(|it| it.incoming.update(|n| n - 1));
+    match closed {
+        Closed::Stop(_) => node.check_stop(),
+        closed => debug!("the connection from node {peer} has ended: {closed}"),
     }
 }

@@ -41,8 +41,7 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
                 link.connect(welcome.reads);
                 node.notify();
                 let closed = send(&mut connection, &link).await;
-                link.is_connected.set(false);
-                link.queued.borrow_mut().clear();
+                link.disconnect();
                 node.unreachable(peer);
                 (heard, attempt) = (Instant::now(), 0);
                 if closed != Closed::Replaced {
@@ -95,20 +94,30 @@ async fn connect(
 
 /// Sends until the connection ends, or the link is cut off or given up.
 async fn send(connection: &mut Connection, link: &Link) -> Closed {
-    let mut frames = Vec::new();
     loop {
+        let has_frames = |link: &Link, is_flushed| {
+            !link.urgent.borrow().is_empty() || (is_flushed && link.queued() > 0)
+        };
+        let is_flushed = connection.is_flushed();
         select! {
             biased;
-            () = link.until(|link| link.is_cut_off() || link.queued() > 0) => {}
-            closed = connection.idle() => return closed,
-        }
-        core::mem::swap(&mut frames, &mut *link.queued.borrow_mut());
-        select! {
-            biased;
-            () = link.until(Link::is_cut_off) => return Closed::Replaced,
-            sent = connection.send(&mut frames) => if let Err(closed) = sent {
-                return closed;
+            () = link.until(|link| link.is_cut_off() || has_frames(link, is_flushed)) => {}
+            advanced = connection.advance() => match advanced {
+                Ok(Some(contact)) => link.note_contact(contact),
+                Ok(None) => {}
+                Err(closed) => return closed,
             },
         }
+        if link.is_cut_off() {
+            return Closed::Replaced;
+        }
+        let is_flushed = connection.is_flushed();
+        if !link.urgent.borrow().is_empty() {
+            connection.queue_urgent(&mut link.urgent.borrow_mut());
+        }
+        if is_flushed && link.queued() > 0 {
+            connection.queue(&mut link.queued.borrow_mut());
+        }
+        link.backlog.set(connection.backlog());
     }
 }

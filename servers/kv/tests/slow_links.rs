@@ -1,0 +1,49 @@
+//! Values that take longer to cross a link than an election timeout lasts.
+
+use harness::slow_link::SlowLink;
+
+use crate::support::{Node, for_both, form_group, free_addresses, leader, wait_for};
+
+for_both! {
+    heartbeats_waited_behind_long_values_until_the_leader_was_replaced;
+}
+
+const VALUE_BYTES: usize = 900_000;
+const BYTES_PER_SECOND: u32 = 300_000;
+
+/// Whether all nodes have kept their term, and the most bytes on one link.
+fn write_slowly(protocol: &str) -> (bool, usize) {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = [1, 2, 3].map(|id| Node::new(root.path(), id));
+    let links = nodes.each_mut().map(|node| {
+        let [behind] = free_addresses();
+        let options = format!("--peer-listen {behind} --peer-announce {}", node.peer);
+        node.options = options.split(' ').map(str::to_owned).collect();
+        SlowLink::start(&[(node.peer, behind)])
+    });
+    form_group(protocol, &mut nodes);
+    let leading = &nodes[wait_for("a leader", || leader(&nodes))];
+    let field = |name| nodes.each_ref().map(|node| node.field(name).unwrap());
+    let terms = field("raft_term");
+    links.iter().for_each(|link| link.limit(BYTES_PER_SECOND));
+    let mut client = leading.connect();
+    let answers = ["x".repeat(VALUE_BYTES), "y".into()].map(|it| client.call(&["SET", "a", &it]));
+    wait_for("all nodes to have applied it", || {
+        let [first, others @ ..] = field("raft_applied");
+        others.iter().all(|it| *it == first).then_some(())
+    });
+    let bytes = links.iter().map(SlowLink::bytes).max().unwrap();
+    (answers == ["+OK"; 2] && field("raft_term") == terms, bytes)
+}
+
+/// A loaded machine can cause an election at any time, so one of three attempts has to succeed.
+fn heartbeats_waited_behind_long_values_until_the_leader_was_replaced(protocol: &str) {
+    let mut outcomes = Vec::new();
+    let is_met = (0..3)
+        .map(|_| write_slowly(protocol))
+        .any(|(is_calm, bytes)| {
+            outcomes.push((is_calm, bytes));
+            is_calm && (VALUE_BYTES..=VALUE_BYTES * 13 / 10).contains(&bytes)
+        });
+    assert!(is_met, "{outcomes:?}");
+}
