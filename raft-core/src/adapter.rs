@@ -54,14 +54,6 @@ pub const TICKET: Ticket = Ticket {
     version: 0,
 };
 
-/// Replaces the id of a group that this node has just begun, before its first record.
-pub fn set_group<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize>(
-    raft: &mut crate::Raft<B, N>,
-    group: GroupId,
-) {
-    raft.parts().0.vault.group = group;
-}
-
 pub const fn read_ticket(number: u64) -> ReadTicket {
     ReadTicket { nonce: 0, number }
 }

@@ -179,9 +179,6 @@ pub trait Protocol {
         now: Instant,
     ) -> Result<(), RestoreError>;
 
-    /// Replaces the id of a group that this node has just begun, before its first record.
-    fn set_group(&mut self, group: GroupId);
-
     /// Appends a command, at the leader.
     fn propose(&mut self, payload: &[u8]) -> Result<EntryId, ProposeError>;
     /// Begins a linearizable read.

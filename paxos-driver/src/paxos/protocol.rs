@@ -45,10 +45,6 @@ where
         self.owner.group
     }
 
-    fn set_group(&mut self, group: GroupId) {
-        self.owner.group = group;
-    }
-
     fn role(&self) -> Role {
         match self.multi_role() {
             _ if self.is_established() => Role::Leader,

@@ -92,10 +92,6 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
         wire::may_overtake(frame)
     }
 
-    fn set_group(&mut self, group: GroupId) {
-        raft_core::adapter::set_group(self, group);
-    }
-
     fn support(&self, voter: NodeId) -> Option<bool> {
         let is_granted = self.grants().any(|it| it.node == voter);
         (is_granted || self.refusals().any(|it| it.node == voter)).then_some(is_granted)

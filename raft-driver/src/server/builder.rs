@@ -172,9 +172,9 @@ impl<P: Server> Builder<P> {
     /// idempotency keys go on from the backup. Restore on one node only.
     ///
     /// The same backup again is a restart. With an empty directory the node first listens for a
-    /// running cluster that came from this backup, and stops if one knows it: then it has lost its
-    /// disk, and has to `join`. Calls wait meanwhile: over TCP until members have had the time to
-    /// dial, and over another transport for four of the longest election timeouts.
+    /// running cluster, and stops if one knows it: it may only have lost its disk. So stop the old
+    /// members first. Calls wait meanwhile: over TCP until members have had the time to dial, and
+    /// over another transport for four of the longest election timeouts, and at least 4 s.
     ///
     /// # Errors
     ///

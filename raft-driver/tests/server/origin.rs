@@ -181,7 +181,7 @@ fn a_restored_node_that_lost_its_disk_founded_a_second_cluster() {
             restore_anew(&mut cluster, &path);
             status_when(&cluster[1], |it| it.stop.is_some() || it.is_ready()).stop
         });
-        assert_says(stop.unwrap(), "restored from the same backup");
+        assert_says(stop.unwrap(), "knows this node");
 
         // No argument makes a cluster of that directory.
         cluster.stop(1);
@@ -197,12 +197,19 @@ fn a_restored_node_that_lost_its_disk_founded_a_second_cluster() {
 }
 
 #[test]
-fn members_of_the_cluster_that_made_the_backup_do_not_stop_a_restore() {
+fn a_restore_of_a_running_clusters_own_backup_founded_a_second_cluster() {
     for site in [Site::tcp(), Site::switched()] {
         let mut cluster = Cluster::on(site, 3);
         let path = cluster.site.path("backup");
         push(&cluster[1], 1..=1);
         cluster[1].backup(&path).wait().unwrap();
+        // On a loaded machine the others may be too slow to be heard.
+        let stop = (0..5).find_map(|_| {
+            restore_anew(&mut cluster, &path);
+            status_when(&cluster[1], |it| it.stop.is_some() || it.is_ready()).stop
+        });
+        assert_says(stop.unwrap(), "stop all members first");
+        (2..=3).for_each(|id| cluster.stop(id));
         restore_anew(&mut cluster, &path);
         push(&cluster[1], 2..=2);
         assert_eq!(numbers(&cluster[1]), [1, 2]);

@@ -55,13 +55,28 @@ const EXCEPTIONS: &[(&str, &[&str], &str)] = &[
         CANONICAL,
     ),
     (
+        "paxos-core",
+        &[
+            "Multi::handle_backlog",
+            "Multi::handle_contact",
+            "may_overtake",
+        ],
+        SLOW_LINKS,
+    ),
+    (
         "raft-core",
-        &["set_group"],
-        "Only a server calls it, when it restores or recovers a cluster.",
+        &[
+            "Raft::poll_overtaking_heartbeat",
+            "Raft::handle_partial_frame",
+            "Raft::handle_contacts",
+            "may_overtake",
+        ],
+        SLOW_LINKS,
     ),
 ];
 /// The rest of this crate is for servers, or is called by its node.
 const DRIVER: (&str, &str) = ("raft-driver", "raft-driver/src/node");
+const SLOW_LINKS: &str = "Only servers call them, while long frames cross a TCP connection.";
 const CANONICAL: &str = "Tells a search through all states which of them are equal.";
 
 /// The exceptions, as they stand on the page.

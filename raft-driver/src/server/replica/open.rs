@@ -337,15 +337,15 @@ impl Replica {
                 let name = state.import(path);
                 let name = name.map_err(|error| backup::within(path, &error))?;
                 let raft = recovered.found_after(config, name, seed);
-                let mut raft = raft.map_err(unusable)?;
-                origin.note_restore(&mut *raft, name)?;
+                let raft = raft.map_err(unusable)?;
+                origin.note_restore(&*raft, name)?;
                 state.app.bind(raft.group())?;
                 Machine::Member(raft)
             }
             Begin::Recover(lost) if is_new => {
                 let raft = recovered.recover(config, base, seed);
-                let mut raft = raft.map_err(io::Error::other)?;
-                origin.note_recovery(&mut *raft, *lost)?;
+                let raft = raft.map_err(io::Error::other)?;
+                origin.note_recovery(&*raft, *lost)?;
                 Machine::Member(raft)
             }
             _ if is_blank => Machine::blank(config, recovered.vacant()),

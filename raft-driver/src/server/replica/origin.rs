@@ -3,16 +3,15 @@
 //! It is stored before the first record of that cluster, and counts only if the journal names the
 //! same cluster. Directories of earlier releases have none, and those releases ignore it.
 //!
-//! A node that restores a backup may only have lost its disk, while the cluster that it restored
-//! earlier still runs. So the low bits of a restored cluster's id come from the backup, and the
-//! node listens for members with those bits before it serves. Members of the cluster that the
-//! backup was taken from have other bits, and do not stop it.
+//! A node that restores a backup may only have lost its disk, while its cluster still runs. The
+//! backup does not tell: the file may have been written by that cluster since. So the node listens
+//! before it serves, and stops if any running cluster knows it.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use clocks::Instant;
+use clocks::{Duration, Instant};
 use node_io::{ClusterId, file};
 use quorum::NodeId;
 use raft_core::{GroupId, Snapshot};
@@ -32,11 +31,11 @@ use crate::server::{Machine, Stop};
 const FILE: &str = "origin";
 /// Holds the id of the cluster that this directory was recovered from.
 const RECOVERED: &str = "recovered";
-/// The bits of a cluster id that name a backup. The other 40 are random.
-const LINEAGE: u64 = (1 << 24) - 1;
 /// A restored node listens for so many of the longest election timeouts. In that time the members
 /// elect a leader, which finds this node silent and invites it.
 const LISTENING_TIMEOUTS: u32 = 4;
+/// The members may have the default timeouts, even if this node has shorter ones.
+const LISTENING_TIME_MIN: Duration = Duration::from_secs(4);
 
 /// The index, the size and the checksum of a backup.
 type Backup = (u64, u64, u32);
@@ -53,7 +52,7 @@ enum Began {
     /// It has restored a backup, and has not listened for members to the end.
     Restoring(Backup),
     Restored(Backup),
-    /// It has restored a backup, and has heard this cluster, which came from the same one.
+    /// It has restored a backup, and has heard this cluster, which knows it.
     Superseded(u64),
     Recovered,
 }
@@ -89,9 +88,9 @@ fn describe(cluster: u64) -> String {
 
 fn superseded(cluster: u64) -> String {
     format!(
-        "the running cluster {} was restored from the same backup and knows this node, which must \
-         not create a second cluster; empty its directory and its state, and start it with `join`, \
-         or to go back to the backup, stop all members first",
+        "the running cluster {} knows this node, which must not create a second cluster from a \
+         backup; empty its directory and its state, and start it with `join`, or to go back to the \
+         backup, stop all members first",
         describe(cluster)
     )
 }
@@ -226,19 +225,14 @@ impl Origin {
     }
 
     /// Call it before the first record of a restored cluster.
-    pub(super) fn note_restore(&mut self, raft: &mut Machine, name: Snapshot) -> io::Result<()> {
-        let random = raft.group().value() & !LINEAGE;
-        raft.set_group(GroupId::new(random | u64::from(name.checksum) & LINEAGE));
+    pub(super) fn note_restore(&mut self, raft: &Machine, name: Snapshot) -> io::Result<()> {
         self.replace(raft.group(), Began::Restoring(identify(name)))
     }
 
     /// Call it before the first record of a recovered cluster.
-    pub(super) fn note_recovery(&mut self, raft: &mut Machine, lost: GroupId) -> io::Result<()> {
+    pub(super) fn note_recovery(&mut self, raft: &Machine, lost: GroupId) -> io::Result<()> {
         file::store(&mut self.storage, RECOVERED, &lost.value().to_le_bytes())?;
-        // If the lost cluster came from a backup, so does this one.
-        let cluster = raft.group().value() & !LINEAGE | lost.value() & LINEAGE;
-        raft.set_group(GroupId::new(cluster));
-        let began = Began::Recovered;
+        let (cluster, began) = (raft.group().value(), Began::Recovered);
         self.facts.push(Fact { cluster, began });
         self.store()
     }
@@ -320,8 +314,11 @@ impl Replica {
     }
 
     fn listening_end(&self) -> Instant {
-        let time = self.env.election_max;
-        Instant::ZERO.saturating_add(time.saturating_mul(LISTENING_TIMEOUTS.into()))
+        let time = self
+            .env
+            .election_max
+            .saturating_mul(LISTENING_TIMEOUTS.into());
+        Instant::ZERO.saturating_add(time.max(LISTENING_TIME_MIN))
     }
 
     pub(crate) const fn is_listening(&self) -> bool {
@@ -338,9 +335,8 @@ impl Replica {
 
     /// A member of this cluster knows the node.
     pub(crate) fn note_known(&mut self, cluster: GroupId) -> Result<(), Stop> {
-        let is_sibling = |own: &GroupId| (own.value() ^ cluster.value()) & LINEAGE == 0;
         let own = self.origin.held.as_ref().map(|raft| raft.group());
-        let Some(own) = own.filter(|own| *own != cluster).filter(is_sibling) else {
+        let Some(own) = own.filter(|own| *own != cluster) else {
             return Ok(());
         };
         let stored = self.origin.replace(own, Began::Superseded(cluster.value()));
@@ -348,7 +344,7 @@ impl Replica {
         Err(Stop::Network(superseded(cluster.value())))
     }
 
-    /// No member of an earlier restore has been heard. A host whose transport has a handshake knows
+    /// No member of a running cluster has been heard. A host whose transport has a handshake knows
     /// that before the replica does.
     pub(crate) fn end_listening(&mut self) -> Result<(), Stop> {
         let origin = &mut self.origin;

@@ -16,7 +16,7 @@ use super::{NODES_MAX, Operator};
 
 /// A backup has no deadline once it is being written.
 const BACKUP_TIME_MAX: Duration = Duration::from_secs(60);
-/// A restored node first listens for another cluster from its backup.
+/// A restored node first listens for a running cluster.
 const ADD_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Backups are real files. One is enough for a run.
