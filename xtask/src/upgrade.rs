@@ -22,7 +22,7 @@ pub(crate) const RELEASES: [&str; 3] = [
 /// they speak another handshake, so some tests are only for them.
 const NODE_IO: usize = 2;
 /// The index of the first release that CI builds and runs. The soak test takes all.
-pub(crate) const CI_SINCE: usize = 1;
+pub(crate) const CI_SINCE: usize = 2;
 
 /// Tests in which the nodes of a program are replaced.
 struct Program {
@@ -75,7 +75,7 @@ const EXAMPLES: [(&str, &str, &str); 3] = [
 const QUICK: &str = "231";
 pub(crate) const ALL: &str = "123 132 213 231 312 321";
 
-/// One order for each program, from all releases but the first.
+/// One order for each program, from the latest release.
 pub(crate) fn gate(context: &Context) -> Result<()> {
     run(context, QUICK, CI_SINCE)
 }
