@@ -61,14 +61,10 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
 
     /// A long transfer between this node and that member advances, and may hold up its answers. In the
     /// current round of the election, a leader counts the member as its follower, and a follower of
-    /// that member stays content. A candidate does not ask again for a promise that may be arriving.
-    /// It counts for no lease and no read.
+    /// that member stays content. It counts for no lease and no read.
     pub fn handle_contact(&mut self, with: Member) {
         if self.others.contains(with) {
             self.elector.handle_contact(self.config.me, with);
-        }
-        if let Phase::Preparing { .. } = self.phase {
-            self.unserved.remove(with);
         }
     }
 
