@@ -215,13 +215,22 @@ impl<D: Directory> Node<D> {
         let mut buffer = [0; 256];
         while let Some((to, frame)) = self.swim.poll_transmit(&mut buffer) {
             if let Some(link) = Id::try_from(to).ok().and_then(|to| self.links.get_mut(&to)) {
-                link.send_now(&Message::Swim(Bytes(frame)));
+                link.send_urgent(&Message::Swim(Bytes(frame)));
             }
         }
         let mut lost = Vec::new();
         while let Some(event) = self.swim.poll_event() {
-            if let Event::Failed(peer) = event {
-                lost.extend(Id::try_from(peer));
+            if let Event::Failed(number) = event
+                && let Ok(peer) = Id::try_from(number)
+            {
+                match self
+                    .links
+                    .get(&peer)
+                    .is_some_and(|it| it.is_in_contact(now))
+                {
+                    true => self.watch(now, peer),
+                    false => lost.push(peer),
+                }
             }
         }
         for (peer, link) in &mut self.links {
@@ -247,6 +256,11 @@ impl<D: Directory> Node<D> {
         // The roster may have changed since the hello.
         link.begin_again(&self.meta.roster);
         self.links.insert(peer, link);
+        self.watch(now, peer);
+    }
+
+    /// Tells the failure detector that a peer runs.
+    fn watch(&mut self, now: Instant, peer: Id) {
         let joined = self.swim.join(now, peer.number());
         joined.expect("there is room for every other id");
     }

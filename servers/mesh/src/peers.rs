@@ -5,6 +5,7 @@
 //! answered, and no frame of an earlier connection arrives after one of a later connection.
 
 mod released;
+mod talk;
 
 use core::cell::{Cell, RefCell};
 use core::future::pending;
@@ -21,7 +22,7 @@ use node_io::{ClusterId, NodeId};
 use tokio::net::TcpListener;
 use tokio::select;
 use tokio::sync::{Notify, mpsc};
-use tokio::task::{spawn_local, yield_now};
+use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
@@ -30,6 +31,7 @@ use crate::node::{Node, Protocol, Refusal};
 use crate::roster::{Id, View};
 use crate::server::Server;
 use crate::storage;
+use talk::talk;
 
 /// How long a starting node waits for its peers before it serves clients.
 const MEETING_TIME_MAX: Duration = Duration::from_secs(3);
@@ -99,7 +101,7 @@ impl Peers {
             if node
                 .links
                 .get(peer)
-                .is_none_or(|link| !link.outbox.is_empty())
+                .is_none_or(|link| !link.outbox.is_empty() || !link.urgent.is_empty())
             {
                 task.wake.notify_one();
             }
@@ -429,65 +431,4 @@ async fn pair(
             dialled = dialled => outgoing = Some(dialled?),
         }
     }
-}
-
-/// Carries frames in both directions, until either end gives up.
-async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> Closed {
-    let Pair {
-        mut outgoing,
-        mut incoming,
-        early,
-    } = pair;
-    if server.node.borrow().meta.roster.0[&peer].is_expelled() {
-        return Closed::Replaced;
-    }
-    server
-        .node
-        .borrow_mut()
-        .handle_connected(server.now(), peer, protocol(&outgoing));
-    let handle = |mut frames: &[u8]| {
-        let handled = server
-            .node
-            .borrow_mut()
-            .handle_frames(server.now(), peer, &mut frames);
-        server.advance();
-        handled
-            .inspect_err(|why| warn!("node {}: {why}", peer.number()))
-            .or(Err(peer::Refusal::Frame))
-    };
-    let receiving = async {
-        handle(&early)?;
-        loop {
-            handle(incoming.receive().await?)?;
-            // A peer with much to say must not keep clients and the journal waiting.
-            let is_batch_full = server.node.borrow().is_batch_full();
-            match is_batch_full {
-                true => server.next_sync().await,
-                false => yield_now().await,
-            }
-        }
-    };
-    let sending = async {
-        let mut frames = Vec::new();
-        loop {
-            select! {
-                biased;
-                () = task.wake.notified() => {}
-                closed = outgoing.idle() => return Err(closed),
-            }
-            match server.node.borrow_mut().links.get_mut(&peer) {
-                Some(link) => core::mem::swap(&mut frames, &mut link.outbox),
-                None => return Err(Closed::Silent),
-            }
-            if !frames.is_empty() {
-                outgoing.send(&mut frames).await?;
-                server.advance();
-            }
-        }
-    };
-    let Err::<core::convert::Infallible, _>(closed) = select! {
-        ended = receiving => ended,
-        ended = sending => ended,
-    };
-    closed
 }

@@ -2,6 +2,7 @@
 
 mod backup;
 mod clients;
+mod slow_links;
 mod start;
 mod upgrade;
 

@@ -2,7 +2,8 @@
 //!
 //! Records, and the messages that refer to them, keep their order and pass through three buffers:
 //! `staged` until the next sync, `held` until the one that seals it, and then the outbox. Answers
-//! wait for one sync. All else goes to the outbox at once.
+//! wait for one sync. All else goes to the outbox at once. On a congested link, the frames of the
+//! failure detector overtake it.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -24,6 +25,11 @@ const BUSY_BYTES: usize = 4 << 20;
 /// the failure detector reaches it through other nodes.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
+/// A link with more than this in transit is congested. Less may only await its receipt.
+const CONGESTED_BYTES: usize = 64 << 10;
+/// For this long after a step of a long transfer, the peer is known to run.
+const CONTACT_TIME: Duration = Duration::from_secs(1);
+
 /// Which frames a peer knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Protocol {
@@ -38,6 +44,12 @@ pub enum Protocol {
 pub struct Link {
     /// Frames that may be sent.
     pub outbox: Vec<u8>,
+    /// Frames that overtake those in transit.
+    pub(crate) urgent: Vec<u8>,
+    /// The bytes that the connection has taken and not delivered yet.
+    pub(crate) in_transit: usize,
+    /// When a long transfer in either direction has last advanced.
+    pub(crate) contact: Option<Instant>,
     /// The comparison with the peer.
     pub repair: Repair,
     /// Which frames the peer knows.
@@ -66,6 +78,9 @@ impl Link {
     pub(super) fn new((me, peer): (Id, Id), protocol: Protocol) -> Self {
         Self {
             outbox: Vec::new(),
+            urgent: Vec::new(),
+            in_transit: 0,
+            contact: None,
             repair: Repair::new(me.member(), peer.member(), protocol),
             protocol,
             status: None,
@@ -107,8 +122,22 @@ impl Link {
     }
 
     pub(super) fn is_stuck(&self, now: Instant) -> bool {
-        let is_old = |asked| now.saturating_since(asked) > SILENCE_MAX;
-        self.repair.asked.is_some_and(is_old) || self.backlog() > BACKLOG_MAX
+        let is_old = |at| now.saturating_since(at) > SILENCE_MAX;
+        let is_silent = self.repair.asked.is_some_and(is_old) && self.contact.is_none_or(is_old);
+        is_silent || self.backlog() > BACKLOG_MAX
+    }
+
+    /// Whether a long transfer advances, which may hold up the peer's answers.
+    pub(super) fn is_in_contact(&self, now: Instant) -> bool {
+        (self.contact).is_some_and(|at| now.saturating_since(at) < CONTACT_TIME)
+    }
+
+    /// Sends a message whose order does not matter.
+    pub(super) fn send_urgent(&mut self, message: &Message<'_>) {
+        match self.in_transit > CONGESTED_BYTES {
+            true => message.write(&mut self.urgent),
+            false => self.send_now(message),
+        }
     }
 
     /// Sends a message that does not depend on the journal.

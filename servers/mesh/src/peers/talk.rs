@@ -1,0 +1,86 @@
+//! The exchange of frames with a peer that is connected in both directions.
+
+use node_io::peer::{self, Closed};
+use tokio::select;
+use tokio::task::yield_now;
+use tracing::warn;
+
+use super::{Pair, Task, protocol};
+use crate::roster::Id;
+use crate::server::Server;
+
+/// Carries frames in both directions, until either end gives up.
+pub(super) async fn talk(server: &Server, peer: Id, task: &Task, pair: Pair) -> Closed {
+    let Pair {
+        mut outgoing,
+        mut incoming,
+        early,
+    } = pair;
+    if server.node.borrow().meta.roster.0[&peer].is_expelled() {
+        return Closed::Replaced;
+    }
+    server
+        .node
+        .borrow_mut()
+        .handle_connected(server.now(), peer, protocol(&outgoing));
+    let handle = |mut frames: &[u8]| {
+        let handled = server
+            .node
+            .borrow_mut()
+            .handle_frames(server.now(), peer, &mut frames);
+        server.advance();
+        handled
+            .inspect_err(|why| warn!("node {}: {why}", peer.number()))
+            .or(Err(peer::Refusal::Frame))
+    };
+    let note_contact = || {
+        if let Some(link) = server.node.borrow_mut().links.get_mut(&peer) {
+            link.contact = Some(server.now());
+        }
+    };
+    let receiving = async {
+        handle(&early)?;
+        loop {
+            match incoming.receive_or_contact().await? {
+                Some(frames) => handle(frames)?,
+                None => note_contact(),
+            }
+            // A peer with much to say must not keep clients and the journal waiting.
+            let is_batch_full = server.node.borrow().is_batch_full();
+            match is_batch_full {
+                true => server.next_sync().await,
+                false => yield_now().await,
+            }
+        }
+    };
+    let sending = async {
+        loop {
+            let was_flushed = outgoing.is_flushed();
+            select! {
+                biased;
+                () = task.wake.notified() => {}
+                contact = outgoing.advance() => if contact?.is_some() {
+                    note_contact();
+                },
+            }
+            let is_flushed = outgoing.is_flushed();
+            if is_flushed && !was_flushed {
+                server.advance();
+            }
+            let mut node = server.node.borrow_mut();
+            let link = node.links.get_mut(&peer).ok_or(Closed::Silent)?;
+            if !link.urgent.is_empty() {
+                outgoing.queue_urgent(&mut link.urgent);
+            }
+            if is_flushed && !link.outbox.is_empty() {
+                outgoing.queue(&mut link.outbox);
+            }
+            link.in_transit = outgoing.backlog();
+        }
+    };
+    let Err::<core::convert::Infallible, _>(closed) = select! {
+        ended = receiving => ended,
+        ended = sending => ended,
+    };
+    closed
+}
