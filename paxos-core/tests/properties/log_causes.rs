@@ -237,3 +237,20 @@ fn a_gap_before_what_the_leader_has_heard_proves_lost_votes() {
     assert!(table.nodes[2].window().end > held);
     assert!(table.nodes[2].has_lost(held));
 }
+
+#[test]
+fn contact_with_a_member_does_not_cancel_the_prepare_for_it() {
+    let mut table = Table::led_by(3, 0);
+    table.settle();
+    table.away.insert(member(0));
+    assert!(table.nodes[1].campaign(table.now));
+    for _ in 0..4 {
+        for index in 1..3 {
+            table.persist(index);
+            table.nodes[1].handle_contact(member(2));
+            let letters = table.letters(index);
+            table.deliver(letters);
+        }
+    }
+    assert_eq!(table.nodes[1].role(), Role::Leader);
+}
