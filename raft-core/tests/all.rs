@@ -75,6 +75,7 @@ mod session_capacities;
 mod session_model;
 mod silent_members;
 mod sizing;
+mod slow_links;
 mod snapshots_late;
 mod stored;
 mod stored_sessions;

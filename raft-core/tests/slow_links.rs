@@ -1,0 +1,76 @@
+//! Heartbeats that overtake entries, and contact without a message.
+
+use quorum::NodeId;
+use raft_core::{Body, Role, wire};
+
+use crate::support::past::Past;
+use crate::support::solo::{Solo, append};
+
+const SECOND: NodeId = NodeId::new(2);
+
+/// Lets a heartbeat fall due, and passes its overtaking form to node 2. Returns the answer.
+fn overtake(leader: &mut Solo, follower: &mut Solo) -> Vec<u8> {
+    let mut buffer = [0; 4096];
+    leader.tick(20);
+    let heartbeat = leader.raft.poll_overtaking_heartbeat(SECOND, &mut buffer);
+    let (now, from) = (follower.now, NodeId::new(1));
+    (follower.raft.handle_frame(now, from, heartbeat.unwrap())).unwrap();
+    let again = leader.raft.poll_overtaking_heartbeat(SECOND, &mut buffer);
+    assert_eq!(again, None, "one for each round");
+    let draft = (follower.raft).poll_draft(now, raft_core::Ready::All, &mut buffer);
+    let answer = draft.unwrap().unwrap().fill(0, &[]).unwrap();
+    answer.bytes.to_vec()
+}
+
+#[test]
+fn a_heartbeat_that_overtakes_entries_is_not_refused_and_repeats_nothing() {
+    let mut leader = Past::new(1).establish();
+    let mut follower = Past::new(2).term(leader.term()).start();
+    leader.raft.propose(b"on its way").unwrap();
+    leader.drain();
+    let next = leader.raft.progress(SECOND).unwrap().next;
+    for _ in 0..30 {
+        let answer = overtake(&mut leader, &mut follower);
+        let body = wire::decode(&answer).unwrap().body;
+        assert!(matches!(body, Body::Ack(ack) if ack.reject.is_none()));
+        assert!(wire::may_overtake(&answer));
+        (leader.raft.handle_frame(leader.now, SECOND, &answer)).unwrap();
+        assert_eq!(leader.drain().to(2), []);
+    }
+    assert_eq!(leader.raft.progress(SECOND).unwrap().next, next);
+    assert!(leader.raft.is_leader());
+}
+
+#[test]
+fn contact_keeps_a_leader_but_gives_no_lease_and_confirms_no_read() {
+    let mut leader = Past::new(1).lease(0).establish();
+    let pass = |leader: &mut Solo| {
+        for _ in 0..50 {
+            leader.tick(20);
+            leader.raft.handle_contacts(&[(SECOND, leader.now)]);
+            leader.drain();
+        }
+    };
+    pass(&mut leader);
+    leader.raft.read(leader.now).unwrap();
+    assert!(leader.raft.poll_read().is_none());
+    leader.raft.handle_contacts(&[(SECOND, leader.now)]);
+    assert!(leader.raft.poll_read().is_none());
+    pass(&mut leader);
+    assert!(leader.raft.is_leader());
+    (0..50).for_each(|_| leader.tick(20));
+    assert!(!leader.raft.is_leader());
+}
+
+#[test]
+fn only_a_partial_frame_of_the_leader_puts_off_an_election() {
+    for (from, role) in [(1, Role::Follower), (3, Role::PreCandidate)] {
+        let mut follower = Past::new(2).term(1).start();
+        follower.say(1, 1, append((0, 0), 0, 1, &[]));
+        for _ in 0..50 {
+            follower.tick(20);
+            (follower.raft).handle_partial_frame(follower.now, NodeId::new(from));
+        }
+        assert_eq!(follower.raft.role(), role);
+    }
+}
