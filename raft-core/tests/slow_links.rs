@@ -52,7 +52,7 @@ fn contact_keeps_a_leader_but_gives_no_lease_and_confirms_no_read() {
         }
     };
     pass(&mut leader);
-    leader.raft.read(leader.now).unwrap();
+    let _ticket = leader.raft.read(leader.now).unwrap();
     assert!(leader.raft.poll_read().is_none());
     leader.raft.handle_contacts(&[(SECOND, leader.now)]);
     assert!(leader.raft.poll_read().is_none());
