@@ -41,6 +41,7 @@ fn a_heartbeat_that_overtakes_entries_is_not_refused_and_repeats_nothing() {
     assert!(leader.raft.is_leader());
 }
 
+#[cfg(feature = "reads")]
 #[test]
 fn contact_keeps_a_leader_but_gives_no_lease_and_confirms_no_read() {
     let mut leader = Past::new(1).lease(0).establish();
