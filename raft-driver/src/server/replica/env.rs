@@ -7,7 +7,7 @@ use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::MemberProgress;
 
-use super::peers::Peers;
+use super::peers::{Peers, others};
 use crate::letter::Letter;
 use crate::network::Link;
 use crate::server::Machine;
@@ -61,8 +61,8 @@ impl Env {
         self.now.saturating_add(self.election_min)
     }
 
-    /// A node that makes no progress for this long is not ready: well before its calls time out,
-    /// but not for as long as an ordinary election takes.
+    /// A node that makes no progress for this long is not ready. That is well before its calls time
+    /// out, but no sooner than the longest election timeout.
     pub(super) fn stall_timeout(&self) -> Duration {
         let half_call = Duration::from(self.settings.call_timeout).saturating_div(2);
         half_call.clamp(self.election_max, self.election_max.saturating_mul(4))
@@ -76,9 +76,7 @@ impl Env {
 
     /// At the leader: the other members.
     pub(super) fn followers(raft: &Machine) -> impl Iterator<Item = (NodeId, MemberProgress)> {
-        let nodes = raft.members().map(|seat| seat.identity.node);
-        let others = nodes.filter(|node| *node != raft.identity().node);
-        others.filter_map(|node| Some((node, raft.progress(node)?)))
+        others(raft).filter_map(|node| Some((node, raft.progress(node)?)))
     }
 
     /// At the leader: whether a member is this node, or has answered lately.

@@ -5,9 +5,9 @@
 //! decode those and ignore a field. So `common_version` reports only a floor that is committed, and
 //! such a program stops at that entry. Snapshots need no more: each has the version of its writer.
 //!
-//! Commit 14c6d6c0 knows no floor. While a member may run it, the entry has a form that it ignores.
-//! So it has while the version is held. Otherwise the entry has a form at which that release stops,
-//! so that a rollback to it is safe too.
+//! Commit 14c6d6c0 knows no floor. While a member may run it, or the version is held, the entry has
+//! a form that it ignores. Otherwise the entry has a form at which that release stops, so that a
+//! rollback to it is safe too.
 
 use clocks::Instant;
 use quorum::NodeId;

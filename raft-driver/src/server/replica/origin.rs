@@ -325,7 +325,7 @@ impl Replica {
         self.origin.is_listening()
     }
 
-    /// Takes a letter that arrives while the node listens.
+    /// Takes a message that arrives while the node listens.
     pub(super) fn overhear(&mut self, letter: Letter<'_>) -> Result<(), Stop> {
         match letter {
             Letter::Member { group, .. } | Letter::Newcomer { group, .. } => self.note_known(group),
