@@ -118,6 +118,42 @@ async fn a_backup_finds_its_chunks_after_they_have_moved_and_nothing_is_deleted_
 }
 
 #[tokio::test]
+async fn a_restore_beside_a_running_server_does_not_split_the_cluster() -> Result<()> {
+    let mut cluster = start(1, "").await?;
+    let directory = cluster.servers[&1].directory.clone();
+    let alone = fs::read(directory.join("servers"))?;
+    cluster.add(2, 2, Role::Names).await?;
+    cluster.settle().await?;
+    cluster
+        .until(async || cluster.run("backup saved").await)
+        .await?;
+    cluster.kill(1).await?;
+    let entries = || fs::read_dir(&directory).map(Iterator::count);
+    let before = entries()?;
+    let restore = "restore --dir 1 --from saved";
+    refused(cluster.run(restore).await, "split the cluster");
+    // Only the backup knows the other server.
+    fs::write(directory.join("servers"), alone)?;
+    refused(cluster.run(restore).await, "split the cluster");
+    assert_eq!(entries()?, before);
+    cluster.kill(2).await?;
+    cluster.run(restore).await.map(drop)
+}
+
+#[tokio::test]
+async fn the_names_of_another_cluster_are_not_reported_as_a_taken_id() -> Result<()> {
+    let (mut ours, mut theirs) = (start(1, "").await?, start(1, "").await?);
+    ours.kill(1).await?;
+    theirs.kill(1).await?;
+    let names = ours.servers[&1].directory.join("names");
+    fs::remove_dir_all(&names)?;
+    fs::rename(theirs.servers[&1].directory.join("names"), names)?;
+    let serve = format!("serve --dir 1 --listen {}", ours.servers[&1].listen);
+    refused(ours.run(&serve).await, "put the right folder back");
+    Ok(())
+}
+
+#[tokio::test]
 async fn unread_damage_is_repaired_and_readiness_follows_the_majority() -> Result<()> {
     let mut cluster = start(3, "--scrub-time 1s").await?;
     put(&cluster.servers[&1], "a", "bytes").await?;
@@ -254,6 +290,11 @@ async fn with_a_certificate_all_ports_speak_tls() -> Result<()> {
     // In PKCS #8, the secret number of a P-256 key is here. The rest is public.
     assert_hidden(&log, &key.serialized_der()[36..68]);
     assert_hidden(&log, cluster.key.secret.as_bytes());
+
+    // A restore has no certificate, and still notices the other server.
+    processes[1].kill().await?;
+    let restored = cluster.run("restore --dir 2 --from saved").await;
+    refused(restored, "server 1 seems to be running");
     Ok(())
 }
 

@@ -4,10 +4,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
-use node_io::Directory as _;
+use node_io::peer::tokio::dial;
+use node_io::peer::{self, Closed, Dialer, History, Peers, Refusal};
+use node_io::{ClusterId, Directory as _, Identity};
 use raft_driver::server::{Builder, Settings};
+use tracing::instrument::WithSubscriber as _;
+use tracing::subscriber::NoSubscriber;
 
 use crate::Order;
 use crate::client::{Client, Key};
@@ -146,9 +150,45 @@ pub(super) struct Restore {
     follow: bool,
 }
 
+/// Fails if one of these servers holds the names and is running: restored names would be a second
+/// Raft group beside its own.
+///
+/// It dials as a node of another cluster. That changes nothing at a server, whose refusal names its
+/// cluster. One that speaks TLS or hangs does not say whose it is, and counts as running.
+async fn ensure_stopped(directory: &Directory, servers: &[Profile]) -> Result<()> {
+    let stranger = Identity {
+        cluster: Some(ClusterId::new(!directory.cluster)),
+        ..directory.identity.clone()
+    };
+    let settings = peer::Settings::new(&directory.contacts.own.peer);
+    let peers = Peers::new(stranger, settings, History::default(), node_io::random()?)?;
+    let cluster = ClusterId::new(directory.cluster).to_string();
+    for server in servers.iter().filter(|it| it.raft.is_some()) {
+        let mut dialer = Dialer::new(&peers, None);
+        // The refusal is expected, so it is not logged.
+        let dialled = dial(&mut dialer, &server.peer, &[]).with_subscriber(NoSubscriber::new());
+        let state = match dialled.await {
+            Err(Closed::RefusedByPeer(why)) if why.contains(&cluster) => "is still running",
+            Err(Closed::Refused(Refusal::UnexpectedTls) | Closed::Silent) => "seems to be running",
+            _ => continue,
+        };
+        bail!(
+            "server {} {state} at {}, and a restore beside it would split the cluster; nothing was \
+             changed. To go back to the backup, stop all servers first. To replace only this \
+             server's names while a majority runs, use `files restore --follow`",
+            server.id,
+            server.peer
+        );
+    }
+    Ok(())
+}
+
 impl Restore {
     pub(super) async fn run(self) -> Result<()> {
         let mut directory = Directory::open(&self.dir)?;
+        if self.from.is_some() {
+            ensure_stopped(&directory, &directory.contacts.all).await?;
+        }
         let (names, new) = (
             self.dir.join(NAMES),
             tempfile::Builder::new()
@@ -200,15 +240,17 @@ impl Restore {
             .map_err(explain)?
             .with_timeout(TIMEOUT);
         let servers = raft.read(|names| names.view.servers.clone()).await?;
-        let is_known = |it: &Profile| {
-            servers
-                .get(&it.id)
-                .is_some_and(|saved| saved.profile.incarnation == it.incarnation)
-        };
+        let mut saved: Vec<_> = servers.into_values().map(|it| it.profile).collect();
         ensure!(
-            directory.contacts.all.iter().any(is_known),
+            saved.iter().any(|it| directory.contacts.knows(it)),
             "the backup knows none of this cluster's servers; is it of another cluster?"
         );
+        // This server may have been off while others joined or moved.
+        saved.retain(|it| !directory.contacts.all.contains(it));
+        if let Err(refusal) = ensure_stopped(directory, &saved).await {
+            raft.shutdown().await?;
+            return Err(refusal);
+        }
         let mut seen = 0;
         for folder in 0..FOLDERS {
             seen = disk

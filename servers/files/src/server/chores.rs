@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use super::directory::{self, Contacts, SERVERS};
+use super::directory::{self, Contacts, NAMES, SERVERS};
 use super::disk::FOLDERS;
 use super::{Node, TICK, blocking};
 use crate::chunk::{ChunkId, File};
@@ -43,7 +43,17 @@ pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
             .await
         {
             Ok(_) => break,
-            Err(refusal @ Error::Refused(_)) => return Err(refusal.into()),
+            Err(refusal @ Error::Refused(_)) => {
+                if let (Some(_), Ok(view)) = (&contacts.own.raft, node.refresh().await) {
+                    ensure!(
+                        view.servers.values().any(|it| contacts.knows(&it.profile)),
+                        "{} knows none of this cluster's servers, so it is probably of another \
+                         cluster; put the right folder back, or run `files restore`",
+                        node.options.dir.join(NAMES).display()
+                    );
+                }
+                return Err(refusal.into());
+            }
             failed => drop(node.attempt("reach the cluster yet", failed)),
         }
         sleep(TICK).await;

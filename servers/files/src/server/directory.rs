@@ -27,6 +27,14 @@ pub(crate) struct Contacts {
     pub(crate) all: Vec<Profile>,
 }
 
+impl Contacts {
+    /// Whether this is a server of the same cluster. Ids and addresses recur in other clusters.
+    pub(crate) fn knows(&self, server: &Profile) -> bool {
+        let is_same = |it: &Profile| (it.id, it.incarnation) == (server.id, server.incarnation);
+        self.all.iter().any(is_same)
+    }
+}
+
 pub(crate) fn load<T: DeserializeOwned>(folder: &mut Folder, name: &str) -> Result<Option<T>> {
     Ok(file::load(folder, name)?
         .map(|it| serde_json::from_slice(&it))
