@@ -118,9 +118,10 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             from,
         } => {
             let settings = place.settings()?;
-            place.shield.protection().load(place.id)?;
-            let restored = restore::restore(&place.dir, &settings, agreement.protocol, &from);
-            println!("{}", restored?);
+            let protection = place.shield.protection();
+            let security = protection.security(protection.load(place.id)?);
+            let line = restore::restore(&place.dir, &settings, security, agreement.protocol, &from);
+            println!("{}", tokio::runtime::Runtime::new()?.block_on(line)?);
         }
         Command::Export { from } => {
             let keys = archive::export(&from, &mut std::io::stdout().lock())?;

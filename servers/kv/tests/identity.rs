@@ -16,6 +16,7 @@ for_both! {
     a_wiped_founder_acknowledges_nothing_and_stops;
     a_new_group_waits_only_at_its_first_start;
     a_restored_group_is_not_stopped_by_the_old_members;
+    a_restore_at_the_address_of_a_running_group_founds_no_second_group;
     a_restored_node_that_is_wiped_and_restored_again_founds_no_second_group;
 }
 
@@ -219,6 +220,24 @@ fn a_restored_group_is_not_stopped_by_the_old_members(protocol: &str) {
     fs::remove_dir_all(&nodes[0].directory).unwrap();
     succeed(&nodes[0].words("restore", &["--from", file, "--protocol", protocol]));
     outlive_old_members(&mut nodes);
+}
+
+fn a_restore_at_the_address_of_a_running_group_founds_no_second_group(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = trio_with_key(protocol, root.path());
+    let file = root.path().join("backup");
+    let (file, member) = (file.to_str().unwrap(), nodes[0].client.to_string());
+    succeed(&["backup", "--member", &member, "--to", file].map(Into::into));
+    nodes[0].kill();
+    fs::remove_dir_all(&nodes[0].directory).unwrap();
+    let options = ["--from", file, "--protocol", protocol];
+    let restore = nodes[0].words("restore", &options);
+    let said = refusal(&restore.iter().map(String::as_str).collect::<Vec<_>>());
+    assert!(said.contains("would write to two groups"), "{said}");
+    assert!(!nodes[0].directory.exists());
+
+    let copy = Node::new(&root.path().join("copy"), 1);
+    succeed(&copy.words("restore", &options));
 }
 
 fn a_restored_node_that_is_wiped_and_restored_again_founds_no_second_group(protocol: &str) {

@@ -3,13 +3,22 @@
 //! It is another group than the one that was backed up, so survivors of that group are refused, and its members
 //! join as those of any group do. Any other group that knows the node at its address stops it, as after
 //! `kv init`: the node may have lost its disk, and a script may have restored the same backup again.
+//!
+//! The group that was backed up does not stop the node, so `ensure_stopped` looks for it first.
 
 use std::path::Path;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, bail};
 use clocks::Instant;
+use node_io::peer::tokio::dial;
+use node_io::peer::{self, Closed, Dialer, History, Peers, Refusal, Security};
+use node_io::{ClusterId, Identity};
+use quorum::NodeId;
 use raft_core::{EntryId, LogIndex, Raft, Term};
+use tracing::instrument::WithSubscriber;
+use tracing::subscriber::NoSubscriber;
 
+use crate::base::PROGRAM;
 use crate::base::protocol::Protocol;
 use crate::io::settings::{Settings, seed};
 use crate::io::storage::NewDirectory;
@@ -24,13 +33,15 @@ use crate::state::store::Store;
 ///
 /// # Errors
 /// One line that says why not; nothing was changed.
-pub fn restore(
+pub async fn restore(
     directory: &Path,
     settings: &Settings,
+    security: Security,
     protocol: Protocol,
     from: &Path,
 ) -> anyhow::Result<String> {
     let (origin, mut store) = archive::read(from)?;
+    ensure_stopped(settings, security, origin.group, &store).await?;
     let warning = store.shard().map_or(String::new(), |shard| {
         format!("\nThis backup has only shard {} of a cluster; `kv cluster restore` restores all shards.", shard.id())
     });
@@ -47,6 +58,49 @@ pub fn restore(
          `kv serve --dir {shown}`, and let the others join it{warning}",
         settings.id
     ))
+}
+
+/// Fails if the node takes an address of `group`, whose map this is, while a member of it runs.
+/// Clients would reach both groups, and each would acknowledge their writes.
+///
+/// It dials as a node of another group. That changes nothing at a member, whose refusal names its
+/// group. One that hangs, or wants TLS, does not say whose it is, and counts as running.
+pub(super) async fn ensure_stopped(
+    settings: &Settings,
+    security: Security,
+    group: u64,
+    store: &Store,
+) -> anyhow::Result<()> {
+    let (client, peer) = (settings.client(), settings.peer());
+    let mut members = store.addresses();
+    let Some((replaced, _)) = members.find(|(_, it)| *it.client == *client || *it.peer == *peer)
+    else {
+        return Ok(());
+    };
+    let mut stranger = Identity::new(PROGRAM, NodeId::new(settings.id))?;
+    stranger.cluster = Some(ClusterId::new(!group));
+    let mut options = peer::Settings::new(&peer);
+    options.security = security;
+    let peers = Peers::new(stranger, options, History::default(), seed())?;
+    let group = ClusterId::new(group).to_string();
+    for (node, address) in store.addresses() {
+        let mut dialer = Dialer::new(&peers, Some(NodeId::new(node)));
+        // The refusal is expected, so it is not logged.
+        let dialled = dial(&mut dialer, &address.peer, &[]).with_subscriber(NoSubscriber::new());
+        let state = match dialled.await {
+            Err(Closed::RefusedByPeer(why)) if why.contains(&group) => "is still running",
+            Err(Closed::Refused(Refusal::UnexpectedTls) | Closed::Silent) => "seems to be running",
+            _ => continue,
+        };
+        bail!(
+            "node {node} of group {group} {state} at {}, and this node has an address of its node \
+             {replaced}, so clients would write to two groups. To go back to the backup, stop all \
+             nodes of that group first. To replace one member, use `kv join`. For a copy, choose \
+             other addresses",
+            address.peer
+        );
+    }
+    Ok(())
 }
 
 /// Creates the data directory of the first node of a new group that holds this map, which comes from `group`.

@@ -180,8 +180,9 @@ impl Command {
                 agreement,
             } => {
                 let settings = place.settings()?;
-                place.shield.protection().load(place.id)?;
-                backup::restore(&place.dir, &settings, agreement.protocol, &source)
+                let protection = place.shield.protection();
+                let security = protection.security(protection.load(place.id)?);
+                backup::restore(&place.dir, &settings, security, agreement.protocol, &source).await
             }
             Self::Adopt {
                 member,

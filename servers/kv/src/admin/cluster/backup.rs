@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use hashring::Key;
 use hashring::interop::redis::SLOTS;
+use node_io::peer::Security;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
 
@@ -183,10 +184,12 @@ pub struct Source {
 /// Creates the data directory of the first node of one shard of a new cluster.
 ///
 /// # Errors
-/// The backup is incomplete or corrupt, or the directory cannot be created. Nothing was changed.
-pub fn restore(
+/// The backup is incomplete or corrupt, the node has an address of a shard that still runs, or the
+/// directory cannot be created. Nothing was changed.
+pub async fn restore(
     directory: &Path,
     settings: &Settings,
+    security: Security,
     protocol: Protocol,
     source: &Source,
 ) -> anyhow::Result<String> {
@@ -211,6 +214,7 @@ pub fn restore(
         "{} is not the file that the manifest lists",
         path.display()
     );
+    restore::ensure_stopped(settings, security, origin.group, &store).await?;
     let cluster = cluster_id(&manifest, &source.name);
     store.reshard(cluster);
     restore::bootstrap(directory, settings, protocol, origin.group, &mut store)?;
