@@ -69,6 +69,11 @@ impl Cause {
         cause: &["no space left", "disk is full"],
         cure: &["make room", "free some", "free space"],
     };
+    pub(crate) const EXPIRED: Self = Self {
+        name: "an expired certificate",
+        cause: &["has expired"],
+        cure: &["renew it", "replace the file"],
+    };
     pub(crate) const SAME_ID: Self = Self {
         name: "a second process with a member's id",
         cause: &["same id", "is taken", "another process", "already a member"],

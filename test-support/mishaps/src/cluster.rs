@@ -251,6 +251,15 @@ impl<'a> Cluster<'a> {
         })
     }
 
+    /// Writes one large value through a node, until that is acknowledged.
+    pub(crate) fn write_large(&self, node: &Node) -> Result<()> {
+        let (number, padding) = (self.history().next(), self.program.large_padding());
+        self.cell.until("a large write is acknowledged", || {
+            ensure_running(node)?;
+            Ok(self.send(node, number, padding).into())
+        })
+    }
+
     pub(crate) fn write_many(&self, node: &Node, count: usize) -> Result<()> {
         (0..count).try_for_each(|_| self.write(node).map(drop))
     }

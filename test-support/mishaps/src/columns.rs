@@ -19,13 +19,30 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 
 use crate::cell::Cell;
 use crate::node::{Contact, Node};
 
 /// How long one request may take before the harness tries another.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A slow link may take long to carry a request above this size.
+const LARGE_BYTES_MIN: usize = 64_000;
+
+fn request_timeout(bytes: usize) -> Duration {
+    REQUEST_TIMEOUT * if bytes > LARGE_BYTES_MIN { 10 } else { 1 }
+}
+
+/// Whether Prometheus text has this line.
+fn has_sample(metrics: &str, sample: &str) -> bool {
+    metrics.lines().any(|line| line == sample)
+}
+
+/// Whether this lag, in entries, is more than a healthy peer has for a moment.
+fn is_behind(lag: Option<&str>) -> bool {
+    lag.and_then(|it| it.parse::<u64>().ok()) > Some(10)
+}
 
 pub(crate) const COLUMNS: &[Column] = &[
     service::COLUMN,
@@ -52,6 +69,10 @@ pub(crate) struct Column {
     pub(crate) is_ordered: bool,
     /// Whether a node keeps snapshot files beside its journal.
     pub(crate) has_snapshots: bool,
+    /// Whether its nodes talk in datagrams.
+    pub(crate) has_datagrams: bool,
+    /// Whether a node reports on its peers. Then its program implements [`Program::signs`].
+    pub(crate) has_monitoring: bool,
     /// Makes the state that the harness keeps for one cluster, from the path of the program.
     pub(crate) open: fn(PathBuf) -> Result<Box<dyn Program>>,
 }
@@ -81,6 +102,13 @@ pub(crate) struct Contents {
     pub(crate) writes: BTreeMap<u32, Option<usize>>,
     /// The number of all its items, whichever client has written them.
     pub(crate) count: usize,
+}
+
+/// Where a node shows that a peer is in trouble.
+#[derive(Default, Debug)]
+pub(crate) struct Signs {
+    pub(crate) in_status: bool,
+    pub(crate) in_metrics: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -151,6 +179,31 @@ pub(crate) trait Program: Sync {
     /// join again with an empty directory. Returns the id with which it joins.
     fn release(&self, _member: &Node, lost: u64) -> Result<u64> {
         Ok(lost)
+    }
+
+    /// The padding of a write that is nearly the largest that the program takes.
+    fn large_padding(&self) -> usize {
+        900_000
+    }
+
+    /// The flags of a node with [`Node::has_other_settings`], if the program has any settings.
+    fn other_settings(&self) -> Option<&'static [&'static str]> {
+        None
+    }
+
+    /// What follows `node-ID.` in the name of a certificate, if the program has TLS.
+    fn certificate_domain(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// The ports that the harness uses, and that speak TLS if the node has a certificate.
+    fn tls_ports(&self, _: &Node) -> Vec<SocketAddr> {
+        Vec::new()
+    }
+
+    /// What a node shows of the peer with this id.
+    fn signs(&self, _: &Node, _peer: u64) -> Result<Signs> {
+        bail!("the program reports nothing about its peers")
     }
 
     /// The ports of the node's process, beginning with the one for its peers.

@@ -1,13 +1,18 @@
 //! An HTTP/1.1 client for responses that have a `Content-Length` or no body.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use tokio_rustls::rustls::{ClientConnection, StreamOwned};
+
+trait Stream: Read + Write + Send {}
+
+impl<T: Read + Write + Send> Stream for T {}
 
 /// A connection that takes one request after another.
-pub struct Client(BufReader<TcpStream>);
+pub struct Client(BufReader<Box<dyn Stream>>);
 
 /// A response whose body is text.
 #[derive(Debug)]
@@ -24,7 +29,13 @@ impl Client {
         let stream = TcpStream::connect_timeout(&address, timeout)?;
         stream.set_read_timeout(Some(timeout))?;
         stream.set_write_timeout(Some(timeout))?;
-        Ok(Self(BufReader::new(stream)))
+        Ok(Self(BufReader::new(match crate::tls::client(address) {
+            Some(config) => {
+                let session = ClientConnection::new(config, address.ip().into())?;
+                Box::new(StreamOwned::new(session, stream))
+            }
+            None => Box::new(stream),
+        })))
     }
 
     /// Sends a request such as `GET /status`, with headers such as `Name: value`.
@@ -35,6 +46,7 @@ impl Client {
             "{request} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len}\r\n{headers}\r\n{body}"
         );
         self.0.get_mut().write_all(text.as_bytes())?;
+        self.0.get_mut().flush()?;
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
             ensure!(self.0.read_line(&mut head)? > 0, "the server has closed");

@@ -1,7 +1,8 @@
-//! What the mishap table shares with the tests of the example services: addresses on loopback, and
-//! an HTTP client.
+//! What the mishap table shares with the tests of the example services: addresses on loopback, an
+//! HTTP client, and certificates.
 
 pub mod http;
+pub mod tls;
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::process;

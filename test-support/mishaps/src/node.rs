@@ -7,11 +7,14 @@ use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use mishaps::free_address;
+use mishaps::tls::{Authority, Identity};
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::columns::Program;
 use crate::shim::Shim;
 
 /// The id and addresses of a node.
@@ -50,6 +53,10 @@ pub(crate) struct Node {
     pub(crate) entry: Entry,
     pub(crate) directory: PathBuf,
     pub(crate) shim: Option<Shim>,
+    /// Its files for TLS, if the cluster uses that.
+    pub(crate) identity: Option<Identity>,
+    /// Whether it starts with the second of the two sets of settings that its program has.
+    pub(crate) has_other_settings: bool,
     /// Its logs are this path with the extensions `out` and `log`.
     home: PathBuf,
     process: Mutex<Option<Process>>,
@@ -76,6 +83,8 @@ impl Node {
             entry,
             directory: directory.to_owned(),
             shim: None,
+            identity: None,
+            has_other_settings: false,
             home: directory.to_owned(),
             process: Mutex::default(),
         }
@@ -85,6 +94,19 @@ impl Node {
     pub(crate) fn name(&self) -> String {
         let name = self.home.file_name().unwrap_or_default();
         name.to_string_lossy().into_owned()
+    }
+
+    /// Writes a new certificate for its id and its address, in place of the last one.
+    pub(crate) fn certify(&self, by: &Authority, domain: &str, time: Duration) -> Result<Identity> {
+        let Contact { id, peer, .. } = self.contact;
+        let names = [format!("node-{id}.{domain}"), peer.ip().to_string()];
+        by.issue(&self.home, names, time)
+    }
+
+    /// The `usual` flags, or the program's other ones.
+    pub(crate) fn settings<'a>(&self, usual: &'a [&'a str], of: &dyn Program) -> &'a [&'a str] {
+        let other = of.other_settings().filter(|_| self.has_other_settings);
+        other.unwrap_or(usual)
     }
 
     fn process(&self) -> MutexGuard<'_, Option<Process>> {

@@ -4,6 +4,7 @@ mod damage;
 mod directories;
 mod machine;
 mod noise;
+mod operation;
 mod relay;
 mod signals;
 mod strangers;
@@ -50,6 +51,7 @@ pub(crate) const ROWS: &[Row] = &[
     row("newer-format", "each file is in a newer format", damage::newer_format),
     row("disk-full", "the disk fills up", machine::disk_full),
     row("disk-full-restart", "the node restarts while its disk is full", machine::disk_full_restart),
+    row("no-inodes", "the disk has no free inodes", machine::no_inodes),
     row("disk-hangs", "the first node's disk hangs, and recovers", machine::disk_hangs),
     row("clock-jumps", "the wall clock of each node jumps a day ahead and back", machine::clock_jumps),
     row("same-id", "a second process has a member's id and an empty directory", strangers::same_id),
@@ -63,4 +65,11 @@ pub(crate) const ROWS: &[Row] = &[
     row("idle", "a thousand idle connections arrive at each port", noise::idle),
     row("sigterm", "each node gets SIGTERM under load", signals::sigterm),
     row("sigkill", "all nodes get SIGKILL at once under load", signals::sigkill),
+    row("changed-settings", "each node restarts with other settings, and lists only itself",
+        operation::changed_settings),
+    row("slow-link", "the links between the nodes are slow", operation::slow_link),
+    row("expired-certificate", "a node's certificate expires, and the node restarts",
+        operation::expired_certificate),
+    row("stuck-or-dead", "a node is stuck or dead, and status and metrics have to show it",
+        operation::stuck_or_dead),
 ];

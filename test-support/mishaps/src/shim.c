@@ -1,4 +1,5 @@
-/* A preloaded library that fills or hangs the disk of one directory, and shifts the wall clock.
+/* A preloaded library that fills or hangs the disk of one directory, shifts the wall clock, and
+ * slows the network.
  *
  * MISHAPS_DIRECTORY names the directory. MISHAPS_CONTROL names a file with a `struct control`,
  * through which shim.rs steers the faults and reads how often they took effect. */
@@ -9,6 +10,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <netinet/in.h>
+#include <stdarg.h>
 #include <stdatomic.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -27,7 +30,8 @@
 /* The fields are in the order of `Field` in shim.rs. */
 static struct control {
     _Atomic int64_t capacity_blocks, is_hung, clock_offset_seconds;
-    _Atomic int64_t refused_writes, hung_calls, shifted_clock_calls;
+    _Atomic int64_t has_no_inodes, proxied_port_max, datagram_bytes_per_second;
+    _Atomic int64_t refused_writes, hung_calls, shifted_clock_calls, dropped_datagrams;
 } idle, *control = &idle;
 
 static const char *directory;
@@ -103,6 +107,51 @@ ssize_t writev(int fd, const struct iovec *parts, int count) {
 
 int ftruncate64(int fd, off64_t len) {
     return is_refused(fd, 0, len) ? -1 : NEXT(ftruncate64)(fd, len);
+}
+
+/* Whether `path` would be a new file on a disk without inodes. Others take those that it frees. */
+static int lacks_inode(const char *path) {
+    if (!control->has_no_inodes) return 0;
+    size_t prefix = strlen(directory);
+    if (strncmp(path, directory, prefix) || path[prefix] != '/' || !access(path, F_OK)) return 0;
+    control->refused_writes++;
+    errno = ENOSPC;
+    return 1;
+}
+
+int open64(const char *path, int flags, ...) {
+    va_list rest;
+    va_start(rest, flags);
+    mode_t mode = flags & O_CREAT || (flags & O_TMPFILE) == O_TMPFILE ? va_arg(rest, mode_t) : 0;
+    va_end(rest);
+    return flags & O_CREAT && lacks_inode(path) ? -1 : NEXT(open64)(path, flags, mode);
+}
+
+int mkdir(const char *path, mode_t mode) {
+    return lacks_inode(path) ? -1 : NEXT(mkdir)(path, mode);
+}
+
+/* The proxy of a port has the same port, and one more bit in its loopback address. */
+int connect(int fd, __CONST_SOCKADDR_ARG to, socklen_t len) {
+    if (to.__sockaddr__->sa_family != AF_INET) return NEXT(connect)(fd, to, len);
+    struct sockaddr_in address = *to.__sockaddr_in__;
+    if (ntohs(address.sin_port) <= control->proxied_port_max) {
+        address.sin_addr.s_addr |= htonl(0x00800000);
+    }
+    return NEXT(connect)(fd, &address, len);
+}
+
+/* Drops the datagrams that exceed the rate within a second. */
+ssize_t sendto(int fd, const void *bytes, size_t len, int flags, __CONST_SOCKADDR_ARG to,
+               socklen_t to_len) {
+    static _Atomic int64_t second, sent;
+    int64_t rate = control->datagram_bytes_per_second, now = time(NULL);
+    if (atomic_exchange(&second, now) != now) sent = 0;
+    if (!rate || !to_len || (sent += len) <= rate) {
+        return NEXT(sendto)(fd, bytes, len, flags, to, to_len);
+    }
+    control->dropped_datagrams++;
+    return len;
 }
 
 int fsync(int fd) {

@@ -1,4 +1,4 @@
-//! Builds and steers `shim.c`, which gives one process a full disk, a hung disk or a wrong clock.
+//! Builds and steers `shim.c`, which gives one process a bad disk, a wrong clock or a slow link.
 //!
 //! A preloaded library needs no privileges and affects no other process. It sees only calls that go
 //! through libc, so it counts the calls that it changed, and the rows check those counters.
@@ -19,9 +19,15 @@ pub(crate) enum Field {
     CapacityBlocks,
     IsHung,
     ClockOffsetSeconds,
+    HasNoInodes,
+    /// Connections to ports up to this one go through a proxy.
+    ProxiedPortMax,
+    /// What the process may send in datagrams, or 0 for any amount.
+    DatagramBytesPerSecond,
     RefusedWrites,
     HungCalls,
     ShiftedClockCalls,
+    DroppedDatagrams,
 }
 
 /// Compiles the library into `directory`.
@@ -47,7 +53,7 @@ pub(crate) struct Shim {
 impl Shim {
     pub(crate) fn new(library: PathBuf, path: PathBuf) -> Result<Self> {
         let control = File::create_new(&path)?;
-        control.write_all_at(&[0; 64], 0)?;
+        control.write_all_at(&[0; 128], 0)?;
         Ok(Self {
             library,
             path,

@@ -1,7 +1,8 @@
 //! A replicated map on the public API of `raft-driver`, for its column of the mishap table.
 //!
-//! It serves `SET`, `MGET`, `DBSIZE`, `VOTERS` and `TERM` over RESP. When its node stops, it prints
-//! the reason and exits with 1. On SIGTERM, or when its input is closed, it shuts the node down.
+//! It serves `SET`, `MGET`, `DBSIZE`, `VOTERS`, `TERM`, `LAG` and `METRICS` over RESP. When its
+//! node stops, it prints the reason and exits with 1. On SIGTERM, or when its input is closed, it
+//! shuts the node down.
 
 #![forbid(unsafe_code)]
 
@@ -39,6 +40,8 @@ struct Options {
     /// Join an existing cluster, and listen for its nodes at this address.
     #[arg(long, value_name = "ADDRESS")]
     join: Option<SocketAddr>,
+    #[arg(long, num_args = 3, value_names = ["CERTIFICATE", "KEY", "AUTHORITY"])]
+    tls: Vec<PathBuf>,
 }
 
 fn member(text: &str) -> Result<(u64, SocketAddr)> {
@@ -80,9 +83,14 @@ fn main() -> ExitCode {
 #[tokio::main(flavor = "current_thread")]
 async fn run(options: &Options) -> Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
+    let (id, members, dir) = (options.id, &options.member, &options.dir);
+    let network = match &options.tls[..] {
+        [certificate, key, authority] => tcp::Options::new().tls(certificate, key, authority),
+        _ => tcp::Options::new(),
+    };
     let mut node = Arc::new(match options.join {
-        Some(address) => tcp::join::<Map>(options.id, address, &options.member, &options.dir)?,
-        None => tcp::start::<Map>(options.id, &options.member, &options.dir)?,
+        Some(address) => tcp::join_with::<Map>(id, address, members, dir, &network)?,
+        None => tcp::start_with::<Map>(id, members, dir, &network)?,
     });
     let (listener, shared) = (TcpListener::bind(options.listen)?, Arc::downgrade(&node));
     thread::spawn(move || {
@@ -153,6 +161,12 @@ fn answer(node: &Member<Map>, mut words: Vec<String>, out: &mut Encoder<'_>) -> 
                 .value()
                 .to_string(),
         )],
+        ("LAG", []) => (node.status().members.iter())
+            .map(|it| Some(format!("{} {}", it.id.value(), it.lag?)))
+            .collect(),
+        ("METRICS", []) => (node.status().to_prometheus().lines())
+            .map(|line| Some(line.to_owned()))
+            .collect(),
         _ => return None,
     };
     out.array(items.len());

@@ -10,7 +10,8 @@ use anyhow::{Context as _, Result};
 use mishaps::http::Client;
 use serde_json::Value;
 
-use super::{Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Write};
+use super::{Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Signs, Write};
+use super::{has_sample, request_timeout};
 use crate::node::{Contact, Entry, Node};
 
 /// A lock stands for a write, so its lease outlasts any cell. It is shorter than a clock's jump.
@@ -23,6 +24,8 @@ pub(super) const KV: Column = Column {
     bootstrap: Bootstrap::Either,
     is_ordered: true,
     has_snapshots: true,
+    has_datagrams: false,
+    has_monitoring: true,
     open: |path| Ok(Box::new(Example(path, Data::Keys, &[]))),
 };
 
@@ -67,7 +70,12 @@ impl Program for Example {
             format!("--admin={}", own.metrics),
         ]);
         // A small log, so that even locks fill it soon.
-        command.args(["--snapshot-log-bytes=1048576", "--exit-with-stdin"]);
+        command.args(node.settings(&["--snapshot-log-bytes=1048576"], self));
+        command.arg("--exit-with-stdin");
+        if let Some(it) = &node.identity {
+            command.arg("--tls");
+            command.args([&it.certificate, &it.key, &it.authority]);
+        }
         if let Data::Locks = self.1 {
             command.arg(format!("--lease-ms-max={LEASE_MS}"));
         }
@@ -98,7 +106,7 @@ impl Program for Example {
                 (request, String::new())
             }
         };
-        let mut client = Client::connect(node.contact.client, REQUEST_TIMEOUT)?;
+        let mut client = Client::connect(node.contact.client, request_timeout(body.len()))?;
         client.send(&request, &[], &body)?.text().map(drop)
     }
 
@@ -139,6 +147,31 @@ impl Program for Example {
         ask(node, "GET /status")?["term"]
             .as_u64()
             .context("no term")
+    }
+
+    fn other_settings(&self) -> Option<&'static [&'static str]> {
+        Some(&["--snapshot-log-bytes=16384"])
+    }
+
+    fn certificate_domain(&self) -> Option<&'static str> {
+        Some(match self.2 {
+            [] => "cluster-example",
+            _ => "paxos-example",
+        })
+    }
+
+    fn signs(&self, node: &Node, peer: u64) -> Result<Signs> {
+        let members = ask(node, "GET /members")?;
+        let members = members.as_array().context("the members are no list")?;
+        let mut client = Client::connect(node.contact.metrics, REQUEST_TIMEOUT)?;
+        let metrics = client.send("GET /metrics", &[], "")?.text()?;
+        Ok(Signs {
+            in_status: (members.iter()).any(|it| it["id"] == peer && it["is_ready"] == false),
+            in_metrics: has_sample(
+                &metrics,
+                &format!("raft_member_ready{{member=\"{peer}\"}} 0"),
+            ),
+        })
     }
 
     fn ports(&self, node: &Node) -> Result<Vec<Port>> {

@@ -13,7 +13,8 @@ use mishaps::free_address;
 use mishaps::http::{Client, Response};
 use ring::hmac;
 
-use super::{Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Write};
+use super::{Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Signs, Write};
+use super::{has_sample, request_timeout};
 use crate::node::{Contact, Entry, Node};
 
 pub(super) const COLUMN: Column = Column {
@@ -23,6 +24,8 @@ pub(super) const COLUMN: Column = Column {
     bootstrap: Bootstrap::Alone,
     is_ordered: true,
     has_snapshots: true,
+    has_datagrams: false,
+    has_monitoring: true,
     open: |path| {
         Ok(Box::new(Store {
             path,
@@ -65,7 +68,8 @@ impl Store {
         command
             .env("AWS_ACCESS_KEY_ID", id)
             .env("AWS_SECRET_ACCESS_KEY", secret);
-        command.arg(format!("--endpoint=http://{}", member.client));
+        let scheme = mishaps::tls::client(member.client).map_or("http", |_| "https");
+        command.arg(format!("--endpoint={scheme}://{}", member.client));
         Ok(())
     }
 
@@ -111,6 +115,9 @@ impl Program for Store {
         };
         let mut command = self.command(member.map_or("init", |_| "join"), node)?;
         command.arg(format!("--id={}", node.contact.id));
+        if let Some(identity) = &node.identity {
+            command.env("AWS_CA_BUNDLE", &identity.authority);
+        }
         member.map(|it| self.direct(&mut command, it)).transpose()?;
         Ok(Some(command))
     }
@@ -126,7 +133,11 @@ impl Program for Store {
         let mut command = self.command("serve", node)?;
         command.arg(format!("--listen={}", node.contact.client));
         command.arg(format!("--metrics={}", node.contact.metrics));
-        node.spawn(command.args(["--snapshot-log-bytes=65536", "--exit-with-stdin"]))
+        if let Some(identity) = &node.identity {
+            identity.add_flags(&mut command);
+        }
+        command.args(node.settings(&["--snapshot-log-bytes=65536"], self));
+        node.spawn(command.arg("--exit-with-stdin"))
     }
 
     fn nodes_min(&self) -> usize {
@@ -138,7 +149,7 @@ impl Program for Store {
     }
 
     fn write(&self, node: &Node, write: Write) -> Result<()> {
-        let client = &mut Client::connect(node.contact.client, REQUEST_TIMEOUT)?;
+        let client = &mut Client::connect(node.contact.client, request_timeout(write.padding))?;
         let path = format!("/bucket/{}-{}", write.cluster, write.number);
         let response = self.send(client, "PUT", &path, &value(write.number, write.padding))?;
         if response.body.contains("NoSuchBucket") {
@@ -205,6 +216,34 @@ impl Program for Store {
         let output = command.output()?;
         ensure!(output.status.success(), "{output:?}");
         Ok(lost + 10)
+    }
+
+    fn other_settings(&self) -> Option<&'static [&'static str]> {
+        Some(&["--trash-time=1h", "--scrub-time=1h", "--shift-time=1m"])
+    }
+
+    fn certificate_domain(&self) -> Option<&'static str> {
+        Some("cluster-files")
+    }
+
+    fn tls_ports(&self, node: &Node) -> Vec<SocketAddr> {
+        vec![node.contact.client, node.contact.metrics]
+    }
+
+    fn signs(&self, node: &Node, peer: u64) -> Result<Signs> {
+        let mut command = Command::new(&self.path);
+        self.direct(command.args(["status", "--json"]), node.contact)?;
+        let status: serde_json::Value = serde_json::from_slice(&command.output()?.stdout)?;
+        let health = status["servers"][peer.to_string()]["health"].as_str();
+        let metrics = monitor(node, "/metrics")?;
+        let samples = [
+            format!("files_server_up{{server=\"{peer}\"}} 0"),
+            format!("raft_member_ready{{member=\"{peer}\"}} 0"),
+        ];
+        Ok(Signs {
+            in_status: health.context("the status has no such server")? != "Up",
+            in_metrics: samples.iter().any(|it| has_sample(&metrics, it)),
+        })
     }
 
     fn ports(&self, node: &Node) -> Result<Vec<Port>> {

@@ -1,13 +1,18 @@
 //! The columns of kv.
 
+use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::OnceLock;
 
 use anyhow::{Context as _, Result};
+use mishaps::http::Client;
 
-use super::{Bootstrap, Column, Contents, Port, Program, Write, redis, shard};
+use super::{
+    Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Signs, Write, is_behind, redis,
+    shard,
+};
 use crate::cell::Cell;
 use crate::node::{Entry, Node};
 
@@ -18,6 +23,8 @@ pub(super) const RAFT: Column = Column {
     bootstrap: Bootstrap::Alone,
     is_ordered: true,
     has_snapshots: true,
+    has_datagrams: false,
+    has_monitoring: true,
     open: |path| Ok(Box::new(Kv::new(path, "raft"))),
 };
 
@@ -59,6 +66,9 @@ impl Kv {
         command.args([subcommand, "--dir"]).arg(&node.directory);
         command.arg(format!("--listen={}", node.contact.client));
         command.arg(format!("--peer-listen={}", node.contact.peer));
+        if let Some(identity) = &node.identity {
+            identity.add_flags(&mut command);
+        }
         command
     }
 }
@@ -82,7 +92,8 @@ impl Program for Kv {
     fn start(&self, node: &Node) -> Result<()> {
         let mut command = self.command("serve", node);
         command.arg(format!("--metrics={}", node.contact.metrics));
-        node.spawn(command.args(["--window=4", "--exit-with-stdin"]))
+        command.args(node.settings(&["--window=4"], self));
+        node.spawn(command.arg("--exit-with-stdin"))
     }
 
     /// Keys live for twelve hours, so a node that trusts a wall clock a day ahead loses them.
@@ -130,6 +141,33 @@ impl Program for Kv {
             redis::call(member.contact.client, &["RAFT.NODE", "REMOVE", &id])?;
         }
         Ok(lost)
+    }
+
+    fn other_settings(&self) -> Option<&'static [&'static str]> {
+        Some(&["--window=16", "--max-memory=1gb", "--forward"])
+    }
+
+    fn certificate_domain(&self) -> Option<&'static str> {
+        Some("kv")
+    }
+
+    fn tls_ports(&self, node: &Node) -> Vec<SocketAddr> {
+        vec![node.contact.client]
+    }
+
+    fn signs(&self, node: &Node, peer: u64) -> Result<Signs> {
+        let status = redis::call(node.contact.client, &["RAFT.STATUS"])?;
+        let mut members = status.lines();
+        let member = members.find(|it| it.starts_with(&format!("{peer} Voter ")));
+        let lag = member.and_then(|it| it.split(" lag ").nth(1)?.split(' ').next());
+        let mut client = Client::connect(node.contact.metrics, REQUEST_TIMEOUT)?;
+        let metrics = client.send("GET /metrics", &[], "")?.text()?;
+        let name = format!("raft_peer_lag_entries{{peer=\"{peer}\"}} ");
+        let metric = metrics.lines().find_map(|it| it.strip_prefix(&name));
+        Ok(Signs {
+            in_status: is_behind(lag),
+            in_metrics: is_behind(metric),
+        })
     }
 
     fn ports(&self, node: &Node) -> Result<Vec<Port>> {

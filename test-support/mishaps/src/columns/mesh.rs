@@ -1,12 +1,13 @@
 //! The column of mesh.
 
+use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::Result;
 
-use super::{Bootstrap, Column, Contents, Port, Program, Write, redis};
+use super::{Bootstrap, Column, Contents, Port, Program, Signs, Write, redis};
 use crate::node::{Contact, Entry, Node};
 
 pub(super) const COLUMN: Column = Column {
@@ -16,6 +17,8 @@ pub(super) const COLUMN: Column = Column {
     bootstrap: Bootstrap::Alone,
     is_ordered: false,
     has_snapshots: false,
+    has_datagrams: false,
+    has_monitoring: true,
     open: |path| Ok(Box::new(Mesh(path))),
 };
 
@@ -33,6 +36,10 @@ impl Program for Mesh {
             format!("--listen={client}"),
             format!("--peer-listen={peer}"),
         ]);
+        command.args(node.settings(&[], self));
+        if let Some(identity) = &node.identity {
+            identity.add_flags(&mut command);
+        }
         let contact = match &node.entry {
             Entry::Listed(members) => members.first(),
             Entry::Alone => None,
@@ -61,6 +68,29 @@ impl Program for Mesh {
     fn release(&self, member: &Node, lost: u64) -> Result<u64> {
         redis::call(member.contact.client, &["MESH.REMOVE", &lost.to_string()])?;
         Ok(lost + COLUMN.nodes as u64)
+    }
+
+    fn other_settings(&self) -> Option<&'static [&'static str]> {
+        Some(&["--peer-wait=500", "--max-clients=100"])
+    }
+
+    fn certificate_domain(&self) -> Option<&'static str> {
+        Some("mesh")
+    }
+
+    fn tls_ports(&self, node: &Node) -> Vec<SocketAddr> {
+        vec![node.contact.client]
+    }
+
+    fn signs(&self, node: &Node, peer: u64) -> Result<Signs> {
+        let nodes = redis::call(node.contact.client, &["MESH.NODES"])?;
+        let mut lines = nodes.lines();
+        let line = lines.find(|it| it.starts_with(&format!("{peer} ")));
+        let info = redis::call(node.contact.client, &["INFO"])?;
+        Ok(Signs {
+            in_status: line.is_some_and(|it| it.contains("suspected") || it.contains("unreach")),
+            in_metrics: !info.contains("mesh_peers_reached:2"),
+        })
     }
 
     fn ports(&self, node: &Node) -> Result<Vec<Port>> {

@@ -6,8 +6,12 @@ use std::ops::RangeInclusive;
 use anyhow::{Context as _, Result, bail, ensure};
 use resp::reply::Reply;
 use server_kit::client::Connection;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 
-use super::{Contents, REQUEST_TIMEOUT, Write};
+use super::{Contents, REQUEST_TIMEOUT, Write, request_timeout};
 
 const KEYS_PER_READ: usize = 50;
 /// The hash tag of all keys, because a shard reads several keys only if they are in one slot.
@@ -16,22 +20,34 @@ pub(super) const TAG: &str = "{m}";
 /// Sends the requests in turn on one connection, and returns the replies in words, with a line for
 /// each item. An error reply is an error.
 fn call_all(address: SocketAddr, requests: &[Vec<&str>]) -> Result<Vec<String>> {
-    let exchange = async {
-        let mut connection = Connection::open(address).await?;
-        let mut replies = Vec::new();
-        for request in requests {
-            let words: Vec<&[u8]> = request.iter().map(|word| word.as_bytes()).collect();
-            let look = |reply: &Reply<'_>| (matches!(reply, Reply::Error(_)), reply.to_string());
-            let call = tokio::time::timeout(REQUEST_TIMEOUT, connection.call(&words, look)).await;
-            let (is_error, reply) =
-                call.with_context(|| format!("{address} does not answer"))??;
-            ensure!(!is_error, "{reply}");
-            replies.push(reply);
-        }
-        Ok(replies)
+    let all = async {
+        let Some(config) = mishaps::tls::client(address) else {
+            return exchange(Connection::open(address).await?, requests).await;
+        };
+        let stream = TcpStream::connect(address).await?;
+        let handshake = TlsConnector::from(config).connect(address.ip().into(), stream);
+        let stream = timeout(REQUEST_TIMEOUT, handshake).await??;
+        exchange(Connection::new(stream), requests).await
     };
     let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime.enable_all().build()?.block_on(exchange)
+    runtime.enable_all().build()?.block_on(all)
+}
+
+async fn exchange(
+    mut connection: Connection<impl AsyncRead + AsyncWrite + Unpin>,
+    requests: &[Vec<&str>],
+) -> Result<Vec<String>> {
+    let mut replies = Vec::new();
+    for request in requests {
+        let words: Vec<&[u8]> = request.iter().map(|word| word.as_bytes()).collect();
+        let time = request_timeout(request.iter().map(|word| word.len()).sum());
+        let look = |reply: &Reply<'_>| (matches!(reply, Reply::Error(_)), reply.to_string());
+        let call = timeout(time, connection.call(&words, look)).await;
+        let (is_error, reply) = call.context("the node does not answer")??;
+        ensure!(!is_error, "{reply}");
+        replies.push(reply);
+    }
+    Ok(replies)
 }
 
 /// Sends one request, and follows one `MOVED` to another node of the harness.

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use super::{Bootstrap, Column, Contents, Port, Program, Write, redis};
+use super::{Bootstrap, Column, Contents, Port, Program, Signs, Write, is_behind, redis};
 use crate::node::{Contact, Entry, Node};
 
 pub(super) const COLUMN: Column = Column {
@@ -16,6 +16,8 @@ pub(super) const COLUMN: Column = Column {
     bootstrap: Bootstrap::Either,
     is_ordered: true,
     has_snapshots: true,
+    has_datagrams: false,
+    has_monitoring: true,
     open: |path| Ok(Box::new(Service(path))),
 };
 
@@ -29,6 +31,10 @@ impl Program for Service {
         let mut command = Command::new(&self.0);
         command.arg("--dir").arg(&node.directory);
         command.args([format!("--id={id}"), format!("--listen={client}")]);
+        if let Some(it) = &node.identity {
+            command.arg("--tls");
+            command.args([&it.certificate, &it.key, &it.authority]);
+        }
         let members = match &node.entry {
             Entry::Listed(members) => members.clone(),
             Entry::Alone => vec![node.contact],
@@ -56,6 +62,33 @@ impl Program for Service {
 
     fn term(&self, node: &Node) -> Result<u64> {
         Ok(redis::call(node.contact.client, &["TERM"])?.parse()?)
+    }
+
+    /// Its only setting is the list of members.
+    fn other_settings(&self) -> Option<&'static [&'static str]> {
+        Some(&[])
+    }
+
+    fn certificate_domain(&self) -> Option<&'static str> {
+        Some("raft-driver")
+    }
+
+    fn signs(&self, node: &Node, peer: u64) -> Result<Signs> {
+        let lag = |command, name: String| -> Result<bool> {
+            let text = redis::call(node.contact.client, &[command])?;
+            Ok(is_behind(
+                text.lines().find_map(|it| it.strip_prefix(&name)),
+            ))
+        };
+        Ok(Signs {
+            in_status: lag("LAG", format!("{peer} "))?,
+            in_metrics: lag("METRICS", format!("raft_member_lag{{member=\"{peer}\"}} "))?,
+        })
+    }
+
+    /// A frame of `tcp` has 64 KiB.
+    fn large_padding(&self) -> usize {
+        64_000
     }
 
     /// The port for clients belongs to the harness, not to the library.

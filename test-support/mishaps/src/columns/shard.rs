@@ -10,7 +10,10 @@ use crate::node::{Contact, Entry, Node};
 /// Makes the group of `member` shard 1, and starts shard 2, which has one node.
 pub(super) fn add_second(cell: &Cell, kv: &dyn Program, member: &Node) -> Result<Node> {
     let directory = cell.scratch.join(format!("shard-of-{}", member.name()));
-    let second = Node::new(Contact::new(1)?, Entry::Alone, &directory);
+    let mut second = Node::new(Contact::new(1)?, Entry::Alone, &directory);
+    // The first node has the same id and host, so its certificate serves both.
+    second.identity.clone_from(&member.identity);
+    mishaps::tls::expect_like(second.contact.client, member.contact.client);
     let output = kv.prepare(&second)?.context("kv has `init`")?.output()?;
     ensure!(output.status.success(), "{output:?}");
     kv.start(&second)?;

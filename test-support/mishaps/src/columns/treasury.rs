@@ -37,6 +37,8 @@ pub(super) const COLUMN: Column = Column {
     bootstrap: Bootstrap::Together,
     is_ordered: true,
     has_snapshots: true,
+    has_datagrams: true,
+    has_monitoring: false,
     open: |program| {
         let secret = random()?;
         let (socket, card) = Card::open(&secret)?;

@@ -48,6 +48,19 @@ pub(super) fn disk_full_restart(cell: &Cell) -> Result<Outcome> {
     make_room(&cluster, &watch, watch.outcome(&cluster)?)
 }
 
+/// The disk has free blocks, and cannot create a file.
+pub(super) fn no_inodes(cell: &Cell) -> Result<Outcome> {
+    let cluster = start(cell)?;
+    let (node, shim) = (cluster.last_node(), cluster.last_node().shim()?);
+    let members = cluster.members(node)?;
+    shim.set(Field::HasNoInodes, 1)?;
+    cluster.write_ballast("the disk refuses a new file", 0, || {
+        Ok(shim.value(Field::RefusedWrites)? > 0)
+    })?;
+    let watch = watch(&cluster, &members);
+    make_room(&cluster, &watch, watch.outcome(&cluster)?)
+}
+
 fn watch<'a>(cluster: &'a Cluster<'_>, members: &'a [String]) -> Watch<'a> {
     Watch {
         node: cluster.last_node(),
@@ -75,6 +88,7 @@ fn fill(cluster: &Cluster<'_>) -> Result<()> {
 fn make_room(cluster: &Cluster<'_>, watch: &Watch<'_>, before: Outcome) -> Result<Outcome> {
     cluster.verify_without(cluster.nodes.len() - 1)?;
     watch.node.shim()?.set(Field::CapacityBlocks, 0)?;
+    watch.node.shim()?.set(Field::HasNoInodes, 0)?;
     // A node that still ran may have stopped during those writes.
     let now = cluster.cell.until("the node goes on with room", || {
         let outcome = Some(watch.outcome(cluster)?).filter(|it| *it != Outcome::Waits);
