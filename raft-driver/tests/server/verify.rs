@@ -116,6 +116,22 @@ fn the_default_digest_ignores_the_order_of_maps_and_only_reports() {
 }
 
 #[test]
+fn a_restart_of_the_differing_member_cleared_the_alarm() {
+    let mut cluster = filled(3, |id| Unordered {
+        error: u64::from(id == 3),
+        ..Unordered::default()
+    });
+    assert_eq!(verify(&mut cluster, 1).differing, ids(&[3]));
+    cluster.kill(3);
+    cluster.restart(3);
+    cluster.run_for(5 * SECOND);
+    for id in [1, 2] {
+        let alarms = cluster.handle(id).status().alarms;
+        assert_eq!(alarms, [raft_driver::server::Alarm::StatesDiffer]);
+    }
+}
+
+#[test]
 fn a_slow_digest_is_awaited_and_a_dead_member_is_not() {
     let mut cluster = filled(5, |_| exact(0));
     cluster.kill(5);

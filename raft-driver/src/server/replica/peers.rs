@@ -77,11 +77,17 @@ pub(super) fn others(raft: &Machine) -> impl Iterator<Item = NodeId> {
 
 impl Replica {
     pub(super) fn handle_summary(&mut self, from: NodeId, bytes: &[u8]) {
-        if let (Some(raft), Ok(summary)) = (self.raft(), postcard::from_bytes::<Summary>(bytes))
+        if let (Some(raft), Ok(mut summary)) = (self.raft(), postcard::from_bytes::<Summary>(bytes))
             && summary.cluster == raft.group().value()
             && others(raft).any(|node| node == from)
         {
             let env = &mut self.env;
+            // A member forgets its digest when it restarts, but a difference is still there.
+            if let Some(earlier) = env.peers.latest(from)
+                && (summary.digested, summary.version) == (Digested::default(), earlier.version)
+            {
+                summary.digested = earlier.digested;
+            }
             let before = env.peers.heard.insert(from, (summary, env.now));
             if before.is_none_or(|(it, _)| it.digested != summary.digested) {
                 self.report.next_review = env.now;
