@@ -143,6 +143,8 @@ enum Flaw {
     LoneFounder,
     /// The transport holds frames back, and reports no progress meanwhile.
     SilentLinks,
+    /// A node that restores a backup does not hear the members that know it.
+    DeafRestore,
 }
 
 #[derive(Default)]
@@ -303,6 +305,11 @@ fn an_election_on_slow_links_is_caught() {
 #[test]
 fn a_founder_that_does_not_wait_for_the_others_is_caught() {
     assert_catches(Invariant::Formed, Flaw::LoneFounder, Operation::Snapshots);
+}
+
+#[test]
+fn a_second_restore_that_ignores_its_cluster_is_caught() {
+    assert_catches(Invariant::OneCluster, Flaw::DeafRestore, Operation::Rebuild);
 }
 
 /// In this run a member is wiped twice, and a request of its first new incarnation arrives late.

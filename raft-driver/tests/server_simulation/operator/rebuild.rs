@@ -7,11 +7,11 @@ use raft_driver::server::Stop;
 use raft_driver::testing::Cluster;
 use tempfile::TempDir;
 
-use super::super::Invariant;
 use super::super::clients::{Clients, Timed};
 use super::super::ledger::Ledger;
 use super::super::run::{FRAME_DELAY_MAX, World};
 use super::super::starts::Origin;
+use super::super::{Flaw, Invariant};
 use super::{NODES_MAX, Operator};
 
 /// A backup has no deadline once it is being written.
@@ -134,6 +134,9 @@ impl Operator {
             return false;
         }
         self.starts.set_origin(id, origin);
+        if world.flaw == Some(Flaw::DeafRestore) {
+            world.cluster.partition(&[id]);
+        }
         self.start(world, id);
         let has_decided =
             |it: &Cluster<Ledger>| it.stop_reason(id).is_some() || it.raft(id).is_some();
