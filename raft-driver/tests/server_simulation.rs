@@ -279,7 +279,7 @@ fn assert_catches(invariant: Invariant, flaw: Flaw, operation: Operation) {
         flaw: Some(flaw),
         is_traced: false,
     };
-    let panic = (1..=20).find_map(|seed| catch_unwind(|| run::run(seed, &options)).err());
+    let panic = (1..=SEEDS).find_map(|seed| catch_unwind(|| run::run(seed, &options)).err());
     let how = panic
         .expect("a run that fails")
         .downcast::<String>()
