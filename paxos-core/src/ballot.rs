@@ -1,22 +1,18 @@
-//! The number of an attempt: who tries, and which attempt comes after which.
+//! Ballots (proposal numbers) and epochs.
 //!
-//! # The problem
+//! Paxos requires that ballots are totally ordered and that none is used twice, `[Lamport01 §2.2]`.
+//! Implementations break the first rule by comparing only part of a ballot, or by letting equality
+//! and order disagree. They break the second by resetting the counter after a restart or a
+//! reconfiguration.
 //!
-//! Paxos stands on two things that its papers say in half a sentence: ballots are totally ordered, and nobody uses the same
-//! one twice, `[Lamport01 §2.2]`. Programs break the first by comparing a part of the ballot, or by letting equality and
-//! order disagree, and the second by counting from the beginning after a restart or after a change of members.
+//! Here a ballot is a single `u64`, so there is only one comparison. From the most significant bits
+//! down, it holds the [`Epoch`], the round, and the index of the member that owns it. Indexes are
+//! unique within an epoch and are reassigned only in a later one, so a ballot never has two owners.
+//! [`Proposer`](crate::synod::Proposer) ensures that the owner does not reuse it.
 //!
-//! # The idea
-//!
-//! A ballot is one word, so there is one comparison. It says the [`Epoch`], which counts changes of members, then the round,
-//! then the member whose attempt it is. Members differ in one epoch, and an index that is given to somebody else belongs to
-//! a later one, so a ballot has one owner for ever. That the owner does not repeat it is the affair of
-//! [`Proposer`](crate::synod::Proposer).
-//!
-//! # Bounds
-//!
-//! 8 bytes, also as an `Option`. 65,536 epochs, and a million million rounds in each: a thousand attempts each second for 34
-//! years. A [register](crate::register) uses up a round with each change.
+//! A ballot takes 8 bytes, also in an `Option`. There are 65,536 epochs of about 10^12 rounds each,
+//! enough for 1,000 rounds a second for 34 years. A [register](crate::register) uses one round per
+//! change.
 
 use core::fmt;
 use core::num::NonZeroU64;
@@ -28,7 +24,7 @@ const MEMBER_BITS: u32 = 8;
 const ROUND_BITS: u32 = 40;
 const ROUND_MAX: u64 = (1 << ROUND_BITS) - 1;
 
-/// How often the members of a group have changed.
+/// A configuration number: how many times the group's membership has changed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
@@ -36,12 +32,12 @@ const ROUND_MAX: u64 = (1 << ROUND_BITS) - 1;
 pub struct Epoch(u32);
 
 impl Epoch {
-    /// That of the members with whom a group is founded.
+    /// The epoch in which a group is bootstrapped.
     pub const FIRST: Self = Self(0);
-    /// The last one there is.
+    /// The highest epoch, number 65,535.
     pub const LAST: Self = Self((1 << (u64::BITS - ROUND_BITS - MEMBER_BITS)) - 1);
 
-    /// The epoch of this number, up to that of [`Epoch::LAST`].
+    /// The epoch with this number, or `None` if it is above [`Epoch::LAST`].
     #[inline]
     #[must_use]
     pub const fn new(number: u32) -> Option<Self> {
@@ -52,14 +48,14 @@ impl Epoch {
         }
     }
 
-    /// How many changes were before it.
+    /// The number of reconfigurations before this epoch.
     #[inline]
     #[must_use]
     pub const fn number(self) -> u32 {
         self.0
     }
 
-    /// The one after the next change of members; `None` after the last.
+    /// The next epoch, or `None` if this is the last.
     #[inline]
     #[must_use]
     pub const fn next(self) -> Option<Self> {
@@ -67,7 +63,7 @@ impl Epoch {
     }
 }
 
-/// A ballot (proposal number). Later attempts have larger ones, and no two attempts have the same.
+/// A ballot (proposal number). Ballots are totally ordered, and each is used for only one attempt.
 ///
 /// ```
 /// use paxos_core::{Ballot, Epoch, quorum::Member};
@@ -92,8 +88,10 @@ impl Ballot {
         Self::of(epoch, 0, member)
     }
 
-    /// The ballot of `member` in the round after this one, and so above every ballot of this round. `None` if there is no
-    /// further round: the members have to change before anybody can try again.
+    /// The ballot of `member` in the next round, which is higher than every ballot of this round.
+    ///
+    /// Returns `None` if the epoch has run out of rounds. No new attempt is then possible until the
+    /// next epoch.
     #[inline]
     #[must_use]
     pub const fn next(self, member: Member) -> Option<Self> {
@@ -103,25 +101,25 @@ impl Ballot {
         }
     }
 
-    /// The ballot whose round is the one after `before`: rounds begin with 1, so that no ballot is zero.
+    /// The ballot in round `before + 1`. Rounds start at 1, so that no ballot is zero.
     pub(crate) const fn of(epoch: Epoch, before: u64, member: Member) -> Self {
         let round = (before + 1) << MEMBER_BITS;
         let epoch = (epoch.0 as u64) << (ROUND_BITS + MEMBER_BITS);
-        // The sum is not zero, because the round is not.
+        // The result is nonzero because the round is.
         match NonZeroU64::new(epoch | round | member.index() as u64) {
             Some(word) => Self(word),
             None => Self(NonZeroU64::MAX),
         }
     }
 
-    /// All of it in one word, which is never zero and sorts as ballots do.
+    /// The ballot as an integer, which is never zero and has the same order.
     #[inline]
     pub(crate) const fn word(self) -> u64 {
         self.0.get()
     }
 
-    /// A ballot, or none, in as many bytes that may lie anywhere: beside a value of odd length, eight that must not would cost up to
-    /// fifteen.
+    /// An optional ballot as 8 unaligned bytes. Next to a value of odd size, an aligned `u64` would
+    /// take up to 15 bytes with padding.
     #[inline]
     pub(crate) const fn pack(ballot: Option<Self>) -> [u8; 8] {
         match ballot {
@@ -130,7 +128,7 @@ impl Ballot {
         }
     }
 
-    /// Reads what [`pack`](Self::pack) gave.
+    /// The inverse of [`pack`](Self::pack).
     #[inline]
     pub(crate) const fn unpack(bytes: [u8; 8]) -> Option<Self> {
         match NonZeroU64::new(u64::from_ne_bytes(bytes)) {
@@ -139,21 +137,21 @@ impl Ballot {
         }
     }
 
-    /// Among which members.
+    /// The epoch that the ballot belongs to.
     #[inline]
     #[must_use]
     pub const fn epoch(self) -> Epoch {
         Epoch((self.0.get() >> (ROUND_BITS + MEMBER_BITS)) as u32)
     }
 
-    /// Which attempt, from 1 on.
+    /// The round within the epoch, starting at 1.
     #[inline]
     #[must_use]
     pub const fn round(self) -> u64 {
         (self.0.get() >> MEMBER_BITS) & ROUND_MAX
     }
 
-    /// Whose attempt.
+    /// The member that owns the ballot.
     #[inline]
     #[must_use]
     pub const fn member(self) -> Member {
@@ -171,7 +169,7 @@ impl fmt::Debug for Ballot {
     }
 }
 
-/// The order of the bytes is that of the ballots.
+/// Encoded ballots sort in ballot order.
 impl Canonical for Ballot {
     const LEN_MAX: usize = 8;
 

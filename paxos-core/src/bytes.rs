@@ -1,4 +1,4 @@
-//! A command of varying length.
+//! A variable-length byte string with a fixed capacity.
 
 use core::fmt;
 use core::ops::Deref;
@@ -26,7 +26,7 @@ pub struct Bytes<const L: usize> {
 }
 
 impl<const L: usize> Bytes<L> {
-    /// No bytes.
+    /// The empty byte string.
     pub const EMPTY: Self = {
         assert!(L <= u16::MAX as usize, "`L` is at most 65,535");
         Bytes {
@@ -39,7 +39,7 @@ impl<const L: usize> Bytes<L> {
     ///
     /// # Errors
     ///
-    /// They are more than `L`.
+    /// [`BufferTooSmall`] if `bytes` is longer than `L`.
     pub fn new(bytes: &[u8]) -> Result<Self, BufferTooSmall> {
         let mut new = Self::EMPTY;
         new.extend(bytes).map(|()| new)
@@ -49,7 +49,7 @@ impl<const L: usize> Bytes<L> {
     ///
     /// # Errors
     ///
-    /// There would be more than `L`. Nothing has changed.
+    /// [`BufferTooSmall`] if the result would be longer than `L`. The value is unchanged.
     pub fn extend(&mut self, bytes: &[u8]) -> Result<(), BufferTooSmall> {
         let start = usize::from(self.len);
         let end = start.saturating_add(bytes.len());

@@ -1,4 +1,4 @@
-//! Who a member is, among whom, and how patient.
+//! A node's configuration, and the timer for retransmission and backoff.
 
 use core::fmt;
 use core::hash::{Hash, Hasher};
@@ -9,26 +9,30 @@ use quorum::{Member, MemberSet, System};
 
 use crate::{Ballot, Epoch};
 
-/// How many rounds a message may move the latest ballot that is known. A member that could jump to the last round would end all
-/// attempts; one that slept through a thousand changes a second for years comes back after a few messages.
+/// The most rounds by which one message may raise the highest known ballot. Without a limit, a
+/// faulty member could jump to the last round and block all further attempts. A member that has
+/// missed 1,000 changes a second for years still catches up in a few messages.
 const LEAP_MAX: u64 = 1 << 32;
 
-/// How often a waiting time doubles at most.
+/// The most times that the backoff doubles.
 const DOUBLINGS_MAX: u8 = 6;
 
-/// What every machine of this crate has to know.
+/// The configuration of a node: its identity, epoch, quorums, learners and timeout.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Config<P, A> {
-    /// This member. If neither the rule nor the learners name it, all others drop what it says: [`new`](Self::new) refuses that.
+    /// This member. It must be a voter or a learner, or the others drop its messages.
+    /// [`new`](Self::new) checks that.
     pub me: Member,
-    /// Among which members. Everybody must mean the same by it.
+    /// The configuration number. All members must agree on the membership of each epoch.
     pub epoch: Epoch,
-    /// Who must promise (`read`) and who must accept (`write`); that they meet is checked by the type, `[Howard16]`.
+    /// The quorums of phase 1 (`read`) and phase 2 (`write`). The type guarantees that they
+    /// intersect, `[Howard16]`.
     pub rule: ReadWrite<P, A>,
-    /// Who is told what is decided, and decides nothing: for copies near those who read, and for members that are yet to catch up.
-    /// They belong to the epoch as the rule does: everybody must mean the same ones, and others begin with another epoch.
+    /// Non-voting members that learn the decisions, such as read replicas or members that are
+    /// catching up. Like the rule, the set must be the same on all members and can change only with
+    /// the epoch.
     pub learners: MemberSet,
     /// The timeout after which an unanswered request is repeated: a few round trips with a write
     /// each.
@@ -36,13 +40,13 @@ pub struct Config<P, A> {
     pub patience: Duration,
 }
 
-/// Why there is no such member.
+/// Why [`Config::new`] rejected a configuration.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// It is a non-member, neither a voter nor a learner: the others would drop its messages.
+    /// The node is neither a voter nor a learner, so the others would drop its messages.
     #[doc(alias = "non-member")]
     Stranger,
 }
@@ -58,12 +62,12 @@ impl fmt::Display for ConfigError {
 impl core::error::Error for ConfigError {}
 
 impl<P: System, A: System> Config<P, A> {
-    /// What a member has to know, with each field as its argument.
+    /// Creates a configuration and checks that `me` is a member.
     ///
     /// # Errors
     ///
-    /// [`ConfigError::Stranger`] if `me` is no member. With fields that are written one by one nobody notices that, and what such a
-    /// process proposes comes to nothing.
+    /// [`ConfigError::Stranger`] if `me` is neither a voter nor a learner. A struct literal skips
+    /// this check, and the proposals of such a node are ignored.
     pub fn new(
         me: Member,
         epoch: Epoch,
@@ -84,25 +88,25 @@ impl<P: System, A: System> Config<P, A> {
         }
     }
 
-    /// The same with some patience at least: a timer that is always due would keep the driver busy for ever.
+    /// Raises a zero timeout to 1 µs. A timer that is always due would make the driver spin.
     pub(crate) fn patient(mut self) -> Self {
         self.patience = self.patience.max(Duration::from_micros(1));
         self
     }
 
-    /// Whoever has a part in it, but this member.
+    /// All voters and learners except this member.
     #[inline]
     pub(crate) fn others(&self) -> MemberSet {
         self.everybody().difference(MemberSet::single(self.me))
     }
 
-    /// Everybody.
+    /// All voters and learners.
     #[inline]
     pub(crate) fn everybody(&self) -> MemberSet {
         self.voters().union(self.learners)
     }
 
-    /// Whoever has a part in a decision.
+    /// The members that count towards a quorum of either phase.
     #[inline]
     pub(crate) fn voters(&self) -> MemberSet {
         self.rule
@@ -111,20 +115,22 @@ impl<P: System, A: System> Config<P, A> {
             .union(self.rule.write().members())
     }
 
-    /// Whether a ballot is one of this epoch, and not too far ahead to take part in it, if `latest` is the latest one known.
+    /// Whether `ballot` is of this epoch and at most `LEAP_MAX` rounds ahead of `latest`, the
+    /// highest known ballot.
     #[inline]
     pub(crate) fn is_near(&self, latest: Option<Ballot>, ballot: Ballot) -> bool {
         let latest = latest.map_or(0, Ballot::round);
         ballot.epoch() == self.epoch && ballot.round() <= latest.saturating_add(LEAP_MAX)
     }
 
-    /// The latest ballot known, if it is of this epoch.
+    /// `latest`, if it is of this epoch.
     #[inline]
     pub(crate) fn of_epoch(&self, latest: Option<Ballot>) -> Option<Ballot> {
         latest.filter(|latest| latest.epoch() == self.epoch)
     }
 
-    /// What is known once somebody has told of `ballot`: the ballot, or one on the way there. `None` if it is of another epoch.
+    /// The ballot to record on seeing `ballot`: the ballot itself, or one `LEAP_MAX` rounds after
+    /// `latest` if it is too far ahead. `None` if it is of another epoch.
     pub(crate) fn reach(&self, latest: Option<Ballot>, ballot: Ballot) -> Option<Ballot> {
         if self.is_near(latest, ballot) {
             return Some(ballot);
@@ -134,29 +140,29 @@ impl<P: System, A: System> Config<P, A> {
     }
 }
 
-/// Whether a timer that was set for at most `longest` was set from a wrong reading of the clock.
+/// Whether a timer that was set for at most `longest` must come from a wrong clock reading.
 ///
-/// This is the threshold of [`Latest`] for machines that keep no time but one timer. They need not
-/// wait for a second reading, because an early timer only repeats a request.
+/// This is the threshold of [`Latest`], for state machines whose only time is a single timer. They
+/// need not wait for a second reading, because an early timer only repeats a request.
 #[inline]
 pub(crate) fn is_far_ahead(timer: Instant, now: Instant, longest: Duration) -> bool {
     timer.saturating_since(now) > longest.saturating_add(Latest::FAR)
 }
 
-/// When to repeat a request, and how long to leave the others alone.
+/// The timer for retransmissions, and for randomised exponential backoff.
 ///
-/// Two who always come back at once would cut each other short for ever. So each waits for a random time, the longer the more
-/// often others were in the way.
+/// Two proposers that retried immediately could preempt each other forever. So each waits for a
+/// random time, whose upper bound doubles with every consecutive conflict.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Pace {
     timer: Option<Instant>,
-    /// Attempts in a row that others cut short.
+    /// Consecutive attempts that were preempted.
     defeats: u8,
     jitter: Jitter,
 }
 
-/// By when it is time. How often others were in the way, and chance, only say how long the next wait is.
+/// Compares only the deadline. The other fields affect only the length of the next wait.
 impl PartialEq for Pace {
     fn eq(&self, other: &Self) -> bool {
         self.timer == other.timer
@@ -185,7 +191,6 @@ impl Pace {
         self.timer
     }
 
-    /// Whether it is time.
     #[inline]
     pub(crate) fn is_due(&self, now: Instant) -> bool {
         self.timer.is_some_and(|timer| timer <= now)
@@ -194,7 +199,7 @@ impl Pace {
     /// Restarts a timer that was set from a reading far in the future.
     #[inline]
     pub(crate) fn correct(&mut self, now: Instant, patience: Duration) {
-        // The first comparison spares nearly all calls the multiplication.
+        // The first comparison avoids the multiplication in nearly all calls.
         if let Some(timer) = self.timer
             && is_far_ahead(timer, now, Duration::ZERO)
             && is_far_ahead(timer, now, self.longest(patience))
@@ -212,24 +217,24 @@ impl Pace {
         self.timer = None;
     }
 
-    /// After `patience` the request is repeated.
+    /// Schedules a retransmission after one timeout.
     pub(crate) fn repeat(&mut self, now: Instant, patience: Duration) {
         self.timer = Some(now.saturating_add(patience));
     }
 
-    /// An attempt succeeded, so nobody is in the way.
+    /// Stops the timer and resets the backoff, after a successful attempt.
     pub(crate) const fn succeed(&mut self) {
         self.defeats = 0;
         self.timer = None;
     }
 
-    /// Somebody was in the way.
+    /// Doubles the backoff and waits, after a preempted attempt.
     pub(crate) fn defeat(&mut self, now: Instant, patience: Duration) {
         self.defeats = self.defeats.saturating_add(1);
         self.wait(now, patience);
     }
 
-    /// Leaves the others alone for a random time.
+    /// Waits for a random time, so that another proposer can finish.
     pub(crate) fn wait(&mut self, now: Instant, patience: Duration) {
         let longest = self.longest(patience);
         self.timer = Some(now.saturating_add(self.jitter.between(patience, longest)));

@@ -1,18 +1,19 @@
-//! What is durable, and the proof of it: the only module that can make a [`Durable`] value or a [`Ticket`].
+//! Tracks which acceptor state is durable. Only this module creates a [`Durable`] or a [`Ticket`].
 //!
-//! An acceptor that promises, crashes, and has forgotten its promise can let two values be chosen. So a message that says
-//! what an acceptor has done is built from a [`Durable`] fact, and a fact becomes durable only here, when the driver hands
-//! back the [`Ticket`] of a write.
+//! An acceptor that forgets a promise in a crash can cause two values to be chosen. So promises and
+//! votes are built from a [`Durable`] value, which exists only after the driver has returned the
+//! [`Ticket`] of the write.
 //!
-//! What an acceptor must not forget is small and always written whole. So the fact is either on the medium as it is, or the
-//! medium is behind. One write is outstanding at a time, and what changes meanwhile is the next one.
+//! An acceptor's state, called the *fact*, is small and always written whole, so storage is either
+//! current or behind. At most one write is outstanding, and changes made meanwhile go into the
+//! next.
 
 pub(crate) mod log;
 
 use core::fmt;
 use core::hash::{Hash, Hasher};
 
-/// A fact that survives a crash now.
+/// A reference to state that would survive a crash.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Durable<'a, F>(&'a F);
 
@@ -23,8 +24,10 @@ impl<'a, F> Durable<'a, F> {
     }
 }
 
-/// Proof that the driver took a write; handing it back says how the write ended. It is a fact, so it may be copied, and a
-/// second use changes nothing. It cannot be made by hand:
+/// Identifies a write that the driver has taken. Return it to report the result of the write.
+///
+/// A ticket may be cloned, and returning it twice has no further effect. It cannot be constructed
+/// outside this crate:
 ///
 /// ```compile_fail
 /// let ticket = paxos_core::Ticket { start: 1, write: 1 };
@@ -37,7 +40,8 @@ pub struct Ticket {
     pub(crate) write: u32,
 }
 
-/// The ticket belongs to another machine, or to an earlier life of this one: a mistake of the driver. Nothing changed.
+/// The driver returned a ticket of another node, or of an earlier incarnation of this one. The
+/// node's state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -51,8 +55,8 @@ impl fmt::Display for ForeignTicket {
 
 impl core::error::Error for ForeignTicket {}
 
-/// What the medium has to hold from now on, in place of what it held before. Dropped without taking the ticket, it is
-/// offered again.
+/// A pending write, which replaces the stored state. If it is dropped without taking the ticket, it
+/// is offered again.
 #[derive(Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "store the fact, then call into_ticket"]
@@ -61,14 +65,14 @@ pub struct Write<'a, F> {
 }
 
 impl<F> Write<'_, F> {
-    /// What to store, as a whole: protect it with a checksum, so that a torn one is recognised.
+    /// The state to store. Add a checksum, so that a torn write is detected.
     #[inline]
     #[must_use]
     pub const fn fact(&self) -> &F {
         &self.vault.fact
     }
 
-    /// The driver has taken the write. Hand the ticket back when the medium has it for sure.
+    /// Marks the write as started. Return the ticket once the write is durable.
     pub const fn into_ticket(self) -> Ticket {
         let vault = self.vault;
         vault.medium = Medium::Writing;
@@ -80,34 +84,34 @@ impl<F> Write<'_, F> {
     }
 }
 
-/// What the medium holds.
+/// How storage relates to the fact in memory.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Medium {
-    /// The fact as it is.
+    /// Storage holds the current fact.
     Current,
-    /// Something earlier, or a part of a write that failed.
+    /// Storage holds an older fact, or part of a failed write.
     Behind,
-    /// The fact as it is, once the outstanding write ends.
+    /// The outstanding write has the current fact.
     Writing,
-    /// Something earlier, even when the outstanding write ends.
+    /// The fact has changed since the outstanding write started.
     WritingEarlier,
 }
 
-/// A fact in memory, and how far the medium is behind.
+/// A fact in memory, and whether it is durable.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Vault<F> {
     fact: F,
     medium: Medium,
-    /// Tells lives of a machine apart.
+    /// Identifies this incarnation in tickets.
     start: u32,
-    /// Tells tickets apart. Only equality matters, so it may come round.
+    /// Numbers the tickets. It is compared only for equality, so it may wrap.
     writes: u32,
 }
 
 impl<F> Vault<F> {
-    /// The vault of a machine whose medium holds `fact`, or nothing where `fact` is what nobody needs to remember.
+    /// Starts with `fact` as durable: it was read from storage, or is the empty state.
     pub(crate) const fn new(fact: F, start: u32) -> Self {
         Self {
             fact,
@@ -117,13 +121,13 @@ impl<F> Vault<F> {
         }
     }
 
-    /// Durable or not.
+    /// The fact, whether or not it is durable.
     #[inline]
     pub(crate) const fn fact(&self) -> &F {
         &self.fact
     }
 
-    /// The fact, if the medium holds it as it is.
+    /// The fact, if it is durable.
     #[inline]
     pub(crate) const fn durable(&self) -> Option<Durable<'_, F>> {
         match self.medium {
@@ -132,7 +136,7 @@ impl<F> Vault<F> {
         }
     }
 
-    /// The fact, to be changed: from now on it is not durable.
+    /// Mutable access to the fact, which marks it as not durable.
     #[inline]
     pub(crate) const fn change(&mut self) -> &mut F {
         self.medium = match self.medium {
@@ -142,7 +146,7 @@ impl<F> Vault<F> {
         &mut self.fact
     }
 
-    /// What is to be written, unless a write is under way.
+    /// The next write, if one is needed and none is in flight.
     #[inline]
     pub(crate) const fn poll_persist(&mut self) -> Option<Write<'_, F>> {
         match self.medium {
@@ -151,7 +155,7 @@ impl<F> Vault<F> {
         }
     }
 
-    /// The write of this ticket is on the medium.
+    /// Reports that the write of this ticket is durable.
     pub(crate) fn persisted(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         if self.is_outstanding(ticket)? {
             self.medium = match self.medium {
@@ -162,7 +166,7 @@ impl<F> Vault<F> {
         Ok(())
     }
 
-    /// The write of this ticket failed: what the medium holds is unknown, and the fact is to be written again.
+    /// After a failed write the contents of storage are unknown, so the fact is written again.
     pub(crate) fn persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         if self.is_outstanding(ticket)? {
             self.medium = Medium::Behind;
@@ -177,7 +181,7 @@ impl<F> Vault<F> {
         }
     }
 
-    /// Whether the ticket is that of the outstanding write; an earlier one of this life is not.
+    /// Whether the ticket is that of the outstanding write, not an earlier one of this incarnation.
     fn is_outstanding(&self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
         if ticket.start != self.start {
             return Err(ForeignTicket);
@@ -187,7 +191,7 @@ impl<F> Vault<F> {
     }
 }
 
-/// By what is known and stored, not by how it came about.
+/// Ignores the ticket counters, which depend only on history.
 impl<F: PartialEq> PartialEq for Vault<F> {
     fn eq(&self, other: &Self) -> bool {
         (&self.fact, self.medium) == (&other.fact, other.medium)

@@ -105,8 +105,8 @@
 //!
 //! The rules of the README hold here too: report a write only when it is durable, never start a
 //! member from a lost, older or damaged journal, run each member once at a time, and pass the true
-//! sender. Replay only what is durable: after a kill or a failed sync, the last record may be in the
-//! system's cache only, so store it again before the start.
+//! sender. Replay only what is durable: after a kill or a failed sync, the last record may be in
+//! the system's cache only, so store it again before the start.
 //!
 //! After every call, poll writes, then frames, then outcomes. Answer a client only from an
 //! [`Outcome`]; histories are then linearizable, reads included. Even a running member gets
@@ -135,9 +135,9 @@
 //! | Change | Why it should be safe |
 //! |---|---|
 //! | Dependencies are a number per owner, and include the owner's earlier instances. | Further dependencies only add order. A command can wait for one that it does not conflict with. |
-//! | Members restart. | A slot is stored before it is spoken of, and a fast commit before it is executed or told. |
+//! | Members restart. | A slot is stored before any message about it is sent, and a fast commit before it is executed or announced. |
 //! | A validation is repeated until its rivals are decided, and there is no `Waiting` message. | With at most seven members, one of two rivals is always decided without waiting. |
-//! | The window: a member takes part in `W` unexecuted instances per owner, and forgets executed ones. | It never votes in a forgotten instance, and keeps the latest users of each part in place of the slots. An owner executes an instance before it proposes the one `W` later, so every cycle fits the window. |
+//! | The window: a member takes part in `W` unexecuted instances per owner, and forgets executed ones. | It never votes in a forgotten instance, and remembers the latest instances that used each part instead of the slots. An owner executes an instance before it proposes the one `W` later, so every cycle fits the window. |
 //! | Execution takes the smallest closure under the dependencies, without recursion. | That closure is a strongly connected component that depends on no other. |
 //! | Snapshots are merged part by part. | The writers of one part have one order, of which each snapshot holds a prefix. |
 //!
@@ -150,8 +150,8 @@
 //!   about once per `W` commands of the busiest member, and up to once per command while that
 //!   member keeps its window full.
 //! - The fast path has three writes in sequence: the proposal, the answers and the commit.
-//! - A command waits for the earlier commands of its owner, so under load a few conflicts delay many
-//!   commands. `docs/latency.md` in the repository has figures.
+//! - A command waits for the earlier commands of its owner, so under load a few conflicts delay
+//!   many commands. `docs/latency.md` in the repository has figures.
 //! - A command that depends on an instance of a dead member waits three or more timeouts.
 //! - Members are trusted. A forged frame causes no panic, but can corrupt the state or block the
 //!   group.

@@ -1,44 +1,47 @@
 //! Ballot leader election, which tolerates partial connectivity, as in Omni-Paxos, `[Ng23 §5.2]`.
 //!
-//! # The problem
+//! Most elections only check whether the leader is alive, which fails on a partially connected
+//! network. A leader that reaches just one member is alive, so it is not replaced, but it cannot
+//! decide anything. And two members that cannot hear each other can depose each other forever,
+//! through a third that hears both.
 //!
-//! Most elections ask whether the leader is alive. A leader that reaches one member only is alive, so nobody replaces it, and
-//! nothing is decided any more. Or members replace each other for ever: two that cannot hear each other, and a third that hears
-//! both and follows whoever spoke last.
+//! Here every member sends a heartbeat to all others in each round. Each reply names the leader
+//! that the sender follows, and says whether the sender is *content*:
 //!
-//! # The idea
+//! - A leader is content if the members that reply and follow no higher ballot form a phase 2
+//!   quorum.
+//! - A follower is content if its leader replies and is content.
 //!
-//! In each round every member asks all others, and each answer says whom the sender follows and whether it is *content*. A leader
-//! is content while those who answer and follow nobody later are enough to decide anything; a follower is while its leader answers
-//! and is content. Somebody takes over only if it is not content, hears enough members to win, and **hears nobody who is content**.
-//! So a leader that cannot decide is replaced by a member that can, and one that can is left alone by those who merely do not
-//! hear it.
+//! A member campaigns only if it is not content, hears a phase 1 quorum, and **hears no content
+//! member**. So a leader that cannot decide is replaced by a member that can, and a working leader
+//! is not deposed by members that merely cannot hear it.
 //!
-//! An answer proves that a link works both ways. Senders are counted as a set, so a repeated answer is one.
+//! A reply proves that a link works in both directions. Senders are counted as a set, so duplicates
+//! count once.
 //!
-//! # Bounds
+//! # Costs and limits
 //!
-//! One question and one answer for each pair of members in a round. Memory: 4 bytes for each member, and a hundred or so.
+//! Each round takes one heartbeat and one reply per pair of members. The state is about 100 bytes,
+//! plus 4 per member.
 //!
-//! # What it does not do
+//! There can be several leaders at a time; ballots keep that safe. A partitioned leader finds out
+//! only at the end of a round.
 //!
-//! There can be several leaders at a time: safety is the affair of ballots. A leader that is cut off does not know it before the
-//! end of a round.
+//! `tests/properties/elect.rs` checks every connectivity graph of up to five members.
 //!
-//! `tests/properties/elect.rs` tries every graph of links among up to five members.
+//! # Terms
 //!
-//! # What a paper calls it
-//!
-//! | `[Ng23]` | here |
+//! | `[Ng23]` | Here |
 //! |---|---|
 //! | ballot leader election | [`Election`] |
-//! | quorum-connected | hears enough members for the first phase |
+//! | quorum-connected | hears a phase 1 quorum |
 //! | heartbeat request, reply | [`Message::Ask`], [`Message::Answer`] |
 //!
 //! # Deviations
 //!
-//! The paper elects the highest ballot among members that are quorum-connected, and looks at the leader's flag only. Here a
-//! follower passes on whether it is content, which keeps a member that does not hear the leader from taking over from it.
+//! The paper elects the highest ballot among the quorum-connected members, and looks only at the
+//! leader's flag. Here followers also report whether they are content, which keeps a member that
+//! cannot hear the leader from deposing it.
 
 mod elector;
 mod node;
@@ -52,13 +55,13 @@ use crate::Ballot;
 pub(crate) use elector::Elector;
 pub use node::Election;
 
-/// Why a member was not built.
+/// Why an [`Election`] could not be restored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum RestoreError {
-    /// The rule, the learners or the member itself have an index that is not below `N`.
+    /// A voter, a learner or this member has an index that is not below `N`.
     MembersOutOfRange,
 }
 
@@ -72,42 +75,42 @@ impl core::fmt::Display for RestoreError {
 
 impl core::error::Error for RestoreError {}
 
-/// What members say to each other.
+/// An election message.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Message {
-    /// Are you there?
+    /// A heartbeat request.
     Ask {
-        /// The sender's round, to be repeated in the answer.
+        /// The sender's round, which the reply echoes.
         round: u32,
     },
-    /// Yes.
+    /// A heartbeat reply.
     Answer {
-        /// The round that was asked about.
+        /// The round of the request.
         round: u32,
-        /// Whom the sender follows; its own ballot if it leads.
+        /// The ballot of the leader that the sender follows, or its own if it leads.
         leader: Option<Ballot>,
-        /// Whether the sender wants no other leader.
+        /// Whether the sender has a working leader, and so wants no other.
         is_content: bool,
     },
 }
 
-/// A message, and to whom.
+/// An outgoing message and its recipient.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Transmit {
-    /// Whom to send it to.
+    /// The recipient.
     pub to: Member,
-    /// What to send.
+    /// The message.
     pub message: Message,
 }
 
 pub(crate) const ASK: u8 = 0x41;
 pub(crate) const ANSWER: u8 = 0x42;
 
-/// A byte that says which, the round, then for an answer whether the sender is content and the leader's ballot, zero for none.
+/// A tag byte and the round. A reply adds `is_content` and the leader's ballot, or zero for none.
 impl Canonical for Message {
     const LEN_MAX: usize = 1 + 4 + 1 + 8;
 

@@ -1,24 +1,26 @@
-//! The way into the next epoch, which each member goes once.
+//! The check that a member enters each epoch only once.
 //!
-//! What an epoch ended with reaches a member more than once: from several members, and again after lost answers. The first time it
-//! takes the place of what the member had. Later it would take the place of promises and votes of the new epoch, and an
-//! acknowledged write could be lost with them. So those who enter show what they have.
+//! A member can receive the final state of an epoch several times: from several members, or as a
+//! retransmission. The first copy replaces the member's acceptor state. A later copy would
+//! overwrite promises and votes of the new epoch, and could lose an acknowledged write. So every
+//! `enter` method takes the current state and checks it.
 
 use core::fmt;
 
 use crate::{Ballot, Epoch};
 
-/// Why a member does not begin an epoch with what was handed over. What it has stays as it is.
+/// Why a member cannot enter an epoch. Its state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum EnterError {
-    /// It has taken part in that epoch or a later one already, and what it has is newer: go on with that.
+    /// The member has already taken part in that epoch or a later one. Keep its current state,
+    /// which is newer.
     Entered,
-    /// The state did not end an epoch.
+    /// The state is not the final state of an epoch.
     NotLast,
-    /// There is no later epoch.
+    /// The state ended the last possible epoch.
     NoEpoch,
 }
 
@@ -34,7 +36,7 @@ impl fmt::Display for EnterError {
 
 impl core::error::Error for EnterError {}
 
-/// Whether a member that has promised this may begin `epoch`.
+/// Checks that a member whose promise is `promised` has not entered `epoch` yet.
 pub(crate) fn check(promised: Option<Ballot>, epoch: Epoch) -> Result<(), EnterError> {
     match promised {
         Some(promised) if promised.epoch() >= epoch => Err(EnterError::Entered),

@@ -1,8 +1,8 @@
-//! What stands in the log, and where.
+//! Log slots and their entries.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 
-/// A place in the log, counted from 0.
+/// A log index (a Paxos instance number), starting at 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
@@ -10,31 +10,31 @@ use clocks::{BufferTooSmall, Canonical, DecodeError};
 pub struct Slot(u64);
 
 impl Slot {
-    /// The first one.
+    /// The first slot.
     pub const ZERO: Self = Self(0);
 
-    /// The slot with so many before it.
+    /// The slot with this index.
     #[inline]
     #[must_use]
     pub const fn new(number: u64) -> Self {
         Self(number)
     }
 
-    /// How many slots are before it.
+    /// The index of the slot.
     #[inline]
     #[must_use]
     pub const fn number(self) -> u64 {
         self.0
     }
 
-    /// The slot so many further on, the last there is at most.
+    /// This slot advanced by `slots`, saturating.
     #[inline]
     #[must_use]
     pub const fn plus(self, slots: u64) -> Self {
         Self(self.0.saturating_add(slots))
     }
 
-    /// How many slots lie between `earlier` and this one; 0 if it is not earlier.
+    /// The distance from `earlier` to this slot, or 0 if `earlier` is not before it.
     #[inline]
     #[must_use]
     pub const fn since(self, earlier: Self) -> u64 {
@@ -42,16 +42,17 @@ impl Slot {
     }
 }
 
-/// What a slot decides.
+/// The value of a log slot.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Entry<V> {
-    /// Nothing: nobody had proposed anything that can have been chosen.
+    /// A no-op, with which a leader fills a slot where no value can have been chosen.
     Noop,
     /// A command of the application.
     Command(V),
-    /// The end of this epoch: nothing after it counts. The value says who goes on, in words of the application.
+    /// The stop command, which ends the epoch: later slots are ignored. The value names the members
+    /// of the next epoch, in the application's own format.
     Stop(V),
 }
 

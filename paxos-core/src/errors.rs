@@ -1,4 +1,4 @@
-//! What errors say to people.
+//! `Display` and `Error` for the error types.
 
 use core::error::Error;
 use core::fmt;

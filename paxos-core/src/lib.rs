@@ -120,7 +120,7 @@ pub mod register;
 mod serde;
 pub mod synod;
 
-// A driver names times, members and rules all the time. It finds them here, and needs no dependency of its own for them.
+// Re-exported, so that a driver needs no dependency of its own for times, members and quorum rules.
 pub use {clocks, quorum};
 
 pub use ballot::{Ballot, Epoch};

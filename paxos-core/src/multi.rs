@@ -1,49 +1,47 @@
 //! Multi-Paxos: a replicated log, agreed on slot by slot in a bounded window.
 //!
-//! # The problem
+//! A replicated state machine needs a sequence of decisions. One [`synod`](crate::synod) per
+//! decision would cost two round trips each, and unbounded memory.
 //!
-//! A replicated program needs many decisions in one order. One [`synod`](crate::synod) for each costs two round trips a
-//! decision, and the memory of all that ever were.
+//! In Multi-Paxos a leader runs phase 1 once for all slots, and then needs one round trip per
+//! decision, `[Lamport98 §3.1]`. Slots are independent and can be accepted in any order, so a lost
+//! frame causes one retransmission and no rewind. A new leader collects the votes of a quorum,
+//! proposes again whatever may have been chosen, and fills the gaps with no-ops.
 //!
-//! # The idea
+//! The window holds `W` slots. It advances when the application has made its state durable and
+//! calls [`Multi::compact`].
 //!
-//! The first phase is the same for all slots, so a leader goes through it once, for all slots at a time, and then needs one
-//! round trip for a decision, `[Lamport98 §3.1]`. Slots are independent: they are accepted in any order, and a lost frame is one
-//! retransmission, not a rewind. Whoever takes over asks a quorum for its votes, proposes again what may have been chosen, and
-//! fills holes with nothing at all.
+//! # Terms
 //!
-//! The window has `W` slots. It moves on when the application has made its state durable elsewhere and says so.
-//!
-//! # What a paper calls it
-//!
-//! | `[Lamport98]`, `[Lamport01]` | here |
+//! | `[Lamport98]`, `[Lamport01]` | Here |
 //! |---|---|
 //! | ballot of all decrees | [`Ballot`](crate::Ballot), promised for all slots at once |
 //! | instance, decree number | [`Slot`] |
-//! | ledger | the window of votes, durable before it is told |
+//! | ledger | the window of votes, each durable before it is acknowledged |
 //! | president, distinguished proposer | leader |
 //! | "olive-day decree" | [`Entry::Noop`] |
 //!
-//! # Two modes
+//! # Ordering
 //!
-//! It orders commands slot by slot, not by client: after a change of leaders a later command can be chosen while an earlier one is
-//! not. Whoever sends *differences* of a state instead of commands takes a log of [`Link`]s and a [`Chain`], where a command counts
-//! only together with those before it.
+//! Commands are ordered by slot, not by client. After a leader change, a later command can be
+//! chosen while an earlier one is lost. To replicate state *deltas* rather than commands, use a log
+//! of [`Link`]s with a [`Chain`], which applies a command only if those before it were applied.
 //!
-//! # Three ways to read
+//! # Linearizable reads
 //!
-//! | | asks | where |
+//! | Call | Cost | Where |
 //! |---|---|---|
-//! | [`Multi::read`] | enough members, whether they still follow | at the leader |
-//! | [`Multi::is_fresh`] | nobody, but needs clocks that keep to a drift, and delays the next leader | at the leader |
-//! | [`Survey`] | enough members, how far they are | anywhere |
+//! | [`Multi::read`] | a quorum confirms the leader (`ReadIndex`) | leader |
+//! | [`Multi::is_fresh`] | no messages, but leases need bounded clock drift and delay failover | leader |
+//! | [`Survey`] | a quorum reports its progress | any member |
 //!
 //! # Deviations
 //!
-//! In `[Hawblitzel15]` the window moves when a quorum has stored its state. Here each member lets go of what it has stored itself, so
-//! nobody waits for anybody. That is safe because a slot that one member has let go of is chosen: a later leader meets either a
-//! vote for it or a member that is ahead, and then fetches a copy of that state ([`Multi::ahead`]). Price: who is behind needs such a
-//! copy more often.
+//! In `[Hawblitzel15]` the window advances when a quorum has stored its state. Here each member
+//! compacts as soon as its own state is stored, without waiting for the others. That is safe
+//! because a compacted slot is chosen. A later leader finds either a vote for it, or a member that
+//! is ahead, from which it fetches a snapshot ([`Multi::ahead`]). The cost is that lagging members
+//! need snapshots more often.
 
 mod canonical;
 mod chain;

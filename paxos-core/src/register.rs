@@ -1,68 +1,74 @@
 //! CASPaxos: a linearizable replicated register without a log or a leader, `[Rystsov18]`.
 //!
-//! # The problem
+//! Suppose that a few microcontrollers share a setting, a lock or a counter. A replicated log would
+//! need a window, compaction, snapshots and a leader for those few bytes. A single
+//! [`synod`](crate::synod) is not enough, because its value never changes.
 //!
-//! A handful of microcontrollers share a configuration word, a lock, a counter. A replicated log does that, and needs a window,
-//! compaction, snapshots and a leader for a few bytes. One [`synod`](crate::synod) does not: its value never changes.
+//! In CASPaxos each change runs both phases of Paxos, and phase 2 proposes a function of the value
+//! found in phase 1. Any member can start a change, and an acceptor stores one value, not a
+//! history.
 //!
-//! # The idea
+//! The change function is the caller's own code. After phase 1 the node offers a [`Turn`], with
+//! which the caller inspects the value and decides. If another member preempts the change, the turn
+//! is offered again.
 //!
-//! Whoever wants to change the value goes through both phases of Paxos, but proposes in the second what it makes of the value
-//! that it found in the first. Nobody leads, any member can begin, and an acceptor keeps one value, not a history.
+//! Accepting a change also promises the same member's next ballot. So consecutive changes by one
+//! member take one round trip each after the first, until another member intervenes.
 //!
-//! The function that makes the new value of the old one is the caller's own code: the machine hands it a [`Turn`] when it has
-//! the right to propose, and the turn comes again if somebody was faster.
+//! # Outcomes
 //!
-//! To accept a change is to promise the next ballot of the same member as well. So who changes the value twice in a row needs
-//! one round trip for the second time, until somebody else comes in between.
-//!
-//! # What has become of a change
-//!
-//! A change that met with a failure can still take effect, and doing it again could do it twice. Each [`State`] knows the ballot
-//! that it was first proposed in and how many changes led to it. So the machine finds out by itself, with one exception: if somebody
-//! else has changed the value after the failure, and be it once, nobody can tell any more whether this change was before that one.
-//! Then the answer is [`Outcome::Unknown`]. An application that must know writes into the value whose change it was.
+//! A preempted change can still take effect, so a blind retry could apply it twice. Each [`State`]
+//! records the ballot in which it was first proposed and the number of changes that led to it,
+//! which lets the node work out what happened. There is one exception. If another member has
+//! changed the value since, even once, there is no way to tell whether this change came first. The
+//! result is then [`Outcome::Unknown`]. An application that needs to know must record the writer in
+//! the value.
 //!
 //! # Reading
 //!
-//! What a [`Turn`] shows is what the next value is made of. It need not be chosen, and may never be. So a read is a turn that
-//! [keeps](Turn::keep) the value, and the [`Outcome`] is what may be told.
+//! The value that a [`Turn`] shows is only the basis for the next one. It may not be chosen, and
+//! may never be. To read, [keep](Turn::keep) the value and give the client the [`Outcome`].
 //!
-//! # When the members change
+//! # Reconfiguration
 //!
-//! [`Turn::stop`] writes the last state of the epoch, which says who goes on, in words of the application. From then on every
-//! request of the old members ends with [`Outcome::Stopped`]. Each member of the next epoch
-//! [enters](crate::synod::Memory::enter) it with that state, so they have the value from the start.
+//! [`Turn::stop`] writes the final state of the epoch, which names the next members in the
+//! application's own format. Every later request in the old epoch ends with [`Outcome::Stopped`].
+//! Each member of the next epoch [enters](crate::synod::Memory::enter) it with that state, and so
+//! has the value from the start.
 //!
-//! The driver:
+//! The driver must:
 //!
-//! 1. hands the state to the members of the next epoch, makes the memory durable there in place of the one that they had, and starts
-//!    them with the next epoch and the new rule. Whoever is handed the state once more refuses it;
-//! 2. fetches it from the sender when a message is refused with [`Dropped::LaterEpoch`](crate::synod::Dropped::LaterEpoch);
-//! 3. leaves those who are members no more running for a while, for whoever has not heard of it.
+//! 1. Send the state to the members of the next epoch. Each durably replaces its stored state with
+//!    the result of `enter`, and starts with the new epoch and rule. A member refuses a second
+//!    copy.
+//! 2. Fetch the state from the sender when a message is dropped with
+//!    [`Dropped::LaterEpoch`](crate::synod::Dropped::LaterEpoch).
+//! 3. Keep removed members running for a while, for members that have not learned of the stop.
 //!
-//! Each register has its own end. One that nobody has made has none, so nobody may make it in the next epoch until so many have
-//! left the old one that the others are no quorum.
+//! Each register is stopped separately, and one that was never created has no stop. It must not be
+//! created in the next epoch until enough members have left the old one that the rest are not a
+//! quorum.
 //!
-//! # When it is not needed any more
+//! # Deletion
 //!
-//! [`Turn::delete`] takes the value away for everybody who asks later. Once everybody has accepted that, each member can
-//! [forget](crate::synod::Memory::forget) the register, also one that did not delete it, and keeps a [`Floor`] for all those that
-//! it has forgotten in that epoch. If one of them is needed again, it begins [above](crate::synod::Memory::above_in) the floor.
-//! While a member is away nobody forgets anything.
+//! [`Turn::delete`] removes the value for all later requests. Once all members have accepted the
+//! deletion, any of them can [forget](crate::synod::Memory::forget) the register. A member keeps a
+//! single [`Floor`] for all the registers that it has forgotten in an epoch, and a register that is
+//! needed again starts [above](crate::synod::Memory::above_in) that floor. While a member is down,
+//! no deletion can be forgotten.
 //!
 //! # Many registers
 //!
-//! A machine is needed while something happens. In between the memory does, which the medium has anyway: see
-//! [`Register::resting`].
+//! A register needs a state machine only while it is active. An idle one is just its stored state:
+//! see [`Register::resting`].
 //!
-//! # What a paper calls it
+//! # Terms
 //!
-//! | `[Rystsov18]` | here |
+//! | `[Rystsov18]` | Here |
 //! |---|---|
 //! | change function | what the caller does with a [`Turn`] |
 //! | proposer, acceptor | [`Register`], which is both |
-//! | one-round-trip optimisation | a turn that comes without a first phase |
+//! | one-round-trip optimisation | a turn without phase 1 |
 //! | identity change, read | [`Turn::keep`] |
 //! | tombstone, garbage collection, age | [`Turn::delete`], [`forget`](crate::synod::Memory::forget), [`Floor`] |
 

@@ -1,37 +1,36 @@
 //! Single-decree Paxos (the Synod protocol): consensus on one value, `[Lamport98]`, `[Lamport01]`.
 //!
-//! # The problem
+//! A group must choose one of the proposed values, although messages are lost and processes crash.
+//! If each acceptor kept the first value that it received, three proposals could get one acceptor
+//! each and none would be chosen. If acceptors could change their vote freely, two values could be
+//! chosen in turn.
 //!
-//! Processes want to choose one of the values that they propose, although messages get lost and processes crash. If each
-//! acceptor keeps the first value that it hears of, three proposals can have one acceptor each and nothing is ever chosen. If
-//! acceptors may change their minds, two values can be chosen one after the other.
+//! Paxos therefore numbers each attempt with a ballot. In phase 1, a quorum promises to reject
+//! lower ballots and reports its votes. The vote with the highest ballot may have been chosen, so
+//! the proposer must propose that value in phase 2. It may propose its own value only if no vote
+//! was reported. Once a value is chosen, every higher ballot thus proposes the same one.
 //!
-//! # The idea
+//! # Types
 //!
-//! Attempts are numbered. Who makes one first asks: a quorum promises to take no part in earlier attempts any more, and tells
-//! what it has accepted in them. If it has accepted anything, the latest of it may have been chosen, so the attempt is made
-//! with that value, and otherwise with the proposer's own. So whatever is chosen stays what is proposed.
-//!
-//! # The pieces
-//!
-//! | the paper | here |
+//! | In the papers | Here |
 //! |---|---|
 //! | ballot number, proposal number | [`Ballot`](crate::Ballot) |
-//! | priest's ledger, stable storage | [`Memory`], durable before any answer leaves |
+//! | priest's ledger, stable storage | [`Memory`], durable before any reply is sent |
 //! | acceptor | [`Acceptor`] |
-//! | proposer, first phase | [`Proposer`], [`Preparation`] |
-//! | "may now issue an accept request" | [`Permit`], which the first value uses up |
-//! | proposer, second phase; learner | [`Learner`] |
-//! | "witness", of `[Paris86]` | [`Witness`], an acceptor that keeps no value |
-//! | all roles in one process, with time | [`Synod`] |
+//! | proposer, phase 1 | [`Proposer`], [`Preparation`] |
+//! | "may now issue an accept request" | [`Permit`], consumed by proposing one value |
+//! | proposer, phase 2; learner | [`Learner`] |
+//! | "witness", of `[Paris86]` | [`Witness`], an acceptor that stores no value |
+//! | all roles in one process, with timers | [`Synod`] |
 //!
-//! [`Synod`] is what most programs want. The roles are for those who place them apart, or build another protocol of them, as
-//! [`register`](crate::register) does.
+//! Most programs need only [`Synod`]. Use the separate roles to run them in different processes, or
+//! to build another protocol, as [`register`](crate::register) does.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! Paxos tolerates processes that crash, are slow, or restart with what they stored; not such that lie. An acceptor that
-//! breaks one promise is enough for two values to be chosen. Frames of strangers are for the transport to keep out.
+//! Paxos tolerates processes that crash, are slow, or restart with their storage intact. It does
+//! not tolerate Byzantine faults: one acceptor that breaks a promise can cause two values to be
+//! chosen. The transport must keep out frames from non-members.
 
 mod acceptor;
 mod ask;

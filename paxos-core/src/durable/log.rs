@@ -1,7 +1,8 @@
-//! The votes of an acceptor for the slots of a window, and which of them are durable.
+//! A Multi-Paxos acceptor's votes, in a ring buffer of `W` slots, and which of them are durable.
 //!
-//! Slots are accepted in any order and written in batches, so each record says for itself how far the medium is behind. The
-//! spans that a write covers bound the search: a call looks at what changed, not at the window.
+//! Slots are accepted in any order and written in batches, so each record tracks its own
+//! durability. Each write also notes the range of slots that it covers, so that a call scans only
+//! that range and not the whole window.
 
 mod stall;
 mod write;
@@ -14,22 +15,22 @@ use crate::entry::{Entry, Slot};
 
 pub use write::{Recovered, Write};
 
-/// What the medium holds of a record.
+/// How storage relates to a record or the promise in memory.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Medium {
     #[default]
     Current,
     Behind,
-    /// The same as memory, once the outstanding write ends.
+    /// The outstanding write has the current value.
     Writing,
 }
 
-/// What was accepted in a slot.
+/// The vote in one slot.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Record<V> {
-    /// [Packed](Ballot::pack); nothing was, if there is none.
+    /// The [packed](Ballot::pack) ballot of the vote, or `None` if the slot is empty.
     ballot: [u8; 8],
     entry: Entry<V>,
     medium: Medium,
@@ -48,7 +49,7 @@ impl<V> Record<V> {
     }
 }
 
-/// Slots from the first on, up to and without the second.
+/// A half-open range of slots.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Span(u64, u64);
@@ -85,19 +86,21 @@ pub(crate) struct Log<V, const W: usize> {
     base: u64,
     /// Every slot before this one is chosen, and durable here.
     chosen: u64,
-    /// Every slot before this one is chosen as the promised ballot has it, whether it is here or not.
+    /// The leader has reported all slots before this one as chosen with the entries of the promised
+    /// ballot. This member may not have them yet.
     told: u64,
-    /// Every slot before this one is chosen or accepted in the promised ballot, and durable.
+    /// Every slot before this one is durable here, and is chosen or accepted in the promised
+    /// ballot.
     stored: u64,
-    /// Nothing is accepted from here on.
+    /// This slot and all later ones are empty.
     end: u64,
     records: [Record<V>; W],
-    /// What the next write covers, and what the outstanding one does.
+    /// The slots for the next write. `writing` has those of the outstanding one.
     behind: Span,
     writing: Span,
     is_writing: bool,
-    /// The election rounds that have ended with something unstored since a write last succeeded,
-    /// and how many of them are tolerated.
+    /// Election rounds that have ended with unwritten changes since the last successful write.
+    /// `waited_max` is the persist timeout, in rounds.
     waited: u16,
     waited_max: u16,
     start: u32,
@@ -135,8 +138,8 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         self.promised
     }
 
-    /// The first slot that is still needed if the application has everything before `applied`. The end of an epoch stays, so
-    /// that nobody proposes anything after it, not even if all have restarted.
+    /// The first slot to keep if the application has applied everything before `applied`. A stop is
+    /// kept, so that nothing is proposed after it even if all members restart.
     pub(crate) fn kept(&self, applied: Slot) -> Slot {
         let last = Slot::new(applied.number().saturating_sub(1));
         match self.vote(last) {
@@ -145,12 +148,12 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         }
     }
 
-    /// Feeds `form` with what is known and stored, not with how it came about.
+    /// Hashes the observable state, without fields that depend only on history.
     pub(crate) fn canonical(&self, form: &mut impl Hasher)
     where
         V: Hash,
     {
-        // All fields by name: a new one has to be thought of here.
+        // Exhaustive, so that a new field does not compile until it is considered here.
         let Self {
             promised,
             promise,
@@ -169,7 +172,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             writes: _,
         } = self;
         (promised, promise, is_writing, waited, behind.is_empty()).hash(form);
-        // What is chosen, but not here, counts when it is.
+        // `told` matters only where it is ahead of `chosen`, for entries that arrive later.
         (base, chosen, told.max(chosen), stored, end).hash(form);
         (*base..*end).for_each(|slot| self.record(slot).hash(form));
         let kept = usize::try_from(*end & Self::MASK);
@@ -177,19 +180,19 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         kept.map(|record| &record.entry).hash(form);
     }
 
-    /// The first slot that it still knows.
+    /// The first slot of the window.
     #[inline]
     pub(crate) const fn base(&self) -> Slot {
         Slot::new(self.base)
     }
 
-    /// The first slot that it does not know to be chosen, and hold durably.
+    /// The end of the prefix that is known to be chosen and is durable here.
     #[inline]
     pub(crate) const fn chosen(&self) -> Slot {
         Slot::new(self.chosen)
     }
 
-    /// The first slot from which on nothing is accepted.
+    /// The slot after the last vote.
     #[inline]
     pub(crate) const fn end(&self) -> Slot {
         Slot::new(self.end)
@@ -215,17 +218,18 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         Some((record.ballot()?, &record.entry))
     }
 
-    /// Takes part in no earlier ballot any more.
+    /// Promises to reject ballots below `ballot`.
     pub(crate) fn promise(&mut self, ballot: Ballot) {
         if self.promised < Some(ballot) {
             self.promised = Some(ballot);
             self.promise = Medium::Behind;
-            // What was accepted before counts for its own ballot only.
+            // Earlier votes, and the earlier leader's reports, do not count for the new ballot.
             (self.stored, self.told) = (self.chosen, self.chosen);
         }
     }
 
-    /// Accepts `entry`. Says whether the slot has room: what is before the window is chosen anyway, what is beyond must wait.
+    /// Accepts `entry`. Returns `false` if the slot is beyond the window. A slot that is already
+    /// chosen is left unchanged.
     #[inline]
     pub(crate) fn accept(&mut self, slot: Slot, ballot: Ballot, entry: Entry<V>) -> bool {
         let slot = slot.number();
@@ -235,14 +239,14 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         if slot < self.chosen {
             return true;
         }
-        // The next slot leaves no gap, and its place is written anyway.
+        // Appending leaves no gap to clear, and the record is overwritten below.
         let is_next = slot == self.end;
         self.end += u64::from(is_next);
         self.reach(slot);
         let Some(record) = place(&mut self.records, slot & Self::MASK) else {
             return false;
         };
-        // One ballot has one value: whoever says another one later is not believed.
+        // A ballot has only one value, so a second entry in the same ballot is ignored.
         if is_next || record.ballot() != Some(ballot) {
             *record = Record {
                 ballot: Ballot::pack(Some(ballot)),
@@ -254,21 +258,22 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         true
     }
 
-    /// Keeps `entry` in the place after the last slot. Nobody has accepted it there: it is neither stored nor told.
+    /// Parks `entry` in the free record after the last slot. That is not a vote: it is neither
+    /// stored nor sent.
     pub(crate) fn hold_back(&mut self, entry: Entry<V>) {
         if let Some(record) = place(&mut self.records, self.end & Self::MASK) {
             record.entry = entry;
         }
     }
 
-    /// Gives back what was kept there.
+    /// Removes and returns the entry that `hold_back` parked.
     pub(crate) fn take_back(&mut self) -> Entry<V> {
         place(&mut self.records, self.end & Self::MASK).map_or(Entry::Noop, |record| {
             core::mem::replace(&mut record.entry, Entry::Noop)
         })
     }
 
-    /// Makes the window's used part reach beyond `slot`; what lies between is empty.
+    /// Extends the used part of the window to include `slot`, and clears the new records.
     #[inline]
     fn reach(&mut self, slot: u64) {
         while self.end <= slot {
@@ -279,7 +284,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         }
     }
 
-    /// Moves on over what is accepted in the promised ballot and durable.
+    /// Advances `stored` over the durable votes of the promised ballot.
     #[inline]
     fn advance(&mut self) {
         while let Some(record) = self.record(self.stored)
@@ -290,8 +295,9 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         }
     }
 
-    /// Every slot before `chosen` is chosen with the entry that the promised ballot proposes. Counts as far as this acceptor has
-    /// it durably, and the rest when it has. Says whether that is news.
+    /// Records that all slots before `chosen` are chosen with the entries of the promised ballot.
+    /// The chosen prefix grows only over slots that are durable here; a later call covers the rest.
+    /// Returns whether it grew.
     #[inline]
     pub(crate) fn learn(&mut self, chosen: Slot) -> bool {
         self.told = self.told.max(chosen.number());
@@ -301,7 +307,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         is_news
     }
 
-    /// What it can tell its leader.
+    /// The promised ballot, if it is durable.
     #[inline]
     pub(crate) fn held(&self) -> Option<Durable<'_, Ballot>> {
         match (&self.promised, self.promise) {
@@ -310,13 +316,15 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         }
     }
 
-    /// The first slot that is neither known to be chosen nor durably accepted in the promised ballot.
+    /// The first slot that is neither known to be chosen nor durably accepted in the promised
+    /// ballot.
     #[inline]
     pub(crate) const fn stored(&self) -> Slot {
         Slot::new(self.stored)
     }
 
-    /// Of the 64 slots after [`stored`](Self::stored), those that are durably accepted in the promised ballot.
+    /// A bitmap of the 64 slots after [`stored`](Self::stored), set where the slot is durably
+    /// accepted in the promised ballot.
     pub(crate) fn beyond(&self) -> u64 {
         let first = self.stored.saturating_add(1);
         let last = self.end.min(first.saturating_add(64));
@@ -328,13 +336,14 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         })
     }
 
-    /// The application keeps what everything before `slot` has led to. Says up to where the window has moved. The next write tells
-    /// the medium; who restarts before it only remembers more than it has to.
+    /// Drops the chosen slots before `slot`, which the application's durable state covers, and
+    /// returns the new base. The next write records the base. A restart before that only keeps more
+    /// slots than necessary.
     pub(crate) fn compact(&mut self, slot: Slot) -> Slot {
         let base = slot.number().min(self.chosen);
         if base > self.base {
             self.forget(base);
-            // The wait for a snapshot says nothing about the next write.
+            // Time spent waiting for a snapshot does not count against the next write.
             if self.promise == Medium::Current && !self.has_unstored() {
                 self.waited = 0;
             }
@@ -342,7 +351,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         self.base()
     }
 
-    /// Moves the window on, and lets go of what is before it at once: a value may hold memory.
+    /// Advances the base. The entries before it are dropped now, because they may own heap memory.
     fn forget(&mut self, base: u64) {
         for slot in self.base..base.min(self.end) {
             if let Some(record) = place(&mut self.records, slot & Self::MASK) {
@@ -352,7 +361,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         self.base = self.base.max(base);
     }
 
-    /// The state up to `slot` came from somebody else: everything before it is chosen.
+    /// Skips to `slot` after a snapshot was installed. All earlier slots are chosen.
     pub(crate) fn install(&mut self, slot: Slot) {
         let slot = slot.number();
         if slot > self.chosen {
@@ -365,19 +374,19 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         }
     }
 
-    /// What is to be written, unless a write is under way.
+    /// The next write, if one is needed and none is in flight.
     #[inline]
     pub(crate) fn poll_persist(&mut self) -> Option<Write<'_, V, W>> {
         let is_behind = self.promise == Medium::Behind || !self.behind.is_empty();
         (is_behind && !self.is_writing).then_some(Write { log: self })
     }
 
-    /// A write of all that is known, unless a write is in flight.
+    /// A full record of the window, unless a write is in flight.
     pub(crate) fn persist_everything(&mut self) -> Option<Write<'_, V, W>> {
         (!self.is_writing).then(|| Write { log: self }.everything())
     }
 
-    /// The write of this ticket is on the medium. Says whether there were votes in it.
+    /// Marks the write of this ticket as durable. Returns whether it contained votes.
     #[inline]
     pub(crate) fn persisted(&mut self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
         if !self.ends(ticket)? {
@@ -390,13 +399,13 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         Ok(!votes.is_empty())
     }
 
-    /// Whether there are votes that the medium does not have yet.
+    /// Whether some votes are not durable yet.
     #[inline]
     pub(crate) const fn has_unstored(&self) -> bool {
         !self.behind.is_empty() || !self.writing.is_empty()
     }
 
-    /// The write of this ticket failed: everything in it is to be written again.
+    /// Queues the contents of a failed write for the next one.
     pub(crate) fn persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         if self.ends(ticket)? {
             self.settle(Medium::Behind);
@@ -412,7 +421,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         let _ = self.persist_failed(&Ticket { start, write });
     }
 
-    /// Restart only: the window began here, or further on.
+    /// Recovery only: advances the window to at least `base`.
     fn move_to(&mut self, base: Slot) {
         let base = base.number();
         self.forget(base);
@@ -420,8 +429,8 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         self.end = self.end.max(base);
     }
 
-    /// Restart only: the promise and the votes belong to an epoch that is over. Slots after its stop
-    /// are decided again in the next one, even those that were chosen.
+    /// Recovery only: drops the promise and the votes of an epoch that has ended. Slots after its
+    /// stop are decided again in the next epoch, even those that were chosen.
     pub(crate) fn forget_epoch(&mut self) {
         let base = self.base;
         self.forget(self.end);
@@ -429,8 +438,8 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         (self.chosen, self.stored) = (base, base);
     }
 
-    /// Restart only: this was accepted. A later record of the same slot takes the place of an earlier one. The window has room
-    /// for it.
+    /// Recovery only: restores a vote, which replaces any with the same or a lower ballot. The
+    /// caller has checked that the slot fits the window.
     fn restore(&mut self, slot: Slot, ballot: Ballot, entry: Entry<V>) {
         let slot = slot.number();
         if slot >= self.base {
@@ -447,7 +456,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         }
     }
 
-    /// Restart only: a new life, whose tickets differ from those of earlier ones.
+    /// Recovery only: starts a new incarnation, whose tickets differ from earlier ones.
     pub(crate) fn begin(&mut self, start: u32) {
         self.start = start;
         self.advance();
@@ -462,7 +471,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         Ok(ends)
     }
 
-    /// Whatever was being written and has not changed since is now `medium`.
+    /// Gives the new status to everything in the outstanding write that has not changed since.
     fn settle(&mut self, medium: Medium) {
         if self.promise == Medium::Writing {
             self.promise = medium;

@@ -102,7 +102,7 @@ pub struct Parts<'a, P> {
 }
 
 impl<P> Parts<'_, P> {
-    /// A part, unless the command declared neither to read nor to write it.
+    /// The part with this index, if the command declared that it reads or writes it.
     #[inline]
     #[must_use]
     pub fn get(&self, part: usize) -> Option<&P> {
@@ -110,7 +110,7 @@ impl<P> Parts<'_, P> {
         self.parts.get(part).filter(|_| is_declared)
     }
 
-    /// A part, unless the command did not declare to write it.
+    /// The part with this index, if the command declared that it writes it.
     #[inline]
     pub fn get_mut(&mut self, part: usize) -> Option<&mut P> {
         let is_declared = self.access.writes & bit(part) != 0;

@@ -1,7 +1,7 @@
 //! The commit protocol of one instance: the fast path, and the slow path of classic Paxos.
 //!
-//! A coordinator counts its own vote at once. That is safe because its request leaves only when the
-//! vote is durable, and every quorum needs an answer to that request.
+//! A coordinator counts its own vote at once. That is safe because its request is sent only when
+//! the vote is durable, and every quorum needs a reply to that request.
 
 use quorum::{Member, MemberSet};
 
@@ -49,7 +49,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
         Step::Store(from)
     }
 
-    /// The fast path does not wait for the `silent` members.
+    /// Handles a reply to `PreAccept`. The fast path does not wait for the `silent` members.
     pub(super) fn on_pre_accepted(
         &mut self,
         me: Member,
@@ -81,7 +81,8 @@ impl<C: Command, const N: usize> Slot<C, N> {
         Step::Nothing
     }
 
-    /// Starts the second phase of the promised ballot, for the command with `deps` or the no-op.
+    /// Starts the accept phase in the promised ballot, for the command with `deps` or for the
+    /// no-op.
     pub(super) fn begin_accept(&mut self, me: Member, deps: Option<Vector<N>>) -> Step {
         self.voted = self.promised;
         self.set(Phase::Accepted, deps.as_ref());
@@ -121,7 +122,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
         Step::Nothing
     }
 
-    /// This causes no write: a member that forgets it learns it again.
+    /// Records a commit. It needs no write, because a member that forgets it will learn it again.
     pub(super) fn on_commit(&mut self, value: Option<Value<'_, C, N>>) -> Step {
         let deps = value.map(|value| self.learn(&value));
         self.set(Phase::Committed, deps);
@@ -129,7 +130,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
         Step::Commit(MemberSet::EMPTY)
     }
 
-    /// A request was not answered in time: repeats it, or gives up the fast path.
+    /// Retransmits a request that timed out, or falls back to the slow path.
     pub(super) fn repeat(&mut self, me: Member) -> Step {
         match self.role {
             Role::PreAccepts {

@@ -1,11 +1,11 @@
-//! Why something was refused.
+//! The errors of Egalitarian Paxos.
 
 use core::error::Error;
 use core::fmt;
 
 use clocks::DecodeError;
 
-/// Why a command was not proposed. Nothing changed, and the command is returned.
+/// Why a command was not proposed. The command is returned, and the state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -1,8 +1,9 @@
-//! Frames in and out, and catching up.
+//! Sending and receiving frames, and catching up.
 //!
-//! A frame holds a status, a snapshot, or as many messages for one member as fit. A status says
-//! what its sender has executed, and for which owners that has not advanced for a timeout. It is
-//! answered with the commits of those owners, or with a snapshot if they are forgotten.
+//! A frame holds a status, a snapshot, or as many messages for one member as fit. A status reports
+//! what its sender has executed, and the owners for which it has made no progress for a timeout.
+//! The receiver replies with the missing commits of those owners, or with a snapshot if it no
+//! longer has them.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError, Instant};
 use quorum::{Member, MemberSet};
@@ -20,7 +21,7 @@ use super::wire::{
     Header, Kind, Message, Reader, SNAPSHOT, STATUS, Value, check_header, member_bit, members_byte,
 };
 
-/// What concerns the other members, rather than an instance.
+/// Per-peer state that is not tied to an instance.
 #[derive(Clone, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Peers<const N: usize> {
@@ -32,7 +33,7 @@ pub(super) struct Peers<const N: usize> {
     silent: MemberSet,
     /// What this member had executed at the last timeout.
     executed: Vector<N>,
-    /// The owners for which that was no more than at the timeout before.
+    /// The owners for which `executed` did not advance between the last two timeouts.
     stalled: MemberSet,
 }
 
@@ -58,7 +59,7 @@ impl<const N: usize> Peers<N> {
 }
 
 impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, N, W, K> {
-    /// The shortest buffer that every frame fits into. It holds a snapshot of the whole state.
+    /// The minimum buffer length for frames. It holds a snapshot of the whole state.
     pub const FRAME_BYTES_MIN: usize = {
         let (snapshot, message) = (State::<C::Part, N, K>::LEN_MAX, Message::<C, N>::LEN_MAX);
         Header::LEN_MAX
@@ -74,7 +75,8 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
     ///
     /// # Errors
     ///
-    /// [`InputError`]: nothing changed. Report it, and go on.
+    /// [`InputError`] if the frame is dropped. The node's state is unchanged, so log it and
+    /// continue.
     pub fn handle_frame(
         &mut self,
         now: Instant,
@@ -105,7 +107,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         loop {
             let (mut deps, mut command) = (Vector::ZERO, None);
             let message = Message::read(&mut reader, from, &mut deps, &mut command)?;
-            // A frame is handled whole or not at all, so the rest is checked before any change.
+            // A frame is applied entirely or not at all, so validate the rest before any change.
             let mut rest = reader;
             while !is_checked && !rest.0.is_empty() {
                 Message::<C, N>::read(&mut rest, from, &mut Vector([0; N]), &mut None)?;
@@ -141,7 +143,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         let silent = self.peers.silent;
         let step = match (kind, message.value) {
             (Kind::Commit, value) => slot.on_commit(value),
-            // All members are told once the decision is durable.
+            // The commit is broadcast once the decision is durable.
             _ if slot.phase == Phase::Decided => Step::Nothing,
             (Kind::Agreed, _) => slot.on_pre_accepted(me, from, None, silent),
             (Kind::Amended(deps), _) => slot.on_pre_accepted(me, from, Some(deps), silent),
@@ -178,7 +180,8 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         }
     }
 
-    /// Gives the recovery that this member coordinates, if any, its own verdict.
+    /// Validates locally, and passes the verdict to the recovery that this member coordinates, if
+    /// any.
     pub(super) fn validate_own(&mut self, instance: Instance) {
         let verdict = self.window.validate(&self.state, instance);
         if let Some(slot) = self.window.open(instance) {
@@ -232,12 +235,12 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         Ok(())
     }
 
-    /// Writes the next frame into `buffer`. The longer that is, the more messages share a frame.
-    /// A message is offered only after the write that it rests on.
+    /// Writes the next frame into `buffer`. A longer buffer batches more messages into one frame. A
+    /// message is offered only after the write that it depends on is durable.
     ///
     /// # Errors
     ///
-    /// [`BufferTooSmall`]: it has less than [`FRAME_BYTES_MIN`](Self::FRAME_BYTES_MIN) bytes.
+    /// [`BufferTooSmall`] if `buffer` is shorter than [`FRAME_BYTES_MIN`](Self::FRAME_BYTES_MIN).
     #[inline]
     pub fn poll_frame<'a>(
         &mut self,

@@ -3,14 +3,14 @@
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 use quorum::Member;
 
-/// One agreement: the `number`-th command of the member that proposed it.
+/// An EPaxos instance: the slot for the `number`-th command of one member.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Instance {
     /// The only member that can propose a command in this instance.
     pub owner: Member,
-    /// Counted from 1, for each owner.
+    /// The position among the owner's instances, starting at 1.
     pub number: u64,
 }
 
@@ -25,12 +25,13 @@ pub(super) const fn quorum(members: usize) -> usize {
     members / 2 + 1
 }
 
-/// How many members the fast path can do without: the largest e ≤ f with n ≥ 2e + f − 1.
+/// How many failures the fast path tolerates: the largest e ≤ f with n ≥ 2e + f − 1.
 pub(super) const fn spare(members: usize) -> usize {
     if members < 5 { 1 } else { 2 }
 }
 
-/// A number for each owner. It *covers* that owner's instances up to the number.
+/// A vector clock, with one instance number per owner. It *covers* each owner's instances up to
+/// that number.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Vector<const N: usize>(pub(super) [u64; N]);

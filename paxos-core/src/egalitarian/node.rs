@@ -1,4 +1,4 @@
-//! A member: proposing, executing, and what the application can ask.
+//! The EPaxos node: proposals, execution and accessors.
 
 use core::hash::{Hash, Hasher};
 
@@ -25,13 +25,14 @@ pub struct Config {
     pub me: Member,
     /// The same for all members, and different for each group. Frames and journals carry it.
     pub cluster: u32,
-    /// A few round trips, with a write each. A request is repeated after one to two timeouts, and
+    /// A few round trips, each including a write. A request is repeated after one to two timeouts,
+    /// and
     /// another member recovers the instance after three or more. Each member sends its status to
     /// the others once per timeout.
     pub timeout: Duration,
 }
 
-/// What became of a command that this member proposed.
+/// The result of a command that this member proposed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -56,7 +57,7 @@ pub struct Decision<'a, C> {
     pub dependencies: &'a [u64],
 }
 
-/// What this member has done since its start. The counters wrap around.
+/// Event counters since this member started. They wrap around.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -92,16 +93,16 @@ struct Pending<C, O> {
 /// Each member can have `W` commands pending, a power of two up to 64. The state has `K` parts, at
 /// most 63. All members must use the same `N`, `W` and `K`.
 ///
-/// - *Something happened*: [`handle_frame`](Self::handle_frame),
+/// - *Inputs*: [`handle_frame`](Self::handle_frame),
 ///   [`handle_timeout`](Self::handle_timeout), [`handle_persisted`](Self::handle_persisted),
 ///   [`handle_persist_failed`](Self::handle_persist_failed),
 ///   [`handle_persist_abandoned`](Self::handle_persist_abandoned).
-/// - *The application wants*: [`propose`](Self::propose), [`recover`](Self::recover).
-/// - *The machine wants, once*: [`poll_frame`](Self::poll_frame),
+/// - *Requests*: [`propose`](Self::propose), [`recover`](Self::recover).
+/// - *Outputs, returned once*: [`poll_frame`](Self::poll_frame),
 ///   [`poll_outcome`](Self::poll_outcome).
-/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist),
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist),
 ///   [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`parts`](Self::parts), [`executed`](Self::executed),
+/// - *Queries*: [`parts`](Self::parts), [`executed`](Self::executed),
 ///   [`decision`](Self::decision), [`counters`](Self::counters).
 ///
 /// Committed commands are executed within the call that makes them ready: at most `N · W` for each
@@ -120,7 +121,7 @@ pub struct Egalitarian<C: Command, const N: usize, const W: usize, const K: usiz
     pending: [Option<Pending<C, C::Output>>; W],
     finished: u64,
     pub(super) timeout: Duration,
-    /// `None` at the end of time.
+    /// `None` if the next deadline would overflow.
     pub(super) deadline: Option<Instant>,
     pub(super) clock: Latest,
     pub(super) counters: Counters,
@@ -172,7 +173,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         }
         let instance = self.window.known().next(self.me);
         let index = Ring::<C, N, W>::index(instance.number);
-        // The commit that this place holds must leave first, or the others would need a snapshot.
+        // The commit in this ring slot must be sent first, or the others would need a snapshot.
         let ring = self.window.rings.get(self.me.index());
         let is_due = ring.is_some_and(|ring| ring.recipients(index) != 0);
         let has_room = Window::<C, N, W>::admits(&self.state.executed, instance) && !is_due;
@@ -241,8 +242,8 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         &self.state.executed.0
     }
 
-    /// The value of an instance, if this member knows that it is committed and still holds it.
-    /// This is for inspection: a commit is no reason to answer a client.
+    /// The value of an instance, if this member knows that it is committed and still holds it. This
+    /// is for inspection only: answer clients from outcomes, not from commits.
     #[must_use]
     pub fn decision(&self, instance: Instance) -> Option<Decision<'_, C>> {
         self.window.committed(instance).map(|slot| Decision {
@@ -251,14 +252,14 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         })
     }
 
-    /// What this member has done since its start.
+    /// The event counters since this member started.
     #[inline]
     #[must_use]
     pub const fn counters(&self) -> Counters {
         self.counters
     }
 
-    /// Does what the slot of `instance` has asked for.
+    /// Applies the step that the slot of `instance` returned.
     pub(super) fn carry_out(&mut self, instance: Instance, step: Step) {
         let Some(ring) = self.window.rings.get_mut(instance.owner.index()) else {
             return;
@@ -282,7 +283,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         }
     }
 
-    /// Executes all that is ready, each component in the order of numbers and then of owners.
+    /// Executes every component that is ready, each ordered by instance number and then by owner.
     pub(super) fn execute(&mut self) {
         while let Some(end) = self.window.next_component(&self.state.executed) {
             while let Some(instance) = members(N)
@@ -314,7 +315,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             && let Some(Some(pending)) = self.pending.get_mut(index)
             && pending.number == instance.number
         {
-            // Written in place, because moving an outcome copies the room for a command.
+            // Written in place, because moving an outcome copies as many bytes as a command takes.
             match (output, &slot.command) {
                 (Some(output), _) => pending.outcome = Some(Outcome::Executed(output)),
                 (None, Some(command)) => pending.outcome = Some(Outcome::Dropped(command.clone())),
@@ -324,7 +325,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         }
     }
 
-    /// A snapshot was merged: gives up the instances that it covers, and executes what follows.
+    /// After a snapshot is merged: drops the instances that it covers, and executes what follows.
     pub(super) fn pass_over(&mut self) {
         let executed = self.state.executed;
         self.window.learn_of(&executed, &executed);
@@ -349,7 +350,8 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         self.execute();
     }
 
-    /// The own slots of `stored` are durable: their fast decisions become commits.
+    /// Turns fast-path decisions into commits. `stored` marks this member's slots that are now
+    /// durable.
     pub(super) fn commit_decided(&mut self, stored: u64) {
         let (owner, others) = (self.me, others::<N>(self.me));
         for index in ones(stored) {

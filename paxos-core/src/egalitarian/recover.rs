@@ -1,9 +1,9 @@
 //! The recovery of one instance, `[Ryabinin25]`.
 //!
-//! A quorum may show that the owner's proposal *can* have been committed on the fast path, without
+//! A quorum may show that the owner's proposal *may* have been committed on the fast path, without
 //! showing that it was. Committing it regardless could leave two conflicting commands of which
-//! neither depends on the other. So the quorum first validates it: each member looks for a *rival*,
-//! a conflicting instance that the proposal does not cover and that does not cover the proposal.
+//! neither depends on the other. So the quorum first validates it. Each member looks for a *rival*:
+//! a conflicting instance that is not a dependency of the proposal, and does not depend on it.
 //!
 //! The paper breaks cycles of recoveries that wait for each other with a `Waiting` message. It is
 //! left out here. Two rivals wait for long only if both owners are down and both have more than
@@ -78,7 +78,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
         step
     }
 
-    /// The proposal is stored, so that every later command that conflicts with it depends on it.
+    /// Stores the proposal to be validated, so that every later conflicting command depends on it.
     pub(super) fn on_validate(&mut self, from: MemberSet, value: Value<'_, C, N>) -> Step {
         let is_repeated = self.role == Role::AnswersValidate;
         self.role = Role::AnswersValidate;
@@ -96,8 +96,9 @@ impl<C: Command, const N: usize> Slot<C, N> {
         if !recovery.validators.contains(from) {
             return Step::Nothing;
         }
-        // With e objectors among the validators, a fast quorum would include all other members. But
-        // the owner of a rival cannot have agreed.
+        // With e objectors among the validators, a fast quorum would have to include all other
+        // members. But the owner of a rival cannot have agreed, so one outside the validators rules
+        // out a fast commit.
         let is_tight = (recovery.validators - recovery.supporters).len() == spare(N);
         if verdict.is_refuted || (is_tight && !verdict.rivals.is_subset(recovery.validators)) {
             return self.begin_accept(me, None);

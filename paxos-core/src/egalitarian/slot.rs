@@ -1,7 +1,7 @@
-//! What a member knows of one instance, and the message that follows from it.
+//! The state of one instance at one member, and the message that it has to send.
 //!
-//! Messages are not queued. The window notes to which members a slot is due, and the message is
-//! derived from the slot once that is durable.
+//! Messages are not queued. The window records which members are due a message about a slot, and
+//! the message is built from the slot once that is durable.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 use quorum::{Member, MemberSet};
@@ -16,13 +16,13 @@ pub(super) enum Phase {
     Empty,
     PreAccepted,
     Accepted,
-    /// The owner has a fast quorum. This is stored as a commit, and counts as one once it is
-    /// durable: an owner that forgot it would let a recovery choose the no-op.
+    /// The owner has a fast quorum. This is stored as a commit, but takes effect only once it is
+    /// durable, because an owner that forgot it would let a recovery choose the no-op.
     Decided,
     Committed,
 }
 
-/// What this member does in the ballot that it has promised. A restart forgets it.
+/// This member's role in the ballot that it has promised. It is not stored.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Role<const N: usize> {
@@ -31,7 +31,7 @@ pub(super) enum Role<const N: usize> {
     AnswersAccept,
     AnswersRecover,
     AnswersValidate,
-    /// It is the owner, and `union` joins the dependencies of all answers.
+    /// The owner, collecting replies to `PreAccept`. `union` joins the dependencies of all replies.
     PreAccepts {
         answered: MemberSet,
         agreed: MemberSet,
@@ -58,7 +58,7 @@ pub(super) struct Recovery<const N: usize> {
     pub(super) cleared: MemberSet,
 }
 
-/// What the node has to do after a slot has handled something.
+/// What the node must do after a slot has handled an event.
 #[must_use]
 pub(super) enum Step {
     Nothing,
@@ -68,7 +68,7 @@ pub(super) enum Step {
     Store(MemberSet),
     /// As `Store`, and this member validates the proposal too.
     Validate(MemberSet),
-    /// The slot is committed: execute, and tell these members.
+    /// The slot is committed: execute it, and send the commit to these members.
     Commit(MemberSet),
 }
 
@@ -113,7 +113,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
         }
     }
 
-    /// Keeps the command of a value, and returns its dependencies.
+    /// Records the command of `value`, and returns its dependencies.
     #[inline]
     pub(super) fn learn<'a>(&mut self, value: &Value<'a, C, N>) -> &'a Vector<N> {
         // There is only one command for each instance.
@@ -153,7 +153,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
         self.phase == Phase::PreAccepted && self.proposed.as_ref().is_some_and(is_unchanged)
     }
 
-    /// What this member has to say to `to`.
+    /// The message about this slot for `to`, if there is one.
     #[inline]
     pub(super) fn message(
         &self,
@@ -198,7 +198,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
         (Kind::Promised, self.is_supporter().then_some(&self.deps))
     }
 
-    /// Encodes what a restart must not forget.
+    /// Encodes the durable part of the slot.
     #[inline]
     pub(super) fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
         let phase = match self.phase {

@@ -11,7 +11,8 @@ use super::command::{Access, Command, Parts};
 use super::instance::{Instance, Vector};
 use super::wire::{Reader, require};
 
-/// No member gets this far. Refusing higher numbers leaves room for adding a window to any number.
+/// No real instance number gets this high. Rejecting higher ones means that adding `W` cannot
+/// overflow.
 const NUMBER_MAX: u64 = 1 << 62;
 
 /// The latest executed instances that have used one part. They stand in for the forgotten slots.

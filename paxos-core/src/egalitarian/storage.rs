@@ -18,7 +18,7 @@ use super::window::{Ring, Window};
 use super::wire::{Header, Reader, check_header, header, member_byte, put_instance};
 use crate::durable::{ForeignTicket, Ticket};
 
-/// How far storage is behind memory, apart from the masks of the rings.
+/// The status of the journal. Which slots are unwritten is tracked in each ring.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Journal<const N: usize> {
@@ -45,7 +45,8 @@ impl<const N: usize> Journal<N> {
         }
     }
 
-    /// The slot of `instance` has changed.
+    /// Requests a full record if the changed `instance` lies beyond the window of the stored
+    /// snapshot.
     #[inline]
     pub(super) fn make_room<const W: usize>(&mut self, instance: Instance) {
         self.needs_full |= instance.number > self.base.at(instance.owner) + W as u64;
@@ -75,19 +76,19 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
     /// At most this many records follow a full one.
     pub const APPENDS_MAX: usize = 4 * N * W;
 
-    /// What has to be stored before the messages that rest on it can leave. There is one write at
-    /// a time, and what changes meanwhile goes into the next.
+    /// The write that must be durable before the messages that depend on it are sent. Only one is
+    /// outstanding at a time, and changes made meanwhile go into the next.
     #[inline]
     pub fn poll_persist(&mut self) -> Option<Write<'_, C, N, W, K>> {
         let has_changed = self.window.rings.iter().any(|ring| ring.changed != 0);
         (has_changed && !self.journal.is_writing).then_some(Write { node: self })
     }
 
-    /// The write of this ticket is durable.
+    /// Reports that the write of this ticket is durable.
     ///
     /// # Errors
     ///
-    /// [`ForeignTicket`].
+    /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persisted(&mut self, now: Instant, ticket: &Ticket) -> Result<(), ForeignTicket> {
         if self.journal.is_outstanding(ticket)? {
             self.journal.is_writing = false;
@@ -100,11 +101,12 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         Ok(())
     }
 
-    /// The write of this ticket failed. What rests on it waits for the next write, which is full.
+    /// Reports that the write of this ticket failed. Messages that depend on it wait for the next
+    /// write, which is a full record.
     ///
     /// # Errors
     ///
-    /// [`ForeignTicket`].
+    /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         if self.journal.is_outstanding(ticket)? {
             self.handle_persist_abandoned();
@@ -112,8 +114,9 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         Ok(())
     }
 
-    /// The ticket of the outstanding write was dropped, for example with a cancelled future. The
-    /// write counts as failed. First make sure that none of its bytes can still reach storage.
+    /// Reports that the ticket of the outstanding write was dropped, for example with a cancelled
+    /// future. The write counts as failed. First make sure that none of its bytes can still reach
+    /// storage.
     pub fn handle_persist_abandoned(&mut self) {
         self.journal.needs_full |= core::mem::take(&mut self.journal.is_writing);
         for ring in &mut self.window.rings {
@@ -172,7 +175,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Write<'_, C, N,
         record.ok_or(BufferTooSmall)
     }
 
-    /// The driver has taken the record. Hand the ticket back when the write has ended.
+    /// Marks the write as started. Return the ticket when the write has ended.
     #[inline]
     pub fn into_ticket(self) -> Ticket {
         let journal = &mut self.node.journal;
@@ -207,7 +210,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> defmt::Format
     }
 }
 
-/// What the records of a journal come to.
+/// A member's state, rebuilt by replaying its journal.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Recovered<C: Command, const N: usize, const W: usize, const K: usize> {

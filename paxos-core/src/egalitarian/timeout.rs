@@ -1,4 +1,4 @@
-//! The one timer of a member: it repeats requests, starts recoveries and sends the status.
+//! A member's only timer, which retransmits requests, starts recoveries and sends the status.
 
 use clocks::{Instant, Reading};
 use quorum::Member;
@@ -9,7 +9,8 @@ use super::node::Egalitarian;
 use super::slot::Role;
 use super::window::Ring;
 
-/// The age at which a request is repeated. The first timeout can follow it at once.
+/// The age at which a request is retransmitted. It is 2 because the first timeout can fire right
+/// after the request.
 const REPEAT_AGE: u8 = 2;
 
 impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, N, W, K> {
@@ -21,7 +22,8 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         deadlines.into_iter().flatten().min()
     }
 
-    /// Time has passed. A call before [`poll_timeout`](Self::poll_timeout) does nothing.
+    /// Fires the timer if it is due. A call before [`poll_timeout`](Self::poll_timeout) does
+    /// nothing.
     #[inline]
     pub fn handle_timeout(&mut self, now: Instant) {
         self.read_clock(now);
@@ -49,7 +51,8 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
     }
 
     fn age(&mut self, instance: Instance) {
-        // No other member may know of its dependencies, and they enter the window one by one.
+        // Track its dependencies, so that they get recovered: possibly no other member knows of
+        // them. They enter the window one by one.
         if let Some(deps) = self.window.committed(instance).map(|slot| slot.deps) {
             return self.window.learn_of(&deps, &self.state.executed);
         }

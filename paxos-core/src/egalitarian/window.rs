@@ -1,8 +1,9 @@
-//! The slots of all owners, and the questions that concern several of them.
+//! The slots of all owners, and the queries that span them: conflicts, validation and execution
+//! order.
 //!
 //! Each owner has a ring of `W` slots. A member takes part in the `W` instances after the last one
-//! that it has executed. An executed slot stays until its place is needed, to answer members that
-//! are behind.
+//! that it has executed. An executed instance stays until its slot is reused, to answer members
+//! that are behind.
 
 use quorum::{Member, MemberSet};
 
@@ -69,7 +70,7 @@ impl<C: Command, const N: usize, const W: usize> Ring<C, N, W> {
         self.recipients.get(index).copied().unwrap_or(0)
     }
 
-    /// Makes the slot at `index` due to `members`, and to no others.
+    /// Sets the recipients of the slot at `index` to exactly `members`.
     #[inline]
     pub(super) fn set_due(&mut self, index: usize, members: u8) {
         if let Some(recipients) = self.recipients.get_mut(index) {
@@ -86,7 +87,7 @@ impl<C: Command, const N: usize, const W: usize> Ring<C, N, W> {
         self.set_due(index, self.recipients(index) | members);
     }
 
-    /// Forgets the slot at `index`, and gives its place to instance `number`, or to none for 0.
+    /// Clears the slot at `index` and assigns it to instance `number`, or to none for 0.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn reset(&mut self, index: usize, number: u64) {
         if let Some(place) = self.slots.get_mut(index) {
@@ -220,8 +221,8 @@ impl<C: Command, const N: usize, const W: usize> Window<C, N, W> {
         Verdict { is_refuted, rivals }
     }
 
-    /// Covers what is executed and the next instances to execute together: a strongly connected
-    /// component of the dependency graph that depends on no other.
+    /// A vector that covers the executed instances and the next ones to execute together: a
+    /// strongly connected component of the dependency graph that depends on no other.
     ///
     /// The smallest closure of any instance is such a component, so this needs no stack.
     #[inline]

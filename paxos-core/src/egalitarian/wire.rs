@@ -123,13 +123,13 @@ pub(super) fn put_instance(
 }
 
 /// A command with its dependencies. Where it is optional, `None` is the no-op. It is borrowed,
-/// because each move of a block costs a microcontroller a call of `memcpy`.
+/// because on a microcontroller each move would call `memcpy`.
 pub(super) struct Value<'a, C, const N: usize> {
     pub(super) command: &'a C,
     pub(super) deps: &'a Vector<N>,
 }
 
-/// What a member has found against the value that a recovery wants to propose again.
+/// The result of a member's validation of the value that a recovery wants to propose again.
 #[derive(Clone, Copy)]
 pub(super) struct Verdict {
     /// A committed instance proves that the value was not committed on the fast path.
@@ -150,7 +150,7 @@ pub(super) enum Kind<'a, const N: usize> {
     Accepted,
     Commit,
     Recover,
-    /// A promise. With a value, the sender has agreed to that value.
+    /// A promise. If it has a value, the sender agreed to that value in the pre-accept phase.
     Promised,
     /// A promise of a sender that has accepted the value in this earlier ballot.
     Voted(Ballot),
@@ -205,7 +205,8 @@ impl<'m, C: Canonical, const N: usize> Message<'m, C, N> {
 
     pub(super) const LEN_MAX: usize = 18 + Vector::<N>::LEN_MAX + C::LEN_MAX;
 
-    /// Decodes a message that `from` can have sent, into `deps` and `command`.
+    /// Decodes a message and checks that `from` may send it. The message borrows `deps` and
+    /// `command` as storage.
     #[cfg_attr(
         all(target_pointer_width = "64", not(debug_assertions)),
         inline(always)

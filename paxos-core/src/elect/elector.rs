@@ -1,4 +1,5 @@
-//! What a member knows of its leader, without its configuration: machines that have one already lend it.
+//! The election algorithm. It borrows the configuration, so that `Multi` need not store a second
+//! copy.
 
 use clocks::{Duration, Instant, Jitter, Latest};
 use quorum::{Member, MemberSet, System};
@@ -9,25 +10,28 @@ use crate::Ballot;
 use crate::config::Config;
 use crate::synod::Dropped;
 
-/// In two rounds the others know that nobody leads.
+/// Rounds that a member sits out after resigning. The others need two to notice that there is no
+/// leader.
 const GRACE_AFTER_OFFICE: u8 = 4;
 
-/// The state of an election. Each method is the one of [`Election`](super::Election) with the same name.
+/// The state of an election. See [`Election`](super::Election) for the methods of the same name.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Elector<const N: usize> {
     leader: Option<Ballot>,
-    /// The latest ballot that anybody told of.
+    /// The highest ballot seen.
     latest: Option<Ballot>,
     is_content: bool,
-    /// Rounds that it lets pass before it takes over.
+    /// Rounds to wait before campaigning.
     reluctance: u8,
-    /// Rounds in a row in which it could have taken over.
+    /// Consecutive rounds in which it could have campaigned.
     chances: u8,
-    /// Rounds that say nothing: somebody has just taken over, or this member has resigned and leaves it to others.
+    /// Rounds without campaigning, because another member has just taken over or this one has
+    /// resigned.
     grace: u8,
     round: Round,
-    /// Who is still to be asked in this round, and who is owed an answer, to which question.
+    /// The members that are due a heartbeat in this round. `unanswered` are those that are due a
+    /// reply, and `asked` has the round of each request.
     unasked: MemberSet,
     unanswered: MemberSet,
     asked: [u32; N],
@@ -57,7 +61,7 @@ impl<const N: usize> Elector<N> {
             timer: now,
             jitter: Jitter::new(seed),
         };
-        // A first round in which nobody is heard would be no reason to take over.
+        // Send heartbeats at once, so that the first round can hear replies.
         election.begin_round(config, now);
         election
     }
@@ -76,7 +80,8 @@ impl<const N: usize> Elector<N> {
         self.latest = self.latest.max(config.reach(self.latest, ballot));
     }
 
-    /// This member takes part in the ballot of somebody who takes over, and leaves it a whole round to show that it can lead.
+    /// Follows a new candidate whose ballot this member has promised, and gives it a full round to
+    /// show that it can lead.
     pub(crate) fn follow<P: System, A: System>(&mut self, config: &Config<P, A>, ballot: Ballot) {
         self.observe(config, ballot);
         if self.leader < Some(ballot) {
@@ -85,7 +90,7 @@ impl<const N: usize> Elector<N> {
         }
     }
 
-    /// This member leads no more, and lets others take over.
+    /// Steps down, and sits out some rounds so that another member takes over.
     pub(crate) const fn resign(&mut self) {
         (self.leader, self.is_content) = (None, false);
         self.grace = GRACE_AFTER_OFFICE;
@@ -121,7 +126,7 @@ impl<const N: usize> Elector<N> {
                 {
                     let reached = config.reach(self.latest, leader);
                     self.latest = Some(reached.ok_or(Dropped::ForeignBallot)?);
-                    // It is asked again in the next round.
+                    // The ballot is too far ahead. The next round asks again.
                     return Ok(());
                 }
                 if round == self.round.number {
@@ -132,7 +137,8 @@ impl<const N: usize> Elector<N> {
         Ok(())
     }
 
-    /// Who cannot lead for a reason of its own leaves it to others, and does not say that it is content.
+    /// Ends the round if it is due. Without `can_lead`, this member neither campaigns nor is
+    /// content as a leader.
     pub(crate) fn handle_timeout<P: System, A: System>(
         &mut self,
         config: &Config<P, A>,
@@ -150,7 +156,7 @@ impl<const N: usize> Elector<N> {
         self.timer = self.timer.min(now.saturating_add(patience));
     }
 
-    /// When the round ends, or when `clock` wants another reading if that is earlier.
+    /// The end of the round, or the time at which `clock` wants another reading if that is earlier.
     #[inline]
     pub(crate) const fn wake_up(&self, clock: &Latest) -> Instant {
         match clock.poll_timeout() {
@@ -159,7 +165,7 @@ impl<const N: usize> Elector<N> {
         }
     }
 
-    /// Drops the questions that have not been answered yet.
+    /// Drops the heartbeat requests that have not been answered yet.
     #[inline]
     pub(crate) const fn ignore_questions(&mut self) {
         self.unanswered = MemberSet::EMPTY;
@@ -189,8 +195,8 @@ impl<const N: usize> Elector<N> {
         Some(Transmit { to, message })
     }
 
-    /// Whether this member leads.
-    /// The member is alive, but its answer may be late. If that arrives, it counts as well.
+    /// Counts `with` as alive in this round, although its reply may be late. The reply still counts
+    /// if it arrives.
     #[inline]
     pub(crate) fn handle_contact(&mut self, me: Member, with: Member) {
         let round = &mut self.round;
@@ -209,12 +215,14 @@ impl<const N: usize> Elector<N> {
         let round = self.round;
         let leads = can_lead && self.leads(config.me) && round.praised <= self.leader;
         self.latest = self.latest.max(round.latest);
-        // Others may still follow the ballot that this member had before a restart. What it proposed with that is forgotten.
+        // Others may still follow this member's ballot from before a restart. It cannot resume that
+        // ballot, because it has forgotten what it proposed.
         let is_back = round.praised > self.leader
             && round
                 .praised
                 .is_some_and(|praised| praised.member() == config.me);
-        // Whoever else others are content with is good enough, heard or not.
+        // Otherwise follow any leader that a peer is content with, even one that this member cannot
+        // hear.
         if !is_back {
             self.leader = self.leader.max(round.praised);
         }
@@ -227,8 +235,9 @@ impl<const N: usize> Elector<N> {
         let can_win = can_lead
             && config.voters().contains(config.me)
             && config.rule.read().is_quorum(round.heard.union(me));
-        // Somebody follows a later leader that nobody hears, and can follow no earlier one: a leader goes beyond it. One that
-        // turned up since the questions were asked is heard in the next round.
+        // A peer follows a higher ballot whose owner is unreachable, and cannot go back to a lower
+        // one. So this leader must outbid it. A ballot that appeared during this round is left to
+        // the next, in which its owner can reply.
         let is_overtaken = leads && round.known.max(round.latest) > self.leader;
         let is_free = !self.is_content && (round.praised.is_none() || is_back);
         let has_grace = self.grace > 0;
@@ -254,7 +263,8 @@ impl<const N: usize> Elector<N> {
         ballot.is_some()
     }
 
-    /// Rounds differ a little in length, so that two that take over at the same time do not do so for ever.
+    /// Starts a round. Its length is jittered, so that two members do not keep campaigning
+    /// simultaneously.
     fn begin_round<P: System, A: System>(&mut self, config: &Config<P, A>, now: Instant) {
         self.round = Round::new(self.round.number.wrapping_add(1), self.latest);
         self.unasked = config.others();

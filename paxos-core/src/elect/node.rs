@@ -1,4 +1,4 @@
-//! A member that elects.
+//! The standalone election node.
 
 use clocks::{Instant, Latest, Reading};
 use quorum::{Member, MemberSet, System};
@@ -11,12 +11,12 @@ use crate::synod::Dropped;
 
 /// One node of a ballot leader election. `N` is above the highest index of a member.
 ///
-/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
+/// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`observe`](Self::observe).
-/// - *The application wants*: [`campaign`](Self::campaign).
-/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
-/// - *The machine needs, until met*: [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`leader`](Self::leader), [`is_content`](Self::is_content).
+/// - *Requests*: [`campaign`](Self::campaign).
+/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit).
+/// - *Outputs, repeated until handled*: [`poll_timeout`](Self::poll_timeout).
+/// - *Queries*: [`leader`](Self::leader), [`is_content`](Self::is_content).
 ///
 /// ```
 /// use paxos_core::clocks::{Duration, Instant};
@@ -57,14 +57,16 @@ pub struct Election<P, A, const N: usize> {
 }
 
 impl<P: System, A: System, const N: usize> Election<P, A, N> {
-    /// A member that knows of no leader yet. [`Config::patience`] is the length of a round: a few round trips.
+    /// A member that knows of no leader yet. [`Config::patience`] is the length of a round, and
+    /// should be a few round trips.
     ///
-    /// `above` is the latest ballot that it may have used before; it must not be forgotten where ballots decide anything.
-    /// `reluctance` is how many rounds it leaves to others before it takes over: 0 for those that should lead.
+    /// `above` is the highest ballot that this member may have used before. It must be stored
+    /// durably if the ballots are used for consensus. `reluctance` is an inverse priority: the
+    /// number of rounds that this member waits before it campaigns, 0 for a preferred leader.
     ///
     /// # Errors
     ///
-    /// [`RestoreError`].
+    /// [`RestoreError`] if `N` is too small.
     pub fn restore(
         config: Config<P, A>,
         above: Option<Ballot>,
@@ -85,8 +87,8 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
         })
     }
 
-    /// As [`restore`](Self::restore), with an `N` that is said to be large enough. A member whose index is not below `N` gets no
-    /// answers, and never learns who leads.
+    /// Like [`restore`](Self::restore), but does not check `N`. A member whose index is not below
+    /// `N` gets no replies, and never learns who leads.
     #[deprecated(
         since = "0.1.1",
         note = "use `restore`, which refuses an `N` that is too small"
@@ -108,7 +110,7 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
         }
     }
 
-    /// The latest leader that this member knows of: whose ballot it is leads.
+    /// The ballot of the latest leader that this member knows. Its owner is the leader.
     #[inline]
     #[must_use]
     pub const fn leader(&self) -> Option<Ballot> {
@@ -123,27 +125,28 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
         self.elector.is_content()
     }
 
-    /// Somebody uses this ballot, or has promised it: a leader with an earlier one gets nobody's vote.
+    /// Records a ballot that another member uses or has promised. The next campaign uses a higher
+    /// one, because a lower one would get no votes.
     pub fn observe(&mut self, ballot: Ballot) {
         self.elector.observe(&self.config, ballot);
     }
 
-    /// Takes over at once, whoever leads: for an operator, or where this member's ballot turned out to be too early. Says whether
-    /// there was a ballot left for it.
+    /// Claims leadership now, even if there is a working leader. Use it for an operator's command,
+    /// or when this member's ballot turned out to be too low. Returns `false` if no ballot is left.
     pub fn campaign(&mut self) -> bool {
         self.elector.campaign(&self.config)
     }
 
-    /// A message has arrived.
+    /// Handles a received message.
     ///
     /// # Errors
     ///
-    /// [`Dropped`], if it makes no sense.
+    /// [`Dropped`] if the sender or the contents of the message are invalid.
     pub fn handle_message(&mut self, from: Member, message: Message) -> Result<(), Dropped> {
         self.elector.handle_message(&self.config, from, message)
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. Calling it early is harmless.
     ///
     /// This is the only call that tells an election the time. Make it at every wake-up, due or not,
     /// so that the election recovers from a reading far in the future, as [`Latest`] describes.
@@ -157,14 +160,14 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
         self.elector.handle_timeout(&self.config, now, true);
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Instant {
         self.elector.wake_up(&self.clock)
     }
 
-    /// The next message.
+    /// The next message to send.
     #[inline]
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
         self.elector.poll_transmit()

@@ -1,30 +1,29 @@
-//! What was heard in one round.
+//! The replies of one election round.
 
 use quorum::{Member, MemberSet};
 
 use crate::Ballot;
 
-/// Answers to one question.
+/// A summary of the replies to one round of heartbeats.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Round {
     pub(super) number: u32,
-    /// The latest ballot that was known when it began: whose leader is there has had the time to answer.
+    /// The highest ballot known at the start of the round. Its owner has had time to reply.
     pub(super) known: Option<Ballot>,
-    /// Who has answered.
+    /// The members that have replied.
     pub(super) heard: MemberSet,
-    /// Who of them follows nobody later than this member does.
+    /// Those of them that follow no higher ballot than this member does.
     pub(super) loyal: MemberSet,
-    /// The latest leader that somebody is content with.
+    /// The highest leader that any member is content with.
     pub(super) praised: Option<Ballot>,
-    /// The latest leader that has said itself that it is content.
+    /// The highest leader that has itself replied that it is content.
     pub(super) present: Option<Ballot>,
-    /// The latest ballot of all.
+    /// The highest ballot in any reply.
     pub(super) latest: Option<Ballot>,
 }
 
 impl Round {
-    /// Nothing heard yet.
     pub(super) fn new(number: u32, known: Option<Ballot>) -> Self {
         Self {
             number,
@@ -33,7 +32,7 @@ impl Round {
         }
     }
 
-    /// An answer. Only the first one of each member counts.
+    /// Records a reply. Only the first from each member counts.
     pub(super) fn hear(
         &mut self,
         from: Member,

@@ -1,7 +1,7 @@
-//! What can still be noticed of a member, for whoever explores all that a group can do.
+//! State hashing for model checking.
 //!
-//! Members that differ only in how they came about have equal forms: numbers of writes, whose turn it is to be served, what a
-//! leader of yesterday knew of the others, when the next heartbeat is due.
+//! Members that differ only in their history hash equally. The hash omits write counters, the
+//! round-robin position, a former leader's view of its peers, and the time of the next heartbeat.
 
 use core::hash::{Hash, Hasher};
 
@@ -15,10 +15,10 @@ use crate::durable::log::Recovered;
 impl<V: Canonical + Clone + Eq + Hash, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
-    /// Feeds `form` with all that can be noticed.
+    /// Hashes the observable state into `form`.
     #[doc(hidden)]
     pub fn canonical(&self, form: &mut impl Hasher) {
-        // All fields by name: a new one has to be thought of here.
+        // Exhaustive, so that a new field does not compile until it is considered here.
         let Self {
             config: _,
             log,
@@ -51,7 +51,7 @@ impl<V: Canonical + Clone + Eq + Hash, P: System, A: System, const N: usize, con
 }
 
 impl<V: Canonical + Clone + Eq + Hash, const W: usize> Recovered<V, W> {
-    /// The same of what was read back.
+    /// Hashes the observable state into `form`.
     #[doc(hidden)]
     pub fn canonical(&self, form: &mut impl Hasher) {
         self.log.canonical(form);

@@ -1,24 +1,21 @@
-//! Commands that build on each other: prefix mode.
+//! Prefix mode: primary order for commands that depend on earlier ones.
 //!
-//! # The problem
+//! Slots are decided independently, so when a leader fails, its third command may be chosen without
+//! its second. That is harmless for operations ("set x to 5"). It is wrong for deltas ("byte 17 is
+//! now 3"), which are valid only in the state that their leader had. They need what `[Junqueira11]`
+//! calls primary order.
 //!
-//! Slots are decided one by one. When a leader goes, its third command may be chosen and its second not. That is fine for commands
-//! that say what to do ("set x to 5"). It is not for those that say what has changed ("byte 17 is 3 now"), which make sense only
-//! in the state that their leader had, `[Junqueira11]` calls it primary order.
+//! Accepting slots only in order would lose the benefit of independent slots. Instead, members
+//! filter the chosen commands. Each command carries the ballot in which it was first proposed. A
+//! new leader waits until everything that it found is chosen and applied, and then marks its first
+//! command. From that mark on, its commands are applied until any other entry interrupts them. All
+//! members see the same slots, so they all skip the same commands.
 //!
-//! # The idea
+//! A command is therefore applied only to exactly the state that its leader had: everything chosen
+//! before the mark, followed by all of that leader's commands in order.
 //!
-//! Accepting only in order would give up what slots are good for. Instead all members agree afterwards on what counts. Each
-//! command says in which ballot it was first proposed. A leader waits until all that it found is decided and applied, and marks
-//! its first command; from there on, its commands count as long as there is nothing else between them. All members see the same
-//! slots, so they all pass over the same commands.
-//!
-//! So a command that counts does so in exactly the state that its leader had: what was decided when it began, and then its own
-//! commands, all of them, in their order.
-//!
-//! # What it costs
-//!
-//! 9 bytes in each command, one round trip without new commands when a leader begins, and some bytes in the application's state.
+//! The cost is 9 bytes per command, a pause of one round trip after a leader change, and 8 bytes in
+//! the application's state.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 use quorum::System;
@@ -28,31 +25,34 @@ use super::phase::Phase;
 use super::{Chosen, Entry, ProposeError, Slot};
 use crate::Ballot;
 
-/// A command that counts only together with those that its leader proposed before. Only a [`Chain`] makes one, and only a [`Chain`]
-/// tells what is in it.
+/// A command that is applied only if its leader's earlier commands were. Only a [`Chain`] can
+/// create or unwrap one.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Link<V> {
-    /// That of its leader, when it was new.
+    /// The ballot in which the command was first proposed.
     ballot: Ballot,
     is_first: bool,
     value: V,
 }
 
-/// Why a command was not proposed. Nothing changed, and the command is back.
+/// Why a [`Chain`] did not propose a command. The command is returned, and the state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ChainError<V> {
-    /// This leader has just begun, or something came between. Propose again when all that was there is chosen and applied.
+    /// The leader is new, or another entry has interrupted its chain. Retry when all earlier slots
+    /// are chosen and applied.
     Beginning(V),
-    /// As without a chain.
+    /// The log itself refused the command.
     Refused(ProposeError<V>),
 }
 
-/// Says which commands count. It is a part of the application's state: stored with it, copied with it, and given each decision in
-/// order.
+/// Enforces primary order, by deciding which chosen commands are applied.
+///
+/// It is part of the application's state. Store it with that state, include it in snapshots, and
+/// pass it every chosen entry in order.
 ///
 /// ```
 /// use paxos_core::multi::{Chain, Link, Multi, Recovered, Slot};
@@ -76,7 +76,7 @@ pub enum ChainError<V> {
 /// # let ticket = write.into_ticket();
 /// # node.handle_persisted(now, &ticket)?;
 /// while let Some(chosen) = node.poll_chosen() {
-///     let counts = chain.admit(&chosen); // None: pass over it
+///     let counts = chain.admit(&chosen); // None: skip the entry
 ///     assert_eq!(counts, Some(&7));
 /// }
 /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -85,20 +85,20 @@ pub enum ChainError<V> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Chain {
-    /// Whose commands count now.
+    /// The ballot of the unbroken chain, if there is one.
     current: Option<Ballot>,
-    /// In which ballot this member has proposed commands, and the slot after the latest one. Not a part of the state that members
-    /// share.
+    /// The ballot of this member's last proposal, and the slot after it. This is local, not
+    /// replicated.
     #[cfg_attr(feature = "serde", serde(skip))]
     begun: Option<(Ballot, Slot)>,
 }
 
 impl Chain {
-    /// Proposes a command that builds on the state of this member and on what it has proposed since.
+    /// Proposes a command that depends on this member's applied state and on its pending proposals.
     ///
     /// # Errors
     ///
-    /// [`ChainError`], with the command.
+    /// [`ChainError`], which returns the command.
     pub fn propose<V, P, A, const N: usize, const W: usize>(
         &mut self,
         node: &mut Multi<Link<V>, P, A, N, W>,
@@ -112,12 +112,14 @@ impl Chain {
         self.link(node, command, Multi::propose)
     }
 
-    /// As [`Multi::stop`]: the last command of the epoch. It counts, because others hear of it only when all before it is chosen.
-    /// Members begin the next epoch with the state that they have, this chain included.
+    /// Proposes the end of the epoch, like [`Multi::stop`].
+    ///
+    /// The stop is never skipped, because it is sent only when all earlier slots are chosen.
+    /// Members start the next epoch with their current state, including this chain.
     ///
     /// # Errors
     ///
-    /// [`ChainError`], with the value.
+    /// [`ChainError`], which returns the value.
     pub fn stop<V, P, A, const N: usize, const W: usize>(
         &mut self,
         node: &mut Multi<Link<V>, P, A, N, W>,
@@ -152,7 +154,7 @@ impl Chain {
             let refused = ProposeError::NotLeader(value, node.leader());
             return Err(ChainError::Refused(refused));
         };
-        // A slot may have been left empty since, for a `Survey` that waits for it: then it begins anew.
+        // A no-op for a waiting `Survey` may have been appended since. Then a new chain starts.
         let is_first = self.begun != Some((ballot, node.log.end()));
         if is_first && !is_sealed && node.applied < node.log.end() {
             return Err(ChainError::Beginning(value));
@@ -175,11 +177,11 @@ impl Chain {
         Ok(slot)
     }
 
-    /// The next decision: the command or the end of the epoch, if it counts. Each is to be given once, in order, also after a restart
-    /// with the stored state.
+    /// Returns the value of a chosen command or stop, or `None` if the entry must be skipped. Pass
+    /// each entry once and in order, continuing from the stored state after a restart.
     ///
-    /// Leaders that run version 0.1 propose the end at once. If it does not count then, the epoch is over all the same, and its members
-    /// are those of the next one.
+    /// A leader of version 0.1 proposes a stop without waiting. If such a stop is skipped, the
+    /// epoch still ends, and the next one has the same members.
     pub fn admit<'a, V>(&mut self, chosen: &Chosen<'a, Link<V>>) -> Option<&'a V> {
         let link = match chosen.entry {
             Entry::Noop => None,
@@ -187,7 +189,7 @@ impl Chain {
         };
         let counts = |link: &&Link<V>| link.is_first || self.current == Some(link.ballot);
         let link = link.filter(counts);
-        // Whatever comes between commands of a leader is not what it had there.
+        // Any other entry breaks the chain, because the leader did not have it in that slot.
         self.current = link.map(|link| link.ballot);
         link.map(|link| &link.value)
     }
@@ -220,7 +222,7 @@ impl<V: Canonical> Canonical for Link<V> {
     }
 }
 
-/// What members share of it: 8 bytes.
+/// Encodes only the replicated part, in 8 bytes.
 impl Canonical for Chain {
     const LEN_MAX: usize = 8;
 

@@ -1,4 +1,4 @@
-//! Recovery from a wrong reading of the clock, by the rule of [`clocks::Latest`].
+//! Recovery from a wrong clock reading, by the rule of [`clocks::Latest`].
 //!
 //! Timers are set from the reading of each call, because an early timer only repeats a request.
 //! Leases need more care: a follower counts its lease from the latest reading, and a leader gives
@@ -13,7 +13,7 @@ use super::phase::Phase;
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
-    /// Takes note of a reading. Every call that can set a timer or a lease does so.
+    /// Records a clock reading. Every call that can set a timer or a lease does so.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(super) fn read_clock(&mut self, now: Instant) {
@@ -24,7 +24,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// The lease of a leader may have been counted from a reading that was too high.
+    /// Drops a leader's lease, which may have been computed from a reading that was too high.
     #[cold]
     fn distrust_lease(&mut self) {
         if matches!(self.phase, Phase::Leading { .. }) {
@@ -32,7 +32,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// No wait lasts longer than if it had begun at `now`.
+    /// Shortens every wait to what it would be if it had started at `now`.
     #[cold]
     fn correct_clock(&mut self, now: Instant) {
         self.distrust_lease();

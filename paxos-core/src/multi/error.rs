@@ -1,18 +1,18 @@
-//! Why something was refused.
+//! The errors of `restore` and `propose`.
 
 use quorum::Member;
 
 use super::Slot;
 
-/// Why a member was not built.
+/// Why a member could not be restored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RestoreError {
-    /// The rule names a member whose index is not below `N`. Nothing was lost.
+    /// A member's index is not below `N`. No stored state was lost.
     MembersOutOfRange,
-    /// The state of the application ends before the window begins: what is between is gone. Restore the application from a later
-    /// state, or get one from another member.
+    /// The application's state ends before the window begins, and the slots between them are
+    /// compacted. Restore the application from a later snapshot, or fetch one from another member.
     ///
     /// The configuration counts as part of that state: this is also the error if the journal holds
     /// a promise of a later epoch than the configuration's.
@@ -22,15 +22,15 @@ pub enum RestoreError {
     },
 }
 
-/// Why a command was not proposed. Nothing changed, and the command is back.
+/// Why a command was not proposed. The command is returned, and the state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ProposeError<V> {
-    /// Another member leads, perhaps this one.
+    /// This member is not the leader. The second field is the leader, if one is known.
     NotLeader(V, Option<Member>),
-    /// The window is full until the application has compacted it, or more is chosen.
+    /// The window is full. Retry after more slots are chosen and compacted.
     WindowFull(V),
-    /// This epoch ends. The members of the next one go on.
+    /// This epoch is ending. Propose the command in the next one.
     Stopping(V),
 }

@@ -1,21 +1,21 @@
-//! What the members send each other, as bytes.
+//! The wire format of Multi-Paxos.
 //!
-//! A byte that says which, the ballot, then fields of fixed length, and entries until the end of the frame. So a frame holds as
-//! many as fit, and what does not fit is another frame.
+//! A frame has a tag byte, the ballot, fixed-length fields, and then entries up to its end. It
+//! carries as many entries as fit the buffer, and the rest go into further frames.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 
 use super::{Entry, Slot};
 use crate::{Ballot, elect};
 
-/// Why a frame was dropped. Nothing changed.
+/// Why a frame was dropped. The node's state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum FrameError {
-    /// The bytes are no frame of this group: damaged on the way, or of another program.
+    /// The frame cannot be decoded. It was corrupted in transit, or comes from another program.
     Malformed(DecodeError),
-    /// It says what nobody who keeps to the protocol would.
+    /// The frame is well formed, but its sender or ballot is not valid in this epoch.
     Refused(Refused),
 }
 
@@ -25,7 +25,7 @@ impl From<DecodeError> for FrameError {
     }
 }
 
-/// What is wrong with a frame that can be read.
+/// Why a well-formed frame was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -33,37 +33,41 @@ pub enum Refused {
     /// The sender is a non-member.
     #[doc(alias = "non-member")]
     Stranger,
-    /// Somebody else's ballot, one of another epoch, or one so far ahead that nobody can have got there.
+    /// The ballot is not the sender's, is of another epoch, or is impossibly far ahead.
     ForeignBallot,
-    /// The group has stopped this epoch and gone on with other members. Fetch the state from the sender, and see there whether
-    /// this member is one of them.
+    /// The group has moved to a later epoch. Fetch the state from the sender; it says whether this
+    /// node is still a member.
     LaterEpoch,
 }
 
-/// A frame, read as far as its fixed fields.
+/// A frame's header: its kind and its fixed-length fields.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Head {
-    /// 1a: take part in no earlier ballot, and tell what you have accepted from `from` on.
+    /// Phase 1a: asks for a promise, and for the votes from slot `from` on.
     Prepare { from: Slot },
-    /// 1b: votes from `from` on follow; there are none from `end` on, and what is before `base` is chosen and forgotten.
+    /// Phase 1b, followed by votes from slot `from` on. The sender has none from `end` on, and has
+    /// compacted the slots before `base`.
     Promise { from: Slot, base: Slot, end: Slot },
-    /// 2a: entries from `first` on follow; what is before `chosen` is chosen as this ballot has it.
+    /// Phase 2a, followed by entries from slot `first` on. The slots before `chosen` are chosen
+    /// with this ballot's entries.
     Accept {
         first: Slot,
         chosen: Slot,
         round: u32,
-        /// Whether the leader wants an answer even if there is no news.
+        /// Whether the leader wants a reply even if the follower has made no progress.
         is_asking: bool,
     },
-    /// 2b: accepted up to `end`, and those of the 64 slots after it whose bit is set. `round` is the latest that was heard of.
+    /// Phase 2b: all slots before `end` are accepted, and `beyond` is a bitmap of the 64 slots
+    /// after it. `round` echoes the last heartbeat round received.
     Accepted { end: Slot, beyond: u64, round: u32 },
-    /// There was a later ballot: this one.
+    /// A nack. The frame's ballot is the higher one that the sender has promised.
     Refused,
-    /// How far are you? Somebody was at `end`.
+    /// A quorum read's query for the end of the receiver's log. `end` is the highest end that the
+    /// sender has seen.
     Ask { round: u32, end: Slot },
-    /// Nothing is accepted from `end` on.
+    /// The reply to `Ask`: the sender has no votes from `end` on.
     Held { round: u32, end: Slot },
-    /// This ballot's leader gives up the time that it was lent.
+    /// The leader of this ballot has stepped down and releases its lease.
     Resigned,
 }
 
@@ -77,8 +81,8 @@ const ASK: u8 = 7;
 const HELD: u8 = 8;
 const RESIGNED: u8 = 9;
 
-/// Whether a frame is of a kind that carries no values, and causes no repetition when it overtakes
-/// frames that do. Multi-Paxos is safe with frames in any order.
+/// Whether a transport may send this frame ahead of queued ones. Such a frame carries no values,
+/// and causes no retransmission by overtaking frames that do. Multi-Paxos is safe in any order.
 #[must_use]
 #[inline]
 pub fn may_overtake(frame: &[u8]) -> bool {
@@ -88,11 +92,11 @@ pub fn may_overtake(frame: &[u8]) -> bool {
     )
 }
 
-/// The longest head of a frame.
+/// The maximum length of a header.
 pub(super) const HEAD_BYTES_MAX: usize = 1 + 8 + 3 * 8;
 
 impl Head {
-    /// Writes the beginning of a frame and returns what is left of the buffer.
+    /// Encodes the header, and returns the rest of the buffer.
     #[inline]
     pub(super) fn put<'a>(
         &self,
@@ -146,7 +150,7 @@ impl Head {
         }
     }
 
-    /// Reads the beginning of a frame, and returns what follows.
+    /// Decodes a header, and returns the rest of the frame.
     #[inline]
     pub(super) fn take(bytes: &[u8]) -> Result<(Self, Ballot, &[u8]), DecodeError> {
         let (kind, rest) = bytes.split_first().ok_or(DecodeError::TooShort)?;
@@ -202,7 +206,7 @@ impl Head {
     }
 }
 
-/// A vote as a promise tells it: the ballot, zero if nothing was accepted, then the entry.
+/// Encodes a vote of a promise: the ballot and the entry, or a zero ballot for an empty slot.
 pub(super) fn put_vote<'a, V: Canonical>(
     vote: Option<(Ballot, &Entry<V>)>,
     buffer: &'a mut [u8],
@@ -214,7 +218,7 @@ pub(super) fn put_vote<'a, V: Canonical>(
 }
 
 /// Reads what [`put_vote`] writes.
-#[expect(clippy::type_complexity, reason = "it is taken apart at once")]
+#[expect(clippy::type_complexity, reason = "callers destructure it")]
 pub(super) fn take_vote<V: Canonical>(
     bytes: &[u8],
 ) -> Result<(Option<(Ballot, Entry<V>)>, &[u8]), DecodeError> {
@@ -226,7 +230,7 @@ pub(super) fn take_vote<V: Canonical>(
     Ok((Some((ballot, entry)), rest))
 }
 
-/// Whether a frame's entries can all be read: nothing may change on account of half of a frame.
+/// Checks that all entries of a frame decode, so that a malformed frame is never partly applied.
 pub(super) fn is_whole<T>(
     mut bytes: &[u8],
     take: impl Fn(&[u8]) -> Result<(T, &[u8]), DecodeError>,

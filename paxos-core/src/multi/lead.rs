@@ -1,4 +1,4 @@
-//! Leading: who holds what, and what is chosen by it.
+//! The leader: heartbeats, retransmission, and counting votes to find the chosen slots.
 
 use core::num::NonZeroU8;
 
@@ -14,7 +14,7 @@ use crate::Ballot;
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. Calling it early is harmless.
     ///
     /// After a reading far in the future, timers resume with the second correct reading that any
     /// call is given, as [`clocks::Latest`] describes.
@@ -24,7 +24,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
         self.read_clock(now);
         if self.elector.poll_timeout() <= now {
-            // Who said so may be gone, or may have lied: another attempt tells.
+            // The gap expires, because the member that reported it may be down or faulty. The next
+            // campaign finds out.
             self.gap = self.gap.and_then(|gap| {
                 let rounds = NonZeroU8::new(gap.rounds.get() - 1)?;
                 Some(Gap { rounds, ..gap })
@@ -37,7 +38,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             return;
         }
         for peer in &mut self.peers {
-            // Nothing came of what it was sent: that, or the answer, is lost.
+            // No progress since the last heartbeat: the entries or their acknowledgement were lost.
             if matches!(self.phase, Phase::Leading { .. }) && peer.is_silent {
                 peer.next = peer.held.max(self.log.base()).min(peer.next);
             }
@@ -51,24 +52,26 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// The transport still carries frames to this member, so the next heartbeat does not send its
-    /// unacknowledged values again.
+    /// Reports that the transport still has frames queued for this member, so that the next
+    /// heartbeat does not retransmit its unacknowledged values.
     pub fn handle_backlog(&mut self, to: Member) {
         if let Some(peer) = self.peer(to) {
             peer.is_silent = false;
         }
     }
 
-    /// A long transfer between this node and that member advances, and may hold up its answers. In the
-    /// current round of the election, a leader counts the member as its follower, and a follower of
-    /// that member stays content. It counts for no lease and no read.
+    /// Reports progress of a long transfer between this node and `with`, which may delay that
+    /// member's replies.
+    ///
+    /// For the current election round, a leader counts the member as its follower, and a follower
+    /// of that member treats it as a working leader. It does not count towards leases or reads.
     pub fn handle_contact(&mut self, with: Member) {
         if self.others.contains(with) {
             self.elector.handle_contact(self.config.me, with);
         }
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[inline]
     #[must_use]
     pub fn poll_timeout(&self) -> Instant {
@@ -79,8 +82,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Who lacks what this leader has compacted. The driver sends them a copy of the application's state, and they
-    /// [`install`](Self::install) it.
+    /// On a leader: the members that need slots which it has compacted. The driver sends each a
+    /// snapshot of the application's state, which they [`install`](Self::install).
     #[must_use]
     pub fn lagging(&self) -> MemberSet {
         let Phase::Leading { .. } = self.phase else {
@@ -94,7 +97,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     }
 
     /// On a leader: the first slot that another member has not acknowledged in this ballot. It
-    /// never moves back. A driver can send it to that member, which asks [`has_lost`](Self::has_lost).
+    /// never moves back. A driver can send it to that member, which asks
+    /// [`has_lost`](Self::has_lost).
     #[doc(alias = "matchIndex")]
     #[must_use]
     pub fn held(&self, member: Member) -> Option<Slot> {
@@ -103,9 +107,11 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         (is_leading && self.others.contains(member) && peer.is_known).then_some(peer.held)
     }
 
-    /// Whether a leader's [`held`](Self::held) for this member, in this epoch, proves that the member
-    /// has lost acknowledged votes: its storage is an older copy, or has dropped its last record.
-    /// Then stop it for good. The answer is right however late the number arrives.
+    /// Whether this member has lost votes that it acknowledged, given a leader's
+    /// [`held`](Self::held) for it in this epoch.
+    ///
+    /// If so, its storage is an older copy or has dropped its last record, and it must be stopped
+    /// permanently. The answer is correct however late `held` arrives.
     #[doc(alias = "amnesia")]
     #[must_use]
     pub fn has_lost(&self, held: Slot) -> bool {
@@ -113,7 +119,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         (self.log.chosen().number()..held.number()).any(|it| self.log.vote(Slot::new(it)).is_none())
     }
 
-    /// Whose state this member needs: it is to lead, and what it lacks is compacted there. The driver fetches a copy and
+    /// The member whose snapshot this one needs before it can lead, because that member has
+    /// compacted slots that are missing here. The driver fetches the snapshot and
     /// [installs](Self::install) it.
     #[inline]
     #[must_use]
@@ -122,8 +129,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Some(gap.member)
     }
 
-    /// Whether there is still something that keeps it from leading: a state that it lacks, or a window that its own application
-    /// has to compact.
+    /// Whether this member cannot lead yet, because it needs a snapshot or must compact its window.
     #[inline]
     pub(super) fn is_behind(&self) -> bool {
         self.gap.is_some_and(|gap| {
@@ -131,8 +137,10 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         })
     }
 
-    /// The application has taken over a state that contains everything before `slot`. If that state contains an
-    /// [`Entry::Stop`](super::Entry::Stop), this epoch is over: begin the next one with [`enter`](Self::enter) instead.
+    /// Reports that the application has installed a snapshot that covers all slots before `slot`.
+    ///
+    /// If the snapshot contains an [`Entry::Stop`](super::Entry::Stop), this epoch is over. Start
+    /// the next one with [`enter`](Self::enter) instead.
     pub fn install(&mut self, slot: Slot) {
         self.log.install(slot);
         self.applied = self.applied.max(slot);
@@ -156,7 +164,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         let Some(peer) = self.peer(from) else {
             return;
         };
-        // Rounds come round: the one that is fewer behind is the later one.
+        // Round numbers wrap, so compare their distances from the current round.
         if latest.wrapping_sub(round) < latest.wrapping_sub(peer.round) {
             peer.round = round;
         }
@@ -167,14 +175,14 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             if is_waiting {
                 self.unserved.insert(from);
             }
-            // What is chosen cannot pass what the latest news are about.
+            // Only an acknowledgement beyond the chosen prefix can extend it.
             if end > self.log.chosen() || beyond != 0 {
                 self.maybe_choose();
             }
         }
     }
 
-    /// Somebody takes part in a later ballot: this one has no chance any more.
+    /// Handles a nack: steps down if another member has promised a higher ballot.
     pub(super) fn on_refused(&mut self, promised: Ballot) {
         self.elector.observe(&self.config, promised);
         let own = match self.phase {
@@ -186,7 +194,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// The own votes complete a quorum only if somebody else holds more than is chosen, or if they are one by themselves.
+    /// The leader's own votes can complete a quorum only if a peer has acknowledged slots that are
+    /// not chosen yet, or if the leader is a quorum by itself.
     #[inline]
     pub(super) fn on_own_votes_stored(&mut self) {
         let chosen = self.log.chosen();
@@ -197,7 +206,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Counts who holds what: everything that a quorum of the second phase holds is chosen.
+    /// Extends the chosen prefix over the slots that a phase 2 quorum has accepted.
     #[inline]
     pub(super) fn maybe_choose(&mut self) {
         let Phase::Leading { .. } = self.phase else {
@@ -210,14 +219,14 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         };
         let rule = self.config.rule.write();
         let mut chosen = Slot::new(rule.committed(held));
-        // Members may have gaps in different places.
+        // Members may have gaps in different slots, so continue slot by slot.
         if self.peers.iter().any(|peer| peer.beyond != 0) {
             while chosen < stored && rule.is_quorum(self.holders(chosen)) {
                 chosen = chosen.plus(1);
             }
         }
         if self.log.learn(chosen) {
-            // They can apply it now.
+            // Tell the followers, so that they can apply the new slots.
             self.unserved = self.others;
             self.maybe_stop();
         }

@@ -1,25 +1,25 @@
-//! Reading without asking anybody: a leader that cannot be replaced for a while has the latest state.
+//! Leader leases, for reads without messages.
 //!
-//! # The idea
+//! A follower that accepts a frame from the leader grants it a lease: for a fixed time it promises
+//! no other ballot. A new leader needs a promise from at least one member of every phase 2 quorum.
+//! So while such a quorum has granted the lease, no other leader can choose anything, and the
+//! leader's state is current, `[Gray89]`.
 //!
-//! Whoever accepts something from a leader gives its word to take part in nobody else's first phase for a time. A later leader
-//! needs the promise of at least one member of each quorum that decides. So while such a quorum has given its word, nobody else
-//! can have decided anything, and the leader's own state is the latest, `[Gray89]`.
+//! Followers count the lease from when they receive the frame. The leader counts from before it
+//! sent the frame, and subtracts the possible clock drift. A member that restarts has forgotten its
+//! lease, so it assumes that it has just granted one.
 //!
-//! The others count from when they hear, the leader from before it spoke, on clocks that may run differently: it counts the
-//! shorter time. A member that restarts has forgotten its word, and behaves as if it had given it in its last moment.
+//! Every heartbeat renews the lease at the followers, even over a one-way link on which the leader
+//! gets no replies. So a leader whose lease has expired and that does not hear a phase 2 quorum
+//! stops sending until it hears one again. To the followers, that looks like lost frames.
 //!
-//! Each heartbeat extends that word, also where a link works one way and the leader hears no answer. So a leader whose lease has
-//! ended, and that hears too few members to decide anything, keeps silent until it hears enough of them. To the others that is as
-//! if its frames were lost.
+//! # Costs
 //!
-//! # What it costs
+//! Failover takes one lease longer. If the leader can send but not receive, it takes two: the
+//! leader's own lease, and then the last one that the followers granted. Reads are linearizable
+//! only while all clocks stay within the declared drift.
 //!
-//! Nobody can take over before the lease has ended, so a group whose leader is gone stands still for that much longer. If the
-//! leader is still heard but hears nobody, two leases have to end: its own, and then the last one that it was given. And what is
-//! read is true only while all clocks keep to the drift that was declared.
-//!
-//! All members must have the same setting, and nobody can check that.
+//! All members must use the same setting, and the library cannot check that.
 
 use clocks::{Canonical, Duration, Instant};
 use quorum::System;
@@ -31,10 +31,10 @@ use crate::Ballot;
 const MILLION: u64 = 1_000_000;
 
 impl Lease {
-    /// For how long a leader may count on it, from when it asked.
+    /// How long the leader may rely on a lease, from when it sent the request.
     fn counted(&self) -> Duration {
         let length = u64::from(self.length);
-        // Its own clock can be slow, and that of another member fast.
+        // Twice the drift: the leader's clock may be slow while a follower's is fast.
         let doubt = length.saturating_mul(u64::from(self.drift)) / (MILLION / 2);
         Duration::from_micros(length.saturating_sub(doubt.saturating_add(1)))
     }
@@ -43,12 +43,14 @@ impl Lease {
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
-    /// Lends the leader time, so that it can answer reads [from its own state](Self::is_fresh). All members of an epoch must do
-    /// this, with the same length, from each start on: before they handle anything.
+    /// Enables leader leases, for [reads without messages](Self::is_fresh). All members of an epoch
+    /// must call this with the same length, at every start and before any other call.
     ///
-    /// `length` is a few times [`Config::patience`](crate::Config::patience), an hour at most; after a failure it is added to the
-    /// time that passes until somebody else leads, twice if the leader is still heard but hears nobody. `drift_ppm` is by how many
-    /// microseconds in a second a clock of the group can be wrong: 100 for a quartz, and with room to spare.
+    /// `length` should be a few times [`Config::patience`](crate::Config::patience), and is capped
+    /// at one hour. It adds to the failover time, twice if the leader can send but not receive.
+    ///
+    /// `drift_ppm` bounds the rate error of every clock in the group, in microseconds per second.
+    /// 100 is a generous bound for a quartz crystal.
     #[must_use]
     pub fn with_lease(mut self, now: Instant, length: Duration, drift_ppm: u32) -> Self {
         const HOUR: u32 = 3_600_000_000;
@@ -60,20 +62,23 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             ..Lease::default()
         };
         let promised = self.log.promised().map(Ballot::member);
-        // To stand for office, a member waits until its word is over.
+        // It may have granted a lease before the restart. Not if its last promise was to itself: a
+        // member campaigns only after its lease has expired.
         if promised.is_some_and(|promised| promised != self.config.me) {
             self.lend(now);
         }
         self
     }
 
-    /// For lease reads: whether the state of this member is the latest at `now`: it leads, nobody
-    /// can have replaced it, and it has applied all that is chosen. Then answer all reads that came
-    /// before the clock showed `now`. Ask again for those that come later, as leadership may end at
-    /// any time.
+    /// Whether a lease read is allowed at `now`: this member leads, holds the lease, and has
+    /// applied all chosen slots.
     ///
-    /// Never where no leases are [lent](Self::with_lease), nor whenever there is something to wait for: use [`read`](Self::read) then.
-    /// The answer is also `false` if `now` is before a time that this member was given already.
+    /// If so, answer all reads that arrived before the clock showed `now`. Call it again for later
+    /// reads, because leadership can end at any time.
+    ///
+    /// On `false`, use [`read`](Self::read). The result is always `false` without
+    /// [`with_lease`](Self::with_lease), and if `now` is before a time that this member has already
+    /// been given.
     #[doc(alias = "lease_read")]
     #[must_use]
     pub fn is_fresh(&self, now: Instant) -> bool {
@@ -81,8 +86,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             .is_some_and(|end| (self.clock.now()..end).contains(&now))
     }
 
-    /// Until when this member [is fresh](Self::is_fresh), unless its office ends before, which the time does not tell: it must be asked
-    /// for again for each read.
+    /// When the [lease](Self::is_fresh) expires. The leader may step down before then, so call this
+    /// again for every read.
     #[deprecated(
         since = "0.1.1",
         note = "use `is_fresh`: a time that is kept is wrong when the leader steps down before it"
@@ -103,9 +108,11 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         (self.lease.length > 0 && has_all).then_some(self.lease.until)
     }
 
-    /// Gives up the office, so that somebody else may [campaign](Self::campaign) at once: for an operator, and before a leader shuts
-    /// down. If nobody does, the election finds somebody within a few rounds, and this member once more only if nobody else can.
-    /// A candidate gives up its campaign.
+    /// Steps down and releases the lease, so that another member can [campaign](Self::campaign) at
+    /// once. Use it for an operator's command, or before a leader shuts down.
+    ///
+    /// If no member campaigns, the election picks one within a few rounds. It picks this member
+    /// again only if no other can lead. A candidate abandons its campaign.
     pub fn resign(&mut self) {
         let has_lease = match self.phase {
             Phase::Following => return,
@@ -119,14 +126,14 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Nobody reads under this ballot any more.
+    /// Releases the lease: the leader of this ballot serves no more reads.
     pub(super) fn on_resigned(&mut self, ballot: Ballot) {
         if self.log.promised() == Some(ballot) {
             (self.lease.until, self.lease.is_returned) = (Instant::ZERO, true);
         }
     }
 
-    /// Gives the leader this member's word.
+    /// Grants or renews the lease of the current leader.
     #[inline]
     pub(super) fn lend(&mut self, now: Instant) {
         if self.lease.length > 0 && !self.lease.is_returned {
@@ -135,13 +142,13 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Whether somebody has this member's word that it takes part in no first phase.
+    /// Whether this member has granted a lease that forbids it to promise another ballot.
     #[inline]
     pub(super) fn is_bound(&self, now: Instant) -> bool {
         !matches!(self.phase, Phase::Leading { .. }) && now < self.lease.until
     }
 
-    /// A leader begins to extend its time, with a round of contacts that nobody has heard of yet.
+    /// Starts to renew the leader's lease, with a heartbeat round that has not been sent yet.
     pub(super) fn extend_lease(&mut self) {
         if self.lease.length > 0 {
             self.open_round();
@@ -151,7 +158,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Whether enough members have answered the round.
+    /// Renews the lease if a quorum has answered its heartbeat round.
     #[inline]
     pub(super) fn confirm_lease(&mut self) {
         if self.lease.is_open && self.is_loyal(self.lease.round) {
@@ -161,8 +168,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Whether this leader's time is over, and it hears too few members to decide anything. Then it keeps silent: what it says would
-    /// bind them once more, and one of them may be able to lead.
+    /// Whether this leader must stop sending, because its lease has expired and it hears no quorum.
+    /// Its frames would renew the lease at followers, one of which might be able to lead.
     #[inline]
     pub(super) fn is_silenced(&self) -> bool {
         matches!(self.phase, Phase::Leading { .. })
@@ -171,7 +178,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             && self.lease.until <= self.beat.saturating_sub(self.config.patience)
     }
 
-    /// Another office: time that was lent to this member, or by it, is over.
+    /// Resets the lease state on a change of leadership. A leader loses its lease.
     pub(super) fn end_lease(&mut self) {
         if matches!(self.phase, Phase::Leading { .. }) {
             self.lease.until = Instant::ZERO;

@@ -1,4 +1,4 @@
-//! The state of a member, and what one may ask it.
+//! The Multi-Paxos node: its state, its accessors, proposals, and the dispatch of incoming frames.
 
 use core::ops::Range;
 
@@ -16,42 +16,46 @@ use crate::config::Config;
 use crate::durable::log::{Log, Recovered};
 use crate::elect::{self, Elector};
 
-/// What a member is doing.
+/// The role of a member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Role {
     /// Accepts what a leader proposes.
     Follower,
-    /// Asks for promises and votes.
+    /// Runs phase 1, collecting promises and votes.
     Candidate,
-    /// Proposes.
+    /// Has completed phase 1, and proposes commands.
     Leader,
 }
 
-/// The next decision, lent.
+/// A chosen entry, borrowed from the window.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Chosen<'a, V> {
-    /// Its place.
+    /// The slot of the entry.
     pub slot: Slot,
-    /// What was decided.
+    /// The chosen entry.
     pub entry: &'a Entry<V>,
 }
 
 /// One node of a Multi-Paxos log. `N` is above the highest index of a member, and `W` is the length
 /// of the window, a power of two.
 ///
-/// - *Something happened*: [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout),
-///   [`handle_persisted`](Self::handle_persisted), [`handle_persist_failed`](Self::handle_persist_failed),
+/// - *Inputs*: [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout),
+///   [`handle_persisted`](Self::handle_persisted),
+///   [`handle_persist_failed`](Self::handle_persist_failed),
 ///   [`handle_persist_abandoned`](Self::handle_persist_abandoned).
-/// - *The application wants*: [`propose`](Self::propose), [`read`](Self::read), [`compact`](Self::compact),
+/// - *Requests*: [`propose`](Self::propose), [`read`](Self::read), [`compact`](Self::compact),
 ///   [`install`](Self::install), [`stop`](Self::stop), [`campaign`](Self::campaign).
-/// - *The machine wants, once*: [`poll_frame`](Self::poll_frame), [`poll_chosen`](Self::poll_chosen).
-/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`role`](Self::role), [`leader`](Self::leader), [`chosen`](Self::chosen), [`read_state`](Self::read_state),
-///   [`lagging`](Self::lagging), [`ahead`](Self::ahead), [`is_stalled`](Self::is_stalled).
+/// - *Outputs, returned once*: [`poll_frame`](Self::poll_frame),
+///   [`poll_chosen`](Self::poll_chosen).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist),
+///   [`poll_timeout`](Self::poll_timeout).
+/// - *Queries*: [`role`](Self::role), [`leader`](Self::leader), [`chosen`](Self::chosen),
+///   [`read_state`](Self::read_state), [`lagging`](Self::lagging), [`ahead`](Self::ahead),
+///   [`is_stalled`](Self::is_stalled).
 ///
 /// ```
 /// use paxos_core::multi::{Entry, Multi, Recovered, Slot};
@@ -66,7 +70,7 @@ pub struct Chosen<'a, V> {
 /// // A group of one with a window of 8 slots.
 /// let recovered = Recovered::<u32, 8>::blank();
 /// let mut node = Multi::<_, _, _, 1, 8>::restore(config, recovered, Slot::ZERO, 0, 42, now)?;
-/// assert!(node.campaign(now)); // the election would do it in a while
+/// assert!(node.campaign(now)); // or wait for the election
 /// for command in 0..2 {
 ///     while let Some(write) = node.poll_persist() {
 ///         // Append write.record(&mut buffer)? to the journal here.
@@ -89,23 +93,23 @@ pub struct Multi<V, P, A, const N: usize, const W: usize> {
     pub(super) phase: Phase,
     pub(super) peers: [Peer; N],
     pub(super) owed: Owed,
-    /// What keeps this member from leading.
+    /// Slots that this member must obtain, or make room for, before it can lead.
     pub(super) gap: Option<Gap>,
     pub(super) elector: Elector<N>,
-    /// The first slot that the application has not been given.
+    /// The next slot that `poll_chosen` returns.
     pub(super) applied: Slot,
-    /// The latest decision ended the epoch.
+    /// The last applied entry was a stop.
     pub(super) is_over: bool,
-    /// The round of contacts that reads wait for, and whether nobody has been told of it.
+    /// The current heartbeat round, which reads wait for. It is open until its first frame is sent.
     pub(super) round: u32,
     pub(super) is_round_open: bool,
-    /// Unless it follows: when to repeat what nobody answers.
+    /// On a candidate or leader: when to send the next heartbeat and retransmit.
     pub(super) beat: Instant,
-    /// Everybody else.
+    /// All voters and learners except this member.
     pub(super) others: MemberSet,
-    /// Who of them is to be sent a request, whether for news or to ask again.
+    /// The members that are due a request, whether new or retransmitted.
     pub(super) unserved: MemberSet,
-    /// Who was served last.
+    /// The last recipient of a request, for round-robin sending.
     pub(super) turn: Member,
     pub(super) survey: Asked<N>,
     pub(super) lease: Lease,
@@ -115,22 +119,22 @@ pub struct Multi<V, P, A, const N: usize, const W: usize> {
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
-    /// A member with what its storage holds.
+    /// Restores a member from its replayed journal.
     ///
     /// A state that contains an [`Entry::Stop`] belongs to the next epoch, so `config` must be that
-    /// epoch's. If the journal is still that of an earlier epoch, as after a crash during the change,
-    /// the member enters the epoch of `config` at `applied`.
+    /// epoch's. If the journal is still that of an earlier epoch, as after a crash during the
+    /// change, the member enters the epoch of `config` at `applied`.
     ///
-    /// `applied` is the first slot that the state of the application does not contain,
-    /// `seed` must differ at every start. `reluctance` is how many rounds of an election this member leaves to others, 0 for those
-    /// that should lead.
+    /// `applied` is the first slot that the application's state does not cover. `seed` must differ
+    /// at every start. `reluctance` is an inverse election priority: the number of rounds that this
+    /// member waits before it campaigns, 0 for a preferred leader.
     ///
     /// # Errors
     ///
-    /// [`RestoreError`].
+    /// [`RestoreError`] if `N` is too small, or the state is older than the journal allows.
     #[expect(
         clippy::cast_possible_truncation,
-        reason = "half of the seed is as random"
+        reason = "32 bits of the seed are enough"
     )]
     pub fn restore(
         config: Config<P, A>,
@@ -157,9 +161,10 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         log.begin(seed as u32);
         let kept = log.kept(applied);
         let is_over = kept < applied && applied <= log.chosen();
-        // Whatever the application contains is chosen; what was accepted there may be something else.
+        // The slots that the application has applied are chosen, even if the local votes differ.
         log.install(kept);
-        // It came back with that state, so it keeps it. Who crashed between storing it and saying so would wait with a full window.
+        // The application recovered this state, so it is durable. Without this, a crash between a
+        // snapshot and `compact` would leave the window full.
         log.compact(kept);
         Ok(Self {
             elector,
@@ -183,7 +188,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         })
     }
 
-    /// What this member is doing.
+    /// This member's current role.
     #[inline]
     #[must_use]
     pub const fn role(&self) -> Role {
@@ -194,35 +199,37 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Whose ballot is in force here: the leader, or who wants to be.
+    /// The leader or candidate that this member currently recognises, if any.
     #[inline]
     #[must_use]
     pub fn leader(&self) -> Option<Member> {
         let (me, promised) = (self.config.me, self.log.promised().map(Ballot::member));
         if matches!(self.phase, Phase::Following) && promised == Some(me) {
-            // Its own attempt is over, and it may know by whom.
+            // Its own ballot is no longer active, but it may know who superseded it.
             let latest = self.elector.latest().map(Ballot::member);
             return latest.filter(|latest| *latest != me);
         }
         promised
     }
 
-    /// The ballot in force here. It tells leaders apart, also one that lost its office and has it again.
+    /// The promised ballot. Like a Raft term, it distinguishes two periods of leadership of one
+    /// member.
     #[inline]
     #[must_use]
     pub const fn ballot(&self) -> Option<Ballot> {
         self.log.promised()
     }
 
-    /// The slots that are kept: from the first one that was not compacted up to where a leader would propose next.
+    /// The slots in the window, from the first uncompacted one to where a leader would propose
+    /// next.
     #[inline]
     #[must_use]
     pub const fn window(&self) -> Range<Slot> {
         self.log.base()..self.log.end()
     }
 
-    /// What this member has accepted in a slot of its window, and in which ballot. Before
-    /// [`chosen`](Self::chosen) that is the decision.
+    /// The ballot and the entry of this member's vote in a slot of the window. For a slot before
+    /// [`chosen`](Self::chosen), that is the chosen entry.
     #[inline]
     #[must_use]
     pub fn vote(&self, slot: Slot) -> Option<(Ballot, &Entry<V>)> {
@@ -236,25 +243,27 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.log.chosen()
     }
 
-    /// The first slot that the application has not been given. Its state contains everything before.
+    /// The next slot that [`poll_chosen`](Self::poll_chosen) returns. The application's state
+    /// covers all earlier ones.
     #[inline]
     #[must_use]
     pub const fn applied(&self) -> Slot {
         self.applied
     }
 
-    /// Whether the application has been given the end of this epoch.
+    /// Whether the application has received the [`Entry::Stop`] that ends this epoch.
     #[inline]
     #[must_use]
     pub const fn is_over(&self) -> bool {
         self.is_over
     }
 
-    /// Proposes a command and says in which slot. Whether it is chosen there, [`poll_chosen`](Self::poll_chosen) shows.
+    /// Proposes a command and returns its slot. [`poll_chosen`](Self::poll_chosen) later shows
+    /// whether it was chosen there.
     ///
     /// # Errors
     ///
-    /// [`ProposeError`], with the command.
+    /// [`ProposeError`], which returns the command.
     #[inline]
     pub fn propose(&mut self, command: V) -> Result<Slot, ProposeError<V>> {
         self.append(command, Entry::Command)
@@ -284,7 +293,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(slot)
     }
 
-    /// The next decision, in order, once. Nothing comes after an [`Entry::Stop`].
+    /// The next chosen entry. Each is returned once, in order, and none follows an [`Entry::Stop`].
     #[inline]
     pub fn poll_chosen(&mut self) -> Option<Chosen<'_, V>> {
         let slot = self.applied;
@@ -297,16 +306,17 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Some(Chosen { slot, entry })
     }
 
-    /// The application keeps durably what everything before `slot` has led to: the window may move on. Says where it begins now.
+    /// Reports that the application's durable state covers all slots before `slot`, so that the
+    /// window can advance. Returns the new start of the window.
     pub fn compact(&mut self, slot: Slot) -> Slot {
         self.log.compact(slot.min(self.log.kept(self.applied)))
     }
 
-    /// A frame has arrived. A late or repeated one is `Ok` and does no harm.
+    /// Handles a received frame. A late or duplicate one is harmless and returns `Ok`.
     ///
     /// # Errors
     ///
-    /// [`FrameError`]: nothing changed.
+    /// [`FrameError`] if the frame is malformed or refused. The node's state is unchanged.
     pub fn handle_frame(
         &mut self,
         now: Instant,
@@ -321,7 +331,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     #[inline]
     fn on_frame(&mut self, now: Instant, from: Member, frame: &[u8]) -> Result<(), FrameError> {
         if !self.others.contains(from) {
-            // Who is new in the next epoch is a stranger in this one.
+            // The sender may be a new member of a later epoch.
             let is_later =
                 Head::take(frame).is_ok_and(|(_, ballot, _)| ballot.epoch() > self.config.epoch);
             return Err(FrameError::Refused(if is_later {
@@ -356,7 +366,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
         match head {
             Head::Prepare { from: first } => {
-                // Who has the word of this member is not replaced yet. The other one will ask again.
+                // While a lease is granted, ignore higher ballots. The candidate will retransmit.
                 let is_bound = self.is_bound(now) && self.log.promised() < Some(ballot);
                 if !is_bound && self.follow(from, ballot) {
                     self.owed.votes = true;
@@ -395,8 +405,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(())
     }
 
-    /// A ballot of another epoch, or not its sender's, is refused. This member can take no part in one that is far ahead,
-    /// but knows more of it each time.
+    /// Refuses a ballot that is of another epoch or is not its sender's. A ballot that is only too
+    /// far ahead is ignored, but each such frame moves the highest known ballot closer to it.
     #[cold]
     fn on_strange(
         &mut self,
@@ -414,7 +424,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(())
     }
 
-    /// Takes part in this ballot of `from`, unless there was a later one.
+    /// Promises `ballot` and follows its owner. Queues a nack and returns `false` if a higher
+    /// ballot is promised.
     #[inline]
     fn follow(&mut self, from: Member, ballot: Ballot) -> bool {
         if self.log.promised() > Some(ballot) {
@@ -432,7 +443,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// Accepts what the leader proposes, as far as the window has room.
     #[inline]
     fn on_accept(&mut self, first: Slot, chosen: Slot, ballot: Ballot, mut entries: &[u8]) {
-        // Who was told only what it knows need not say so.
+        // A frame without entries that starts where this member's log ends needs no reply.
         let is_news = !entries.is_empty() || first != self.log.stored();
         let mut slot = first;
         while let Ok((entry, rest)) = Entry::take(entries) {
@@ -441,7 +452,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             }
             (slot, entries) = (slot.plus(1), rest);
         }
-        // What the medium does not have yet is told when it does.
+        // If votes are not durable yet, `handle_persisted` queues the acknowledgement.
         self.owed.accepted |= is_news && !self.log.has_unstored();
         self.log.learn(chosen);
     }
@@ -452,7 +463,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             is_stopping: true, ..
         } = self.phase
         {
-            // Nobody was told of it.
+            // Discard the stop, which was never sent.
             self.log.take_back();
         }
         self.phase = Phase::Following;

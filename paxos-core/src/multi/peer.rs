@@ -1,29 +1,31 @@
-//! What a leader, or who wants to be one, knows of another member.
+//! A leader's or candidate's view of another member.
 
 use super::Slot;
 
-/// How far a member is.
+/// The replication progress of one member, like etcd's `Progress`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Peer {
-    /// Leading: it holds everything before this slot. Preparing: it has accepted nothing from here on.
+    /// Leading: it has acknowledged all slots before this one (`matchIndex`). Preparing: it has no
+    /// votes from this slot on.
     pub(super) held: Slot,
-    /// Leading: which of the 64 slots after `held` it holds as well.
+    /// Leading: a bitmap of the 64 slots after `held`, set where it has acknowledged the slot.
     pub(super) beyond: u64,
-    /// Leading: what it is sent next. Preparing: it has told of everything before this slot.
+    /// Leading: the next slot to send (`nextIndex`). Preparing: the next slot whose vote it must
+    /// report.
     pub(super) next: Slot,
-    /// The latest round that it has answered.
+    /// The latest heartbeat round that it has answered.
     pub(super) round: u32,
     /// It has answered this leader.
     pub(super) is_known: bool,
-    /// It is to answer what it is sent next, even if that is no news.
+    /// The next frame asks it to reply, even if it has made no progress.
     pub(super) is_due: bool,
-    /// Nothing new came from it since the last heartbeat.
+    /// It has reported no progress since the last heartbeat.
     pub(super) is_silent: bool,
 }
 
 impl Peer {
-    /// Whether it holds this slot.
+    /// Whether it has acknowledged this slot.
     #[inline]
     pub(super) const fn holds(&self, slot: Slot) -> bool {
         let distance = slot.since(self.held);
@@ -31,11 +33,11 @@ impl Peer {
             || (1 <= distance && distance <= 64 && self.beyond >> (distance - 1) & 1 == 1)
     }
 
-    /// It says what it holds. Says whether that is more than was known.
+    /// Records an acknowledgement, and returns whether it shows progress.
     #[inline]
     pub(super) fn hear(&mut self, held: Slot, beyond: u64) -> bool {
         if !self.is_known {
-            // Only now does the leader know where this member stands.
+            // The first reply tells the leader where to start sending.
             self.next = held;
         }
         let is_news = !self.is_known || held > self.held || beyond & !self.beyond != 0;

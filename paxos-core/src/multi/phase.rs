@@ -1,4 +1,4 @@
-//! What a member is in the middle of.
+//! The parts of a node's state: its phase, pending replies, gap and lease.
 
 use core::num::NonZeroU8;
 
@@ -18,7 +18,7 @@ pub(super) enum Phase {
     },
     Leading {
         ballot: Ballot,
-        /// Everything before this slot was there when it began.
+        /// The end of the log when this member became leader.
         tail: Slot,
         /// Nothing may be proposed after a stop.
         is_sealed: bool,
@@ -27,55 +27,58 @@ pub(super) enum Phase {
     },
 }
 
-/// What is owed to others.
+/// Replies that are still to be sent.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Owed {
-    /// To the owner of the promised ballot: votes.
+    /// A promise with votes (phase 1b), for the owner of the promised ballot.
     pub(super) votes: bool,
-    /// To the same: what is held.
+    /// An acknowledgement (phase 2b), for the same member.
     pub(super) accepted: bool,
-    /// The latest round of the leader.
+    /// The leader's latest heartbeat round, to be echoed.
     pub(super) round: u32,
-    /// To whoever came too late.
+    /// Nacks, for the senders of lower ballots.
     pub(super) refusals: MemberSet,
 }
 
-/// A member that wants to lead is behind another one: what it lacks may be decided, and nobody can tell it in votes any more.
+/// Why a campaign was abandoned: another member has compacted slots that the candidate lacks, or
+/// has votes beyond the candidate's window.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Gap {
-    /// Who is ahead.
+    /// The member that is ahead.
     pub(super) member: Member,
-    /// Everything before this slot is chosen, and forgotten there.
+    /// That member has compacted all slots before this one, so they are chosen.
     pub(super) chosen: Slot,
     /// The window has to reach this many slots beyond `chosen`.
     pub(super) len: u32,
-    /// So many rounds of the election this is believed without being told again.
+    /// Election rounds until the gap expires, unless it is reported again.
     pub(super) rounds: NonZeroU8,
 }
 
-/// As [`Gap::rounds`], in the beginning.
+/// The initial value of [`Gap::rounds`].
 pub(super) const GAP_ROUNDS: NonZeroU8 = NonZeroU8::MIN.saturating_add(8);
 
-/// A member's word to its leader, or a leader's time.
+/// The lease that a follower has granted, or that a leader holds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Lease {
-    /// In microseconds; 0 where nobody lends anything.
+    /// The length in microseconds, or 0 if leases are disabled.
     pub(super) length: u32,
-    /// By how much each clock may be wrong about the length of a time, in millionths.
+    /// The bound on each clock's drift, in parts per million.
     pub(super) drift: u32,
-    /// Leading: nobody else can lead before. Otherwise: this member takes part in nobody's first phase before.
+    /// Leading: no other member can lead before this time. Otherwise: this member promises no
+    /// higher ballot before it.
     pub(super) until: Instant,
-    /// The leader extends it with each heartbeat, by this round of contacts.
+    /// The heartbeat round that renews the lease. `is_open` is set while it awaits a quorum.
     pub(super) round: u32,
     pub(super) is_open: bool,
-    /// The leader of this ballot has given up: what it said before may still arrive.
+    /// The leader of the promised ballot has resigned, so its delayed frames must not renew the
+    /// lease.
     pub(super) is_returned: bool,
 }
 
-/// Whose questions a member has not answered yet.
+/// Unanswered quorum read queries: the latest round of each sender.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Asked<const N: usize> {
@@ -96,7 +99,7 @@ impl<const N: usize> Asked<N> {
         }
     }
 
-    /// The next one to answer, and which question.
+    /// Removes the next query, and returns its sender and round.
     #[inline]
     pub(super) fn pop(&mut self) -> Option<(Member, u32)> {
         let by = self.by.iter().next()?;

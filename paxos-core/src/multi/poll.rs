@@ -1,4 +1,4 @@
-//! What a member has to say, as frames.
+//! Builds outgoing frames from the node's state.
 
 use clocks::{BufferTooSmall, Canonical};
 use quorum::{Member, MemberSet, System};
@@ -9,28 +9,28 @@ use super::phase::Phase;
 use super::{Entry, Slot};
 use crate::{Ballot, elect};
 
-/// A frame, and to whom.
+/// An outgoing frame and its recipient.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Frame<'a> {
-    /// Whom to send it to.
+    /// The recipient.
     pub to: Member,
-    /// What to send.
+    /// The encoded frame.
     pub bytes: &'a [u8],
 }
 
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
-    /// The shortest buffer that any frame fits into: one with a single entry.
+    /// The minimum buffer length, enough for any frame with a single entry.
     pub const FRAME_BYTES_MIN: usize = HEAD_BYTES_MAX + 8 + Entry::<V>::LEN_MAX;
 
-    /// Writes the next frame into `buffer`. The longer that is, the more entries go with one frame.
+    /// Writes the next frame into `buffer`. A longer buffer batches more entries into one frame.
     ///
     /// # Errors
     ///
-    /// [`BufferTooSmall`]: it has less than [`FRAME_BYTES_MIN`](Self::FRAME_BYTES_MIN) bytes.
+    /// [`BufferTooSmall`] if `buffer` is shorter than [`FRAME_BYTES_MIN`](Self::FRAME_BYTES_MIN).
     #[inline]
     pub fn poll_frame<'a>(
         &mut self,
@@ -40,12 +40,14 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.poll_frame_to(everybody, buffer)
     }
 
-    /// As [`poll_frame`](Self::poll_frame), but entries go only to those who are `ready`: what is due to the others stays due, and is
-    /// not made in vain for a member that cannot be reached or has not taken what it was sent.
+    /// Like [`poll_frame`](Self::poll_frame), but sends entries only to the `ready` members.
+    ///
+    /// Use it for backpressure. Frames for a member that is unreachable or has a full send queue
+    /// are not built, and stay pending.
     ///
     /// # Errors
     ///
-    /// The same.
+    /// [`BufferTooSmall`] if `buffer` is shorter than [`FRAME_BYTES_MIN`](Self::FRAME_BYTES_MIN).
     #[inline]
     pub fn poll_frame_to<'a>(
         &mut self,
@@ -58,13 +60,15 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.poll_short_frame_to(ready, buffer)
     }
 
-    /// As [`poll_frame_to`](Self::poll_frame_to), for values of varying length: the buffer may be
-    /// shorter than the longest value that the type allows. It needs 42 bytes more than the encoding
-    /// of the longest value that any member proposes. A longer one is never sent, and stops the log.
+    /// Like [`poll_frame_to`](Self::poll_frame_to), but the buffer may be shorter than the longest
+    /// value that the type allows.
+    ///
+    /// It must be 42 bytes longer than the encoding of the longest value that any member proposes.
+    /// A longer value is never sent, and blocks the log.
     ///
     /// # Errors
     ///
-    /// [`BufferTooSmall`]: it has less than 42 bytes.
+    /// [`BufferTooSmall`] if `buffer` is shorter than 42 bytes.
     #[inline]
     pub fn poll_short_frame_to<'a>(
         &mut self,
@@ -80,7 +84,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
         let size = buffer.len();
         if let Some((to, round)) = self.survey.pop() {
-            // What it has accepted and not stored yet was not acknowledged, but does no harm.
+            // The end may include votes that are not durable or acknowledged yet, which is
+            // harmless.
             let (own, end) = (self.own_ballot(), self.log.end());
             let left = Head::Held { round, end }.put(own, buffer)?.len();
             let bytes = buffer.get(..size.saturating_sub(left));
@@ -146,7 +151,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         buffer.get(..used)
     }
 
-    /// Who no longer leads gives back what it was lent, once. If that gets lost, the others only wait.
+    /// The next frame that releases a former leader's lease. It is sent once: if it is lost, the
+    /// follower waits for the lease to expire.
     fn resignation(
         &mut self,
         ready: MemberSet,
@@ -161,14 +167,14 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(Some((to, left)))
     }
 
-    /// The next answer: to whom, and how much of the buffer it leaves.
+    /// Encodes the next reply. Returns its recipient and the unused length of the buffer.
     #[inline]
     fn answer(&mut self, buffer: &mut [u8]) -> Result<Option<(Member, usize)>, BufferTooSmall> {
         let Some(promised) = self.log.promised() else {
             return Ok(None);
         };
         if let Some(late) = self.owed.refusals.iter().next() {
-            // This binds nobody, so it need not wait for the medium.
+            // A nack commits this member to nothing, so it need not wait for storage.
             self.owed.refusals.remove(late);
             let rest = Head::Refused.put(promised, buffer)?;
             return Ok(Some((late, rest.len())));
@@ -176,12 +182,12 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         if !self.owed.votes && !self.owed.accepted {
             return Ok(None);
         }
-        // Everything else is a promise, and only a stored one can be given.
+        // Every other reply implies a promise, which must be durable first.
         let Some(ballot) = self.log.held().map(|ballot| *ballot.get()) else {
             return Ok(None);
         };
         if ballot.member() == self.config.me {
-            // Its own attempt, which came to nothing.
+            // The promise is to this member's own abandoned ballot.
             return Ok(None);
         }
         if core::mem::take(&mut self.owed.votes) {
@@ -195,7 +201,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(Some((ballot.member(), rest.len())))
     }
 
-    /// Votes from `first` on, as many as fit.
+    /// Encodes a promise with as many votes from `first` on as fit.
     fn tell_votes(
         &self,
         ballot: Ballot,
@@ -219,7 +225,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(left)
     }
 
-    /// The next request: to whom, and how much of the buffer it leaves.
+    /// Encodes the next request. Returns its recipient and the unused length of the buffer.
     #[inline]
     fn request(
         &mut self,
@@ -231,11 +237,11 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         if waiting.is_empty() || self.is_silenced() {
             return Ok(None);
         }
-        // A ballot that others have heard of must not be forgotten.
+        // A ballot is sent only after it is stored, so that a restart cannot reuse it.
         if self.log.held().map(|ballot| *ballot.get()) != Some(ballot) {
             return Ok(None);
         }
-        // In turn, so that nobody is served only when all before are.
+        // Round-robin, so that members with high indexes do not starve.
         let served = MemberSet::first(self.turn.index() + 1);
         let next = waiting.difference(served).iter().next();
         let Some(to) = next.or_else(|| waiting.iter().next()) else {
@@ -253,7 +259,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(Some((to, left)))
     }
 
-    /// Entries that the member lacks, as many as fit, and what is chosen.
+    /// Encodes an accept request with the chosen prefix, and as many of the entries that `to` lacks
+    /// as fit.
     #[inline]
     fn propose_to(
         &mut self,
@@ -296,7 +303,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     }
 }
 
-/// The last `len` bytes: what is left of a buffer, also after something did not fit into it.
+/// The last `len` bytes of `buffer`. This recovers the unused part after a failed `put`.
 #[inline]
 fn back(buffer: &mut [u8], len: usize) -> Option<&mut [u8]> {
     let used = buffer.len().checked_sub(len)?;

@@ -1,12 +1,13 @@
-//! Becoming the leader: the first phase, once for all slots.
+//! Becoming leader: phase 1, run once for all slots.
 //!
-//! Votes are asked for from the first slot on that the candidate does not know to be chosen, and come in as many frames as they
-//! need: each says from where to where it tells, and the candidate asks for the rest.
+//! A candidate asks for votes from the first slot that it does not know to be chosen. They may take
+//! several frames. Each frame says which slots it covers, and the candidate asks for the rest.
 //!
-//! What others have accepted later than this member takes the place of its own vote at once. That claims that it has accepted
-//! something which it only heard of, and is safe: a vote is told to say that nothing later was accepted, which stays true, and
-//! its value is what the ballot of the vote proposed. It saves a second window.
-//! Sent as *accepted* is only what the member itself accepted.
+//! A reported vote with a higher ballot immediately replaces the candidate's own, which saves a
+//! second window. The candidate may later report that vote as its own, although it never accepted
+//! it. That is safe: a vote in a promise asserts that nothing higher was accepted, which stays
+//! true, and its value is the one that its ballot proposed. Phase 2b acknowledges only what the
+//! member accepted itself.
 
 use clocks::{Canonical, Instant};
 use quorum::{Member, MemberSet, System};
@@ -21,9 +22,12 @@ use crate::Ballot;
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
-    /// Tries to become the leader, whoever leads: for an operator. The election does it where it is needed. Says whether it may: it
-    /// is a member, a ballot is left for it, its storage is not [stalled](Self::is_stalled), and it has not
-    /// [lent](Self::with_lease) the leader time that goes on.
+    /// Starts a campaign now, even if there is a working leader. This is for operators; the
+    /// election campaigns by itself when needed.
+    ///
+    /// Returns `false` if this node is not a member, has no ballot left, has
+    /// [stalled](Self::is_stalled) storage, or has granted a [lease](Self::with_lease) that is
+    /// still running.
     pub fn campaign(&mut self, now: Instant) -> bool {
         let is_member = self.config.everybody().contains(self.config.me);
         if !is_member || self.is_bound(now) || self.is_stalled() {
@@ -35,7 +39,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         has_ballot
     }
 
-    /// Does what the election says: this member leads with the ballot that it was elected with, or does not.
+    /// Acts on the election's result: starts phase 1 if this member was elected, and steps down if
+    /// another was.
     pub(super) fn obey(&mut self, now: Instant) {
         let elected = self.elector.leader();
         let is_mine = elected.is_some_and(|elected| elected.member() == self.config.me);
@@ -44,7 +49,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             (Phase::Preparing { ballot, .. } | Phase::Leading { ballot, .. }, Some(elected))
                 if ballot == elected => {}
             (_, Some(elected)) if is_mine && is_able => {
-                // A ballot is good for one attempt. If somebody else has come after it, the election says whether that one leads.
+                // Each ballot is used once, so take a new one if this one is already promised. If a
+                // higher one is promised, the election decides whether its owner leads.
                 if self.log.promised() < Some(elected) {
                     self.prepare(now, elected);
                 } else if self.log.promised() == Some(elected)
@@ -75,7 +81,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.beat = now.saturating_add(self.config.patience);
     }
 
-    /// Nobody hears of a ballot before it is stored here: so it is never used twice.
+    /// Counts the candidate's own promise once it is durable. The ballot is not sent before that,
+    /// so a restart cannot reuse it.
     pub(super) fn hear_own_promise(&mut self, now: Instant) {
         let stored = self.log.held().map(|ballot| *ballot.get());
         if let Phase::Preparing { ballot, promised } = &mut self.phase
@@ -86,7 +93,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// `from` tells what it has accepted from `first` on.
+    /// Handles a promise with the votes of `from`, starting at slot `first`.
     pub(super) fn on_promise(
         &mut self,
         now: Instant,
@@ -103,7 +110,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             Phase::Preparing { ballot: own, .. } if own == ballot && awaited == Some(first) => {}
             Phase::Preparing { .. } | Phase::Following | Phase::Leading { .. } => return Ok(()),
         }
-        // What is before its window is chosen, and only a copy of a state tells what it led to.
+        // The sender has compacted slots that are missing here, so only a snapshot can supply them.
+        // Or its votes do not fit this window.
         if base > chosen || end > limit {
             self.become_following();
             self.gap = Some(Gap {
@@ -136,7 +144,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(())
     }
 
-    /// The latest vote counts, whoever tells of it.
+    /// Adopts a reported vote if its ballot is higher than that of the local vote.
     fn hear_vote(&mut self, slot: Slot, ballot: Ballot, entry: Entry<V>) {
         let known = self.log.vote(slot).map(|(ballot, _)| ballot);
         if known < Some(ballot) && Some(ballot) < self.log.promised() {
@@ -144,14 +152,15 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Whether the end of the epoch is decided, and the application has not been told yet.
+    /// Whether a stop is chosen but not yet applied.
     fn is_ending(&self) -> bool {
         let (first, last) = (self.applied.number(), self.log.chosen().number());
         let mut told = (first..last).filter_map(|slot| self.log.vote(Slot::new(slot)));
         told.any(|(_, entry)| matches!(entry, Entry::Stop(_)))
     }
 
-    /// Leads if a quorum has promised: proposes again what may have been chosen, and nothing where nobody has accepted anything.
+    /// Becomes leader if a quorum has promised. Proposes again every value that may have been
+    /// chosen, and no-ops in the empty slots.
     fn maybe_lead(&mut self, now: Instant) {
         let Phase::Preparing { ballot, promised } = self.phase else {
             return;

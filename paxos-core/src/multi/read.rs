@@ -1,11 +1,10 @@
-//! Reading without a slot.
+//! Linearizable reads at the leader without a log entry, like Raft's `ReadIndex`.
 //!
-//! A leader that was replaced without knowing it has an old state. So before it answers a read it makes sure that nobody had
-//! taken over when the read came: enough members answer, in a round of contacts that began afterwards, that they still take part
-//! in its ballot. Enough are those whose accepting would decide something, since every later leader needs the promise of one of
-//! them.
+//! A leader that was deposed without knowing it has stale state. So before it answers a read, a
+//! quorum must confirm its ballot in a heartbeat round that started after the read arrived. A phase
+//! 2 quorum is enough, because any later leader needs a promise from one of its members.
 //!
-//! Nothing is kept for a read: the ticket says what has to come true, and the caller asks whether it has.
+//! The node keeps no state per read. The ticket holds the conditions, and the caller polls them.
 
 use clocks::Canonical;
 use quorum::{Member, MemberSet, System};
@@ -15,7 +14,7 @@ use super::node::Multi;
 use super::phase::Phase;
 use crate::Ballot;
 
-/// What has to come true before a read may be answered.
+/// A pending read: the heartbeat round and the slot that it waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "ask `read_state` until it is ready"]
@@ -30,23 +29,26 @@ pub struct ReadTicket {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReadState {
-    /// Not yet.
+    /// The read must wait.
     Pending,
-    /// From the state as it is now: it contains every write that was acknowledged before the read came.
+    /// Answer from the current state, which contains every write acknowledged before the read
+    /// arrived.
     Ready,
-    /// Never: this member does not lead any more. Ask the leader.
+    /// This member has lost leadership and cannot answer. Retry at the leader.
     Lost,
 }
 
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
-    /// Begins a read. Any number of them can wait, and those that come at the same time share a round.
+    /// Starts a linearizable read. Any number can be pending, and reads that arrive together share
+    /// a heartbeat round.
     ///
     /// # Errors
     ///
-    /// The leader, as far as it is known, if it is not this member. `None` also if this epoch ends: the members of the next one may
-    /// have gone on, so ask them.
+    /// If this member does not lead, the error is the leader, or `None` if that is unknown. It is
+    /// also `None` if this epoch is ending. Retry in the next epoch, which may already have newer
+    /// writes.
     pub fn read(&mut self) -> Result<ReadTicket, Option<Member>> {
         let (ballot, tail) = match self.phase {
             Phase::Leading {
@@ -59,7 +61,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(ReadTicket {
             ballot,
             round: self.round,
-            // What earlier leaders have acknowledged is among what this one found.
+            // `tail` covers every write that earlier leaders acknowledged.
             slot: tail.max(self.log.chosen()),
         })
     }
@@ -79,7 +81,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             ReadState::Pending
         }
     }
-    /// A round of contacts that nobody has heard of yet.
+    /// Starts a new heartbeat round, unless the current one has not been sent yet.
     pub(super) fn open_round(&mut self) {
         if !self.is_round_open {
             self.round = self.round.wrapping_add(1);
@@ -91,7 +93,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Whether enough members to decide have taken part in this ballot since that round of contacts began.
+    /// Whether a phase 2 quorum has confirmed this ballot in `round` or a later one.
     #[inline]
     pub(super) fn is_loyal(&self, round: u32) -> bool {
         let behind = self.round.wrapping_sub(round);

@@ -1,11 +1,13 @@
-//! The end of an epoch.
+//! Reconfiguration: the stop command that ends an epoch.
 //!
-//! Slots are independent, so a stop could be chosen without what its leader proposed before. Then it would end the epoch in a state
-//! that its leader never had, and a [`Chain`](super::Chain) would pass over the value that says who goes on. So it is the one
-//! entry that waits: its leader keeps it back until everything before it is chosen.
+//! The value of a stop names the members of the next epoch, which is a separate log with its own
+//! ballots. So membership changes only between epochs, and the application carries its state
+//! across.
 //!
-//! Slots are independent, epochs are not: a log ends with a stop whose value names who goes on, and the next epoch is
-//! another log with ballots of its own. Price: members change only there, and the application carries its state across.
+//! Slots are independent, so a stop could be chosen without the commands proposed before it. The
+//! epoch would then end in a state that its leader never had, and a [`Chain`](super::Chain) would
+//! skip the value that names the next members. The leader therefore holds a stop back until all
+//! earlier slots are chosen.
 
 use clocks::Canonical;
 use quorum::System;
@@ -18,15 +20,16 @@ use crate::{EnterError, Epoch};
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
-    /// Proposes that this epoch ends, for a change of members. Once the [`Entry::Stop`] is chosen nothing comes after it; the
-    /// members that its value names begin with [`enter`](Self::enter), in the next epoch.
+    /// Proposes to end this epoch, in order to change the membership. Once the [`Entry::Stop`] is
+    /// chosen, no entry follows it. The members that its value names start the next epoch with
+    /// [`enter`](Self::enter).
     ///
-    /// Others hear of it when everything before it is chosen: until then it is lost with the office of this leader, and the epoch
-    /// goes on.
+    /// The stop is sent only when all earlier slots are chosen. If this leader steps down before
+    /// then, the stop is lost and the epoch continues.
     ///
     /// # Errors
     ///
-    /// [`ProposeError`], with the value.
+    /// [`ProposeError`], which returns the value.
     pub fn stop(&mut self, next: V) -> Result<Slot, ProposeError<V>> {
         let slot = self.log.end();
         match &mut self.phase {
@@ -37,7 +40,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             } if !*is_sealed && slot < self.log.limit() => {
                 (*is_sealed, *is_stopping) = (true, true);
             }
-            // There is no place for anything, which it says.
+            // `append` fails in all these cases, and picks the right error.
             Phase::Leading { .. } | Phase::Preparing { .. } | Phase::Following => {
                 return self.append(next, Entry::Stop);
             }
@@ -47,16 +50,18 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(slot)
     }
 
-    /// What this running member begins `epoch` with. `stop` is the slot that ended the epoch before,
-    /// and the application must have durably stored a state that contains it. Pass the result to
-    /// [`restore`](Self::restore) with the new configuration and a new seed, and drop this machine.
+    /// The state with which this running member starts `epoch`.
     ///
-    /// A node that has no machine, because it was no member, calls [`Recovered::enter`].
+    /// `stop` is the slot that ended the previous epoch, and the application must have durably
+    /// stored a state that covers it. Pass the result to [`restore`](Self::restore) with the new
+    /// configuration and a new seed, and drop this node.
+    ///
+    /// A new member, which has no running node, calls [`Recovered::enter`].
     ///
     /// # Errors
     ///
-    /// [`EnterError::Entered`] if this member is in `epoch` or a later one already. Keep this
-    /// machine then: a new one would forget its promises and votes.
+    /// [`EnterError::Entered`] if this member is already in `epoch` or a later one. Keep this node
+    /// then, because a new one would forget its promises and votes.
     pub fn enter(&self, epoch: Epoch, stop: Slot) -> Result<Recovered<V, W>, EnterError> {
         if self.config.epoch >= epoch {
             return Err(EnterError::Entered);
@@ -64,7 +69,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(Recovered::starting_at(stop.plus(1)))
     }
 
-    /// Proposes the end of the epoch once everything before it is chosen. So whoever finds it finds that too, and it counts.
+    /// Proposes the held-back stop once all earlier slots are chosen. A later leader that finds the
+    /// stop then also finds those slots, so a `Chain` never skips it.
     pub(super) fn maybe_stop(&mut self) {
         let slot = self.log.end();
         if let Phase::Leading {
@@ -77,7 +83,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         {
             *is_stopping = false;
             let stop = self.log.take_back();
-            // Unless the window has moved beyond it, after others had taken over.
+            // The stop is gone if the window moved past it after another leader took over.
             if matches!(stop, Entry::Stop(_)) {
                 self.log.accept(slot, *ballot, stop);
                 self.unserved = self.others;
@@ -85,8 +91,9 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Whether the state of the application may contain the end of this epoch: then the members of the next one may have gone on. A
-    /// member that was started with such a state learns only later whether that slot was chosen as its own vote has it.
+    /// Whether the application's state may contain this epoch's stop, in which case the next epoch
+    /// may have newer writes. A member that restarted with such a state learns only later whether
+    /// its own vote for the stop was the chosen entry.
     pub(super) fn may_be_over(&self) -> bool {
         self.is_over || self.log.kept(self.applied) < self.applied
     }

@@ -1,9 +1,9 @@
-//! The writes of a log, and storage that stalls.
+//! The storage interface of `Multi`, and the response to stalled storage.
 //!
-//! A leader learns only what it has stored itself, and a candidate sends nothing before its ballot
-//! is stored. Either would still answer the election, so no other member would take over. A member
-//! whose storage has stalled therefore steps down, and looks to the election as if it had crashed:
-//! a leader that counted on its answers would wait for votes that never come.
+//! A leader treats a slot as chosen only after storing it, and a candidate sends nothing before its
+//! ballot is stored. With stalled storage both would still answer election heartbeats, so no other
+//! member would take over. Such a member therefore steps down and stops answering, as if it had
+//! crashed. Otherwise a leader could count on it and wait for votes that never come.
 
 use clocks::{Canonical, Duration, Instant};
 use quorum::System;
@@ -20,7 +20,7 @@ pub(super) const PERSIST_TIMEOUT: Duration = Duration::from_secs(10);
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
-    /// What the medium has to hold before promises and votes leave.
+    /// The write that must be durable before promises and votes are sent.
     #[inline]
     pub fn poll_persist(&mut self) -> Option<Write<'_, V, W>> {
         self.log.poll_persist()
@@ -33,11 +33,11 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.log.persist_everything()
     }
 
-    /// The write of this ticket is on the medium.
+    /// Reports that the write of this ticket is durable.
     ///
     /// # Errors
     ///
-    /// [`ForeignTicket`].
+    /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     #[cfg_attr(
         all(target_pointer_width = "64", not(debug_assertions)),
         inline(always)
@@ -47,7 +47,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.read_clock(now);
         match self.phase {
             Phase::Following => {
-                // What was answered before the write ended did not speak of them, and what was said to be chosen may be here now.
+                // Acknowledge the votes that are now durable. They may also extend the chosen
+                // prefix.
                 self.owed.accepted |= has_votes;
                 self.log.learn(Slot::ZERO);
             }
@@ -57,19 +58,20 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(())
     }
 
-    /// The write of this ticket failed: it is offered again, and what rests on it waits.
+    /// Reports that the write of this ticket failed. It is offered again, and messages that depend
+    /// on it wait.
     ///
     /// # Errors
     ///
-    /// [`ForeignTicket`].
+    /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.log.persist_failed(ticket)
     }
 
-    /// The ticket of the outstanding write was dropped, for example with a cancelled future.
-    /// [`poll_persist`](Self::poll_persist) offers the write again, with what is new. Without an
-    /// outstanding write nothing changes, and returning the dropped ticket later changes nothing
-    /// either.
+    /// Reports that the ticket of the outstanding write was dropped, for example with a cancelled
+    /// future. [`poll_persist`](Self::poll_persist) offers the write again, with what is new.
+    /// Without an outstanding write nothing changes, and returning the dropped ticket later changes
+    /// nothing either.
     ///
     /// First make sure that no byte of the dropped write can still reach storage. The journal may
     /// keep that record if it is whole; remove a torn one before you append the next.
@@ -85,7 +87,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// quarter later. A member whose writes always take longer than this cannot lead.
     ///
     /// A leader also steps down if its window stays full of chosen slots for this long, as it does
-    /// when the snapshot that precedes [`compact`](Self::compact) hangs. It does not count as stalled.
+    /// when the snapshot that precedes [`compact`](Self::compact) hangs. It does not count as
+    /// stalled.
     #[must_use]
     pub fn with_persist_timeout(mut self, timeout: Duration) -> Self {
         self.log.set_timeout(timeout, self.config.patience);
@@ -93,23 +96,25 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     }
 
     /// Whether writes have hung or failed for longer than the
-    /// [persist timeout](Self::with_persist_timeout). If the others are quorums without it, such a
-    /// member steps down and takes no part in elections until a write succeeds. Report it to the
-    /// operator.
+    /// [persist timeout](Self::with_persist_timeout). Report this to the operator.
+    ///
+    /// If the other members form quorums without it, a stalled member steps down and stays out of
+    /// elections until a write succeeds.
     #[inline]
     #[must_use]
     pub const fn is_stalled(&self) -> bool {
         self.log.is_stalled()
     }
 
-    /// Whether the others are quorums of both phases. If not, a stalled leader stays, because it can
-    /// still serve reads.
+    /// Whether the others are quorums of both phases. If not, a stalled leader stays, because it
+    /// can still serve reads.
     pub(super) fn is_replaceable(&self) -> bool {
         let rule = &self.config.rule;
         rule.read().is_quorum(self.others) && rule.write().is_quorum(self.others)
     }
 
-    /// Ends a round of the wait for storage, and says whether storage allows this member to lead.
+    /// Counts an election round towards the persist timeout. Returns whether storage is healthy
+    /// enough for this member to lead.
     pub(super) fn check_storage(&mut self) -> bool {
         if self.log.count_round(self.role()) && self.is_replaceable() {
             self.resign();

@@ -1,20 +1,17 @@
-//! Reading at any member without the leader: quorum reads, `[Charapko19]`.
+//! Quorum reads at any member, without the leader, `[Charapko19]`.
 //!
-//! # The idea
+//! Every acknowledged write is accepted by a phase 2 quorum, which intersects every phase 1 quorum.
+//! So a reader asks a phase 1 quorum where their logs end, and waits until it has applied the log
+//! up to the highest answer. It has then seen every write that was acknowledged before the query.
 //!
-//! What was acknowledged is accepted by a quorum of the second phase, and each quorum of the first phase has one of its members.
-//! So whoever asks such a quorum up to which slot it has accepted anything, and waits until its own state has come that far, has
-//! seen all that was acknowledged before it asked.
+//! The reader may also wait for proposals that are not acknowledged yet, including abandoned ones
+//! of a former leader. It reports the awaited slot to the current leader, which fills the log up to
+//! there with no-ops. It also repeats the query, because the answers to any later query are
+//! sufficient. So a wrong answer delays reads only until the next correct ones.
 //!
-//! It may wait for more than that: for proposals that nobody has acknowledged yet. And a slot may have been proposed in vain, by
-//! a leader that has gone: then the present one hears of it, and decides that nothing is there. Meanwhile the question is asked
-//! again, because the answers to any later question are enough. So a wrong answer delays reads, and no longer than until the next
-//! right ones.
-//!
-//! # When it pays
-//!
-//! The leader gives one answer for all reads that come within a round trip together, and members that are near each other need
-//! not wait for one that is far away. A read takes about as long as the writes that are under way.
+//! The leader sends one reply for all reads that arrive within a round trip, and members that are
+//! close together need not wait for a distant one. A read takes about as long as the writes in
+//! flight.
 
 use clocks::{BufferTooSmall, Canonical, Duration, Instant};
 use quorum::{Member, MemberSet, System};
@@ -26,40 +23,42 @@ use super::{Entry, Frame, ReadState, Slot};
 use crate::Ballot;
 use crate::config::is_far_ahead;
 
-/// A read that waits: first for answers to a question, then for a slot.
+/// A pending quorum read. It waits first for a quorum of replies, and then for a slot to be
+/// applied.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "ask `read_state` until it is ready"]
 pub struct SurveyTicket {
     round: u32,
-    /// The state must contain everything before it, once that is known.
+    /// Once known: all slots before this one must be applied.
     slot: Option<Slot>,
 }
 
-/// Quorum reads at any member, leader or not: it asks the others how far they are. It is separate
-/// from [`Multi`], so that only its users pay for it. Its frames share the log's transport: give
-/// each frame that arrives to both.
+/// Quorum reads at any member, which asks a quorum where their logs end.
 ///
-/// - *Something happened*: [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout).
-/// - *The application wants*: [`read`](Self::read).
-/// - *The machine wants, once*: [`poll_frame`](Self::poll_frame).
-/// - *The machine needs, until met*: [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`read_state`](Self::read_state).
+/// It is separate from [`Multi`], so that only its users pay for it. Its frames share the log's
+/// transport, so pass each received frame to both.
+///
+/// - *Inputs*: [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout).
+/// - *Requests*: [`read`](Self::read).
+/// - *Outputs, returned once*: [`poll_frame`](Self::poll_frame).
+/// - *Outputs, repeated until handled*: [`poll_timeout`](Self::poll_timeout).
+/// - *Queries*: [`read_state`](Self::read_state).
 #[doc(alias = "quorum_read")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Survey {
-    /// The latest question.
+    /// The number of the latest query.
     round: u32,
-    /// Who has answered it, and how far anybody was.
+    /// The members that have answered it. `end` is their highest answer.
     heard: MemberSet,
     end: Slot,
-    /// Who is still to be asked.
+    /// The members that have not been sent the query yet.
     unasked: MemberSet,
-    /// What the latest question that enough members have answered came to.
+    /// The result of the latest query that a quorum answered.
     known: Slot,
     stage: Stage,
-    /// Reads wait for the next question.
+    /// Some reads are waiting for the next query.
     is_wanted: bool,
     timer: Instant,
 }
@@ -68,23 +67,24 @@ pub struct Survey {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Stage {
     Idle,
-    /// Nobody has heard of the question yet, so that reads can still share it.
+    /// The query has not been sent yet, so new reads can still share it.
     Gathering,
-    /// The question is on its way.
+    /// The query is in flight.
     Asking,
-    /// It is answered, and the state is not yet that far.
+    /// A quorum has answered, and the state has yet to catch up.
     Waiting,
 }
 
 impl Survey {
-    /// The shortest buffer that its frames fit into.
+    /// The minimum buffer length for [`poll_frame`](Self::poll_frame).
     pub const FRAME_BYTES_MIN: usize = HEAD_BYTES_MAX;
 
-    /// `seed` must differ at every start, so that answers to questions of an earlier life do not count.
+    /// An idle survey. `seed` must differ at every start, so that replies to an earlier
+    /// incarnation's queries are ignored.
     #[must_use]
     #[expect(
         clippy::cast_possible_truncation,
-        reason = "half of the seed is as random"
+        reason = "32 bits of the seed are enough"
     )]
     pub const fn new(seed: u64) -> Self {
         Self {
@@ -99,7 +99,8 @@ impl Survey {
         }
     }
 
-    /// Begins a read at this member. Any number can wait; those that come while a question is on its way share the next one.
+    /// Starts a read at this member. Any number can be pending, and those that arrive while a query
+    /// is in flight share the next one.
     pub fn read<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>(
         &mut self,
         now: Instant,
@@ -107,7 +108,8 @@ impl Survey {
     ) -> SurveyTicket {
         let round = match self.stage {
             Stage::Gathering => {
-                // This member answers too, and may have accepted more since the question was made.
+                // This member is part of the quorum, and its log may have grown since the query was
+                // made.
                 self.end = self.end.max(node.log.end());
                 self.round
             }
@@ -124,8 +126,10 @@ impl Survey {
         SurveyTicket { round, slot: None }
     }
 
-    /// Whether the read may be answered from the state as it is now. [`ReadState::Lost`] says that this epoch is over: members of the
-    /// next one may have gone on, so ask there.
+    /// Whether the read may be answered from the current state.
+    ///
+    /// [`ReadState::Lost`] means that this epoch is over. Retry in the next one, which may already
+    /// have newer writes.
     #[must_use]
     pub fn read_state<
         V: Canonical + Clone + Eq,
@@ -143,7 +147,8 @@ impl Survey {
             Stage::Idle | Stage::Waiting => true,
         };
         if is_answered {
-            // Whatever came of a later question is enough, but the answers to one can come to more than those to an earlier one.
+            // The result of any later query is sufficient, but it can be higher, so keep the
+            // lowest.
             let least = ticket.slot.map_or(self.known, |slot| slot.min(self.known));
             ticket.slot = Some(least);
         }
@@ -156,7 +161,7 @@ impl Survey {
         }
     }
 
-    /// A frame has arrived. Those of the log are none of its business.
+    /// Handles a received frame. Frames for the log are ignored.
     pub fn handle_frame<
         V: Canonical + Clone + Eq,
         P: System,
@@ -182,7 +187,7 @@ impl Survey {
         }
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. Calling it early is harmless.
     pub fn handle_timeout<
         V: Canonical + Clone + Eq,
         P: System,
@@ -202,7 +207,8 @@ impl Survey {
             self.stage = Stage::Idle;
             return;
         }
-        // Something was lost, or nobody decides what stands there: the leader hears how far it has to go.
+        // A frame was lost, or no leader is deciding the awaited slots. Have the leader fill them:
+        // directly if it is this member, otherwise through the query.
         node.fill(self.awaited());
         if self.stage == Stage::Waiting {
             self.ask(now, node);
@@ -220,12 +226,12 @@ impl Survey {
         }
     }
 
-    /// Up to where anybody was, as far as this question and the one before it have shown.
+    /// The highest log end reported for the current query or the previous one.
     fn awaited(&self) -> Slot {
         self.end.max(self.known)
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
@@ -239,7 +245,7 @@ impl Survey {
     ///
     /// # Errors
     ///
-    /// [`BufferTooSmall`]: it has less than [`FRAME_BYTES_MIN`](Self::FRAME_BYTES_MIN) bytes.
+    /// [`BufferTooSmall`] if `buffer` is shorter than [`FRAME_BYTES_MIN`](Self::FRAME_BYTES_MIN).
     pub fn poll_frame<
         'a,
         V: Canonical + Clone + Eq,
@@ -277,14 +283,15 @@ impl Survey {
     ) {
         self.round = self.round.wrapping_add(1);
         self.heard = MemberSet::single(node.config.me);
-        // What was heard before may have been wrong.
+        // Discard earlier answers, which may have been wrong.
         self.end = node.log.end();
         self.unasked = node.others;
         (self.stage, self.is_wanted) = (Stage::Gathering, false);
         self.timer = now.saturating_add(node.config.patience);
     }
 
-    /// Whether enough members have answered. This one alone can be enough for the next question, too.
+    /// Completes the query if a quorum has answered. It loops because this member alone may be a
+    /// quorum for the next query too.
     fn count<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>(
         &mut self,
         now: Instant,
@@ -311,20 +318,20 @@ impl Survey {
 impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
-    /// Says for whom a member speaks where no attempt is meant.
+    /// A placeholder ballot that identifies the sender and its epoch in quorum read frames.
     #[inline]
     pub(super) const fn own_ballot(&self) -> Ballot {
         Ballot::first(self.config.epoch, self.config.me)
     }
 
-    /// Somebody asks how far this member is, and has heard of slots before `end`.
+    /// Handles a query from a reader that is waiting for the slots before `end`.
     pub(super) fn on_ask(&mut self, from: Member, round: u32, end: Slot) {
         self.survey.add(from, round);
         self.fill(end);
     }
 
-    /// A leader decides that there is nothing up to `end` where nobody has proposed anything: somebody waits for what an earlier
-    /// leader has proposed there in vain.
+    /// On a leader: appends no-ops up to `end`, because a reader waits for slots that an earlier
+    /// leader proposed but never got chosen.
     fn fill(&mut self, end: Slot) {
         let Phase::Leading {
             ballot,

@@ -1,4 +1,4 @@
-//! From a request to its outcome.
+//! The proposer of a register: takes a request through both phases to its outcome.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, System};
@@ -12,14 +12,14 @@ use crate::{Ballot, Epoch};
 const HEAD_START: u64 = 8;
 
 impl Sent {
-    /// Whether a state was made by this change of `me`.
+    /// Whether `state` was written by this change of `me`.
     fn made<V>(&self, me: Member, state: &State<V>) -> bool {
         state.origin.member() == me && state.origin >= self.since
     }
 }
 
 impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
-    /// What the caller decides about.
+    /// The state that phase 1 found, while the caller has a turn.
     pub(super) fn found(&self) -> Option<&State<V>> {
         match &self.phase {
             Phase::Deciding(permit, _) => permit.found(),
@@ -31,7 +31,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         }
     }
 
-    /// Uses up the turn for a new value.
+    /// Consumes the turn and proposes a new value.
     pub(super) fn write(&mut self, now: Instant, value: V, kind: Kind) {
         let Some((permit, _)) = self.take_permit() else {
             return;
@@ -49,13 +49,13 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         self.become_writing(now, permit.replace(state), End::Applied);
     }
 
-    /// Uses up the turn and leaves the value as it is.
+    /// Consumes the turn and leaves the value unchanged.
     pub(super) fn keep(&mut self, now: Instant) {
         let Some((permit, is_chosen)) = self.take_permit() else {
             return;
         };
-        // An earlier write of this request may still lie with somebody: then what is read has to be proposed once more, so that
-        // the write can never come back.
+        // An acceptor may still hold an earlier write of this request. Then the value that was read
+        // must be proposed again, so that the write can never resurface.
         let is_clean = self.sent.is_none();
         match permit.found().cloned() {
             Some(state) if is_clean && is_chosen => self.become_idle(End::Kept, Some(state)),
@@ -75,7 +75,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         }
     }
 
-    /// A quorum has promised: is it the caller's turn, or has the change happened already?
+    /// Ends phase 1 if a quorum has promised. Offers a turn, unless the found state settles the
+    /// request.
     pub(super) fn maybe_decide(&mut self, now: Instant) {
         let preparation = match core::mem::replace(&mut self.phase, Phase::Waiting) {
             Phase::Preparing(preparation) => preparation,
@@ -100,16 +101,16 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         let state = permit.found().cloned();
         let (end, state) = match (self.sent, state) {
             (Some(sent), Some(state)) if sent.made(self.config.me, &state) => (End::Applied, state),
-            // Each change makes the version one larger. If this one is among those that led here, it is not the latest, and
-            // nobody remembers the others. Versions end, and are the same from then on.
+            // Each change increments the version. So this change may be an ancestor of the found
+            // state, but no history is kept to tell. Versions saturate at `u32::MAX`.
             (Some(sent), Some(state))
                 if state.version > sent.version || state.version == u32::MAX =>
             {
                 (End::Unknown, state)
             }
-            // The register was deleted since, and everybody else has forgotten it.
+            // The register was deleted since, and all other members have forgotten it.
             (Some(Sent { version: 0, .. }), None) => return self.become_idle(End::Unknown, None),
-            // Nobody has a turn after the end, and what was wanted here will never be.
+            // The epoch has ended, so there is no turn and the change will never happen.
             (Some(_) | None, Some(state)) if state.is_last() => (End::Kept, state),
             (Some(_) | None, _) => {
                 self.phase = Phase::Deciding(permit, is_chosen);
@@ -119,13 +120,13 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         if is_chosen {
             self.become_idle(end, Some(state));
         } else {
-            // What nobody is known to have chosen may never be: the caller must not be told of it before.
+            // The state may not be chosen yet. Get it chosen before reporting it to the caller.
             self.become_writing(now, permit.replace(state), end);
         }
     }
 
-    /// Whether the promises so far can all have missed the value that the epoch began with. Only
-    /// voters that keep values are sure to enter with it, and witnesses alone can be a quorum.
+    /// Whether all promises so far may have missed the value with which the epoch began. Only full
+    /// voters are sure to enter with it, and witnesses alone can be a phase 1 quorum.
     fn may_miss_first_value(&self, preparation: &Preparation<State<V>>) -> bool {
         let keepers = || self.config.voters().difference(self.witnesses);
         self.config.epoch > Epoch::FIRST
@@ -133,8 +134,9 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             && preparation.promised().intersection(keepers()).is_empty()
     }
 
-    /// Whether what this member has accepted says anything of the value. That of a learner decides nothing, and it may have missed
-    /// that the register was deleted. With witnesses it can be the only one that knows a value, and nothing is forgotten.
+    /// Whether phase 1 uses this member's vote. A learner's vote is ignored, because it decides
+    /// nothing and the learner may have missed a deletion. With witnesses it is used: the learner
+    /// may hold the only copy of a value, and registers are never forgotten.
     pub(super) fn counts(&self, member: Member) -> bool {
         !self.witnesses.is_empty() || self.config.voters().contains(member)
     }
@@ -146,7 +148,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
                 learner.handle_accepted(from, ballot);
                 self.maybe_end(now);
             }
-            // Too late for the outcome, but not for the next turn, nor for the end of a deletion.
+            // The outcome is settled, but late votes still help to skip phase 1 or to complete a
+            // deletion.
             Phase::Wrote(learner) => {
                 learner.handle_accepted(from, ballot);
                 self.maybe_clear(now);
@@ -155,7 +158,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         }
     }
 
-    /// Somebody has promised a later attempt: this one gives way for a while.
+    /// Handles a refusal: abandons the current attempt and backs off if a higher ballot was
+    /// promised.
     pub(super) fn on_refused(&mut self, now: Instant, promised: Ballot) -> Result<(), Dropped> {
         let promised = self.config.reach(self.proposer.latest(), promised);
         let promised = promised.ok_or(Dropped::ForeignBallot)?;
@@ -167,7 +171,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         };
         if ballot < promised {
             match self.phase {
-                // Somebody has gone on from there, or has forgotten the register already.
+                // The acceptor has moved past this write, or has already forgotten the register.
                 Phase::Wrote(_) => self.pace.stop(),
                 _ => self.become_waiting(now),
             }
@@ -175,7 +179,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         Ok(())
     }
 
-    /// The acceptor in this member answers without a message, but not before its answer is stored.
+    /// Counts the local acceptor's promise or vote once it is durable. No message is involved.
     pub(super) fn hear_myself(&mut self, now: Instant) {
         let (me, sent, counts) = (self.config.me, self.sent, self.counts(self.config.me));
         let Some(stored) = self.acceptor.stored() else {
@@ -185,7 +189,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             Phase::Preparing(preparation) => {
                 let ballot = preparation.ballot();
                 if stored.promised() == Some(ballot) {
-                    // What it has accepted is older than the ballot, and its own vote contradicts nobody's.
+                    // `handle_promise` cannot fail: the local vote is below the ballot, and
+                    // contradicts no other vote.
                     let is_known = |vote: &&Vote<State<V>>| {
                         counts || sent.is_some_and(|sent| sent.made(me, &vote.value))
                     };
@@ -193,7 +198,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
                     let _ = preparation.handle_promise(self.config.me, ballot, vote);
                     self.maybe_decide(now);
                 } else if !preparation.promised().contains(self.config.me) {
-                    // Another attempt came in between, before anybody heard of this one.
+                    // A higher ballot preempted this one before it was sent.
                     self.become_waiting(now);
                 }
             }
@@ -204,7 +209,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
                 } else if matches!(self.phase, Phase::Writing(..))
                     && !has_accepted.contains(self.config.me)
                 {
-                    // It has accepted a later one before this one was stored, and nobody would ever ask it again.
+                    // The local acceptor accepted a higher proposal before this one was stored. It
+                    // gets no retransmissions, so its vote would never come.
                     self.become_waiting(now);
                 }
             }
@@ -212,11 +218,11 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         }
     }
 
-    /// Tries again after another member was in the way.
+    /// Retries after being preempted.
     ///
-    /// A member that writes without a pause uses a new round for each write. It would have passed the
-    /// next round before a request for it arrived, and keep the register for ever. So the attempt
-    /// skips some rounds, unless the epoch has seen too few for such a writer.
+    /// A member that writes continuously uses a new round for each write. It would pass the next
+    /// round before a request for that round arrived, and starve the others. So the retry skips
+    /// some rounds, unless the epoch has used too few for such a writer to exist.
     pub(super) fn retry(&mut self, now: Instant) {
         let latest = self.proposer.latest();
         let busy = latest.filter(|latest| latest.round() > HEAD_START);
@@ -230,7 +236,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
 
     pub(super) fn become_preparing(&mut self, now: Instant) {
         self.pace.stop();
-        // With each vote this member has promised a ballot that it was not asked for.
+        // Each vote also promised the next ballot, which the proposer has not observed yet.
         if let Some(promised) = self.acceptor.memory().promised() {
             self.proposer.observe(promised);
         }
@@ -248,7 +254,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     fn become_writing(&mut self, now: Instant, vote: Vote<State<V>>, end: End) {
         let next = vote.ballot.next(self.config.me).unwrap_or(vote.ballot);
         if self.acceptor.memory().promised() > Some(vote.ballot) {
-            // Somebody else is at it, and has the word of this member. Nobody has heard of this vote.
+            // The local acceptor has promised another member's higher ballot. This proposal was
+            // never sent.
             return self.become_waiting(now);
         }
         if end == End::Applied {
@@ -259,10 +266,11 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
                 since: origin,
                 version,
             });
-            // What the first attempt was built on need not have been chosen.
+            // The first attempt may have built on a state that was never chosen, so keep the lowest
+            // version.
             sent.version = sent.version.min(version);
         }
-        // It has promised nothing later, and the ballot is new.
+        // Cannot fail: nothing higher is promised, and the ballot is new.
         let _ = self.acceptor.accept(vote.clone(), next);
         self.phase = Phase::Writing(Learner::new(vote), end);
         self.unsent = self.config.others();
@@ -284,7 +292,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         self.sent = None;
         self.pace.succeed();
         if self.latest().is_some_and(State::is_deleted) {
-            // For those who have not accepted it yet.
+            // Keep retransmitting, because all members must accept a deletion.
             self.pace.repeat(now, self.config.patience);
             self.maybe_clear(now);
         }
@@ -301,8 +309,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         self.pace.defeat(now, self.config.patience);
     }
 
-    /// Requests come from the owner of their ballot. Says whether this member can take part in it: if it is too far ahead, the
-    /// owner will ask again.
+    /// Checks that a request comes from the owner of its ballot. Returns `false` if the ballot is
+    /// still too far ahead, in which case the owner will retransmit.
     pub(super) fn check_owner(&mut self, from: Member, ballot: Ballot) -> Result<bool, Dropped> {
         let reached = self.config.reach(self.proposer.latest(), ballot);
         let reached = reached.filter(|_| ballot.member() == from);
@@ -312,7 +320,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     }
 }
 
-/// To fork a world: a copy is another member in another history, and must never talk to those of this one.
+/// For forking a simulation. A clone reuses the original's ballots, so the two must never talk to
+/// the same group.
 impl<V: Clone + Eq, P: Clone, A: Clone> Clone for Register<V, P, A> {
     fn clone(&self) -> Self {
         Self {

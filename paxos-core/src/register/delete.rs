@@ -1,45 +1,49 @@
-//! Registers that end, and leave nothing behind.
+//! Deleting registers without leaving tombstones.
 //!
-//! # The problem
+//! A node with thousands of registers needs to reclaim the space of deleted ones. A tombstone does
+//! not do that, because it must be kept like a value. But an acceptor that simply drops a register
+//! also forgets its promise. A late message could then resurrect an old value, and so could a
+//! member that missed the deletion.
 //!
-//! Who has thousands of registers wants the memory back of those that are not needed any more. To write "no value" is not enough:
-//! it takes the place of the value, and is to be kept like one. An acceptor that just forgets it has forgotten a promise too. A
-//! late message can bring an old value back then, and so can a member that was away when the register was deleted.
+//! Deletion therefore takes two writes. The first, *deleted*, is retransmitted until **all**
+//! members, not just a quorum, have accepted it in one ballot. The second, *gone*, announces that
+//! fact. It uses the next ballot, which all members promised by accepting the first. A member that
+//! holds *gone* in its original ballot may forget the register at any time, independently of the
+//! others.
 //!
-//! # The idea
-//!
-//! Deleting is two writes. The first, *deleted*, is repeated until **everybody** has accepted it in one ballot, not a quorum. The
-//! second, *gone*, is made in the next ballot, which all have promised with the first, and says just that. Who holds it in the
-//! ballot that it was made in may forget the register, whenever it likes and whatever the others do.
-//!
-//! In place of all that it forgets a member keeps one ballot: the *floor*, the latest that it had promised in any register that
-//! it has forgotten. A register that is made (again) there begins with a promise of the floor.
+//! For all its forgotten registers a member keeps one ballot, the *floor*, which is the highest
+//! that it had promised in any of them. A register that is created or recreated on that member
+//! starts with the floor as its promise.
 //!
 //! # Why it is safe
 //!
-//! To know nothing and to hold *gone* must come to the same for whoever asks. Let *deleted* be accepted by everybody in ballot
-//! `b`, and *gone* be made in ballot `g`, the next one of the same member.
+//! A forgotten register and one that holds *gone* must be equivalent to any proposer. Let all
+//! members accept *deleted* in ballot `b`, and let *gone* be proposed in `g`, the same member's
+//! next ballot.
 //!
-//! 1. Whoever accepted in `b` holds nothing earlier any more, and accepts nothing between `b` and `g`. After a quorum alone,
-//!    somebody else could still hold a value, and those who have forgotten would not contradict it.
-//! 2. So below `g` there are only votes for *deleted*. An attempt after `g` that hears of votes below `g`, or of none, finds no
-//!    value. If it hears of a vote above `g`, that one counts, with or without *gone*.
-//! 3. An attempt before `g` comes to nothing: everybody has promised `g`, and the floor of those who have forgotten is not below
-//!    it. So late messages of both phases are refused. That includes the ballot that was promised with the last vote, for the
-//!    write in one round trip: the floor is not below that promise either.
-//! 4. *Gone* that is found and proposed again in a later ballot says nothing: a value may have been accepted in between. It
-//!    counts as *deleted* there.
-//! 5. The floor is durable before the memory goes. After a crash between the two both are there, and the register is forgotten
-//!    once more.
-//! 6. Learners accept too, and so must have accepted: they may have begun changes of their own.
-//! 7. What a learner has accepted is no reason for anybody to believe that there is a value. So one that the member that deleted
-//!    the register did not know of brings nothing back.
+//! 1. A member that accepted in `b` holds no earlier vote, and accepts nothing between `b` and `g`.
+//!    With only a quorum, another member could still hold a value, and those that have forgotten
+//!    would not contradict it.
+//! 2. So all votes below `g` are for *deleted*. An attempt above `g` that finds only such votes, or
+//!    none, finds no value. If it finds a vote above `g`, that vote wins, with or without *gone*.
+//! 3. An attempt below `g` fails, because all members have promised `g`, and the floor of those
+//!    that have forgotten is at least `g`. So late messages of both phases are refused. The floor
+//!    also covers the ballot that the last vote promised for a one-round-trip write.
+//! 4. If *gone* is found and proposed again in a higher ballot, it proves nothing, because a value
+//!    may have been accepted in between. There it counts as *deleted*.
+//! 5. The floor is durable before the register's state is removed. A crash between the two leaves
+//!    both, and the register is forgotten again.
+//! 6. Learners are acceptors too and must also accept, because they may have started changes of
+//!    their own.
+//! 7. A learner's vote is never taken as evidence of a value. So a learner that the deleting member
+//!    did not know about cannot resurrect one.
 //!
-//! `[Rystsov18 §3.1]` gives each proposer an age instead, which acceptors keep, and which grows with each deletion. Ballots are
-//! ordered already, so one that is higher than all that was forgotten does for all proposers.
+//! `[Rystsov18 §3.1]` instead gives each proposer an age, which acceptors store and which grows
+//! with each deletion. Ballots are already ordered, so one ballot above everything forgotten serves
+//! for all proposers.
 //!
-//! Who has a change under way when everybody accepts *deleted* has accepted it too. Its change can have been among those that led
-//! there, and versions begin anew: so its outcome is unknown.
+//! A member with a change in flight also accepts *deleted*. Its change may have preceded the
+//! deletion, and versions then restart, so its outcome is unknown.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError, Instant};
 use quorum::System;
@@ -49,11 +53,11 @@ use super::turn::{Kind, State};
 use crate::synod::{Learner, Memory, Vote};
 use crate::{Ballot, Epoch};
 
-/// All that a member remembers of the registers that it has forgotten in an epoch: one for all of them, the highest that
-/// [`Memory::forget`] ever gave there.
+/// The promise that replaces all registers that a member has forgotten in an epoch: the highest
+/// result of [`Memory::forget`].
 ///
-/// Registers that go from epoch to epoch one by one need a floor for each epoch: a promise in a later one keeps a member out of
-/// every earlier one.
+/// If registers change epoch one by one, keep a floor for each epoch. A promise in a later epoch
+/// would exclude the member from all earlier ones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
@@ -61,9 +65,11 @@ use crate::{Ballot, Epoch};
 pub struct Floor(Option<Ballot>);
 
 impl<V> Memory<State<V>> {
-    /// That of a member that does not know the register, which the others keep in `epoch`.
+    /// The initial state for a register of `epoch` that this member has never stored or has
+    /// forgotten.
     ///
-    /// `None` if the floor is that of a later epoch: with it the member could take no part.
+    /// Returns `None` if the floor is of a later epoch, because the member could then not take
+    /// part.
     #[inline]
     #[must_use]
     pub fn above_in(epoch: Epoch, floor: Floor) -> Option<Self> {
@@ -71,7 +77,8 @@ impl<V> Memory<State<V>> {
         (!is_later).then_some(Self::new(floor.0, None))
     }
 
-    /// As [`above_in`](Self::above_in), in the epoch of the floor or a later one.
+    /// Like [`above_in`](Self::above_in), but unchecked. Use it only in the floor's epoch or a
+    /// later one.
     #[deprecated(
         since = "0.1.1",
         note = "use `above_in`, which refuses the floor of a later epoch"
@@ -82,9 +89,11 @@ impl<V> Memory<State<V>> {
         Self::new(floor.0, None)
     }
 
-    /// The floor to remember in place of this memory, if the register was deleted everywhere or holds nothing here; `None` while
-    /// it is needed. **First** make the higher of this floor and that of the member durable, and only then remove the memory from
-    /// the medium.
+    /// The floor to keep instead of this state, if the register is deleted on all members or has no
+    /// vote here. Returns `None` while the state is still needed.
+    ///
+    /// **First** durably store the higher of this floor and the member's current one. Only then
+    /// remove the register from storage.
     #[inline]
     #[must_use]
     pub fn forget(&self) -> Option<Floor> {
@@ -93,7 +102,7 @@ impl<V> Memory<State<V>> {
     }
 }
 
-/// The ballot, or 8 zero bytes. The order of the bytes is that of the floors.
+/// The ballot, or 8 zero bytes. Encoded floors sort in the order of the floors.
 impl Canonical for Floor {
     const LEN_MAX: usize = Ballot::LEN_MAX;
 
@@ -111,13 +120,14 @@ impl Canonical for Floor {
     }
 }
 
-/// Whether everybody had accepted the deletion before.
+/// Whether the vote proves that all members accepted the deletion: it is *gone*, in its original
+/// ballot.
 fn is_gone<V>(vote: &Vote<State<V>>) -> bool {
     vote.value.kind == Kind::Gone && vote.value.origin == vote.ballot
 }
 
 impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
-    /// Once everybody has accepted that the value was deleted, everybody is told so.
+    /// Proposes *gone* once all members have accepted *deleted*.
     pub(super) fn maybe_clear(&mut self, now: Instant) {
         let Phase::Wrote(learner) = &self.phase else {
             return;
@@ -127,11 +137,12 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             return;
         }
         self.pace.succeed();
-        // Witnesses would keep their vote, and miss whoever has forgotten the value of it.
+        // Nothing is forgotten with witnesses, which would keep a vote whose value no member has.
         if is_gone(vote) || !self.witnesses.is_empty() {
             return;
         }
-        // All have promised the next ballot, unless this member has promised a later one meanwhile.
+        // All members have promised the next ballot, but this one may have promised a higher one
+        // since.
         let permit = learner.renew(self.config.me, self.config.rule.read());
         let promised = self.acceptor.memory().promised();
         let Some(permit) = permit.filter(|permit| promised == Some(permit.ballot())) else {
@@ -146,16 +157,17 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         let vote = permit.replace(gone);
         self.proposer.observe(origin);
         let next = origin.next(self.config.me).unwrap_or(origin);
-        // It has promised nothing later, and the ballot is new.
+        // Cannot fail: nothing higher is promised, and the ballot is new.
         let _ = self.acceptor.accept(vote.clone(), next);
         self.phase = Phase::Wrote(Learner::new(vote));
         self.unsent = self.config.others();
         self.pace.repeat(now, self.config.patience);
     }
 
-    /// A deletion of this version may be the last that is ever heard of a change that is under way here.
+    /// Notes an accepted deletion with this version. It may erase the last trace of this member's
+    /// change in flight.
     pub(super) fn note_deleted(&mut self, deleted: Option<u32>) {
-        // Of the same version it may be that change itself.
+        // With an equal version, the deletion may be that change itself.
         let is_after = |sent: &Sent| deleted >= Some(sent.version);
         if let Some(sent) = self.sent.as_mut().filter(|sent| is_after(sent)) {
             sent.version = 0;

@@ -1,27 +1,26 @@
-//! Another set of members.
+//! Reconfiguration of a register.
 //!
-//! # The problem
+//! Every read quorum must intersect every write quorum. That can fail while some members use the
+//! old configuration and others the new one.
 //!
-//! Whoever reads must meet whoever wrote. While some count by the old members and some by the new ones, they need not.
+//! So [`Turn::stop`](super::Turn::stop) ends the epoch by writing a final state, like any other
+//! change. Once that is chosen, every attempt in the old epoch finds it and gets no turn. Each
+//! member of the next epoch starts with that state as its vote in the epoch's lowest ballot. Every
+//! new quorum thus holds it from the start, and ballots of the old epoch no longer count.
 //!
-//! # The idea
+//! `[Rystsov18 §2.3]` adds and removes one member at a time: it grows the quorums of one phase,
+//! rewrites all registers, and then grows the quorums of the other phase. That needs no pause, but
+//! each step is a separate configuration that all members must reach, and a crash leaves the group
+//! between two steps. Here reconfiguration takes one change and a pause of one round trip.
 //!
-//! A register holds one value, so its epoch can end with one: [`Turn::stop`](super::Turn::stop) writes the last state like any
-//! other. Once it is chosen, every attempt of the old members finds it, and nobody has a turn after it. Each member of the next
-//! epoch begins with that state as its vote in the lowest ballot of the epoch. So every quorum of the new rule holds it from the
-//! start, and no ballot of the old epoch counts there.
+//! # Failure cases
 //!
-//! `[Rystsov18 §2.3]` lets members come and go one at a time: first the quorums of one phase grow, then all registers are
-//! written once more, then those of the other phase grow. That never pauses, but each step is a rule of its own, everybody has
-//! to be at the same one, and a crash leaves the group between two of them. Here it is one change and a pause of a round trip.
-//!
-//! # What can happen
-//!
-//! - *The stop is proposed and not chosen.* It is a change like others: somebody finds it and completes it, or was faster, and
-//!   the turn comes again.
-//! - *Two stop at once.* One is chosen, and both are told which.
-//! - *A member hears of nothing.* While a quorum of the old members is there, its next request ends with the last state. Who has
-//!   gone on refuses it with a ballot of the next epoch: [`Dropped::LaterEpoch`](crate::synod::Dropped::LaterEpoch).
+//! - *The stop is proposed but not chosen.* As with any change, another proposer either finds and
+//!   completes it, or preempts it, and the turn is offered again.
+//! - *Two members stop concurrently.* One stop is chosen, and both members learn which.
+//! - *A member misses the stop.* While a quorum of the old members is up, its next request returns
+//!   the final state. Members that have moved on refuse it with a ballot of the next epoch:
+//!   [`Dropped::LaterEpoch`](crate::synod::Dropped::LaterEpoch).
 
 use quorum::Member;
 
@@ -30,23 +29,26 @@ use crate::synod::{Memory, Vote};
 use crate::{Ballot, EnterError, enter};
 
 impl<V: Clone> Memory<State<V>> {
-    /// What a member with this memory begins the next epoch with: `last` is the state that an
-    /// [`Outcome::Stopped`](crate::register::Outcome::Stopped) lent. Make it durable in the place of this memory. From then on the
-    /// member takes no part in the old epoch.
+    /// The state with which this member starts the next epoch. `last` is the state from
+    /// [`Outcome::Stopped`](crate::register::Outcome::Stopped).
     ///
-    /// A member that never kept the register has [`Memory::BLANK`], and one that has forgotten it the memory
-    /// [above](Self::above_in) its floor.
+    /// Durably replace the current state with the result. From then on the member takes no part in
+    /// the old epoch.
+    ///
+    /// For a member that has never stored the register, call this on [`Memory::BLANK`]. For one
+    /// that has forgotten it, call this on the state [above](Self::above_in) its floor.
     ///
     /// # Errors
     ///
-    /// [`EnterError`]. A second hand-over of the same state is one: what the member has is newer.
+    /// [`EnterError`], also if the member receives the same final state twice. Its current state is
+    /// then newer.
     pub fn enter(&self, last: &State<V>) -> Result<Self, EnterError> {
         if !last.is_last() {
             return Err(EnterError::NotLast);
         }
         let epoch = last.origin.epoch().next().ok_or(EnterError::NoEpoch)?;
         enter::check(self.promised(), epoch)?;
-        // All have the same vote there, and all their own ballots are later.
+        // All members get the same vote, and every ballot that they issue is higher.
         let ballot = Ballot::first(epoch, Member::FIRST);
         let value = State {
             kind: Kind::Value,
@@ -55,10 +57,10 @@ impl<V: Clone> Memory<State<V>> {
         Ok(Self::new(Some(ballot), Some(Vote { ballot, value })))
     }
 
-    /// As [`enter`](Self::enter), for a member that has not begun the next epoch. **Never** give it to one that has: it would forget
-    /// what it has promised and accepted there.
+    /// Like [`enter`](Self::enter), but unchecked. **Never** use it for a member that has already
+    /// entered the next epoch: it would forget its promises and votes there.
     ///
-    /// `None` if the state did not end an epoch, or there is none after it.
+    /// Returns `None` if the state did not end an epoch, or ended the last possible one.
     #[deprecated(
         since = "0.1.1",
         note = "use `enter`, which refuses a second hand-over of the same state"

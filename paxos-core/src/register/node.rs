@@ -1,4 +1,4 @@
-//! A member that keeps the value, and changes it.
+//! The CASPaxos node, which is both proposer and acceptor.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, System};
@@ -12,24 +12,28 @@ use crate::synod::{
     WitnessError, check_witnesses,
 };
 
-/// What has become of a turn.
+/// The result of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Outcome<'a, V> {
-    /// The value is what was written, or deleted: now, and for everybody who asks later.
+    /// The write or deletion is chosen, and visible to all later requests.
     Applied(&'a State<V>),
-    /// The value was left as it is, `None` if there is none. Everybody who asks later sees this value or a later one.
+    /// The value is unchanged, or `None` if there is none. Later requests see this value or a newer
+    /// one.
     Kept(Option<&'a State<V>>),
-    /// What was written has taken effect once or not at all, and others have changed the value since: one change of theirs is enough
-    /// to hide it. This is the value, `None` if they have deleted it. If they have stopped the epoch with it, the next request tells.
+    /// The write took effect at most once, but another member has changed the value since, which
+    /// hides whether it did.
+    ///
+    /// This is the current value, or `None` if it was deleted. If that value stopped the epoch, the
+    /// next request reports that.
     Unknown(Option<&'a State<V>>),
-    /// This epoch has ended with this state, which the members of the next one may have changed already. What was wanted has not
-    /// happened and never will, unless it was this.
+    /// The epoch has ended with this state, which the next epoch may already have changed. Unless
+    /// the request was this stop, it has not taken effect and never will.
     Stopped(&'a State<V>),
 }
 
-/// A change is under way, or its outcome has not been fetched. Nothing changed.
+/// A request is in progress, or its outcome has not been polled. The node's state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -47,26 +51,26 @@ pub(super) enum End {
 #[derive(PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Phase<V> {
-    /// Nobody here wants anything. The state is that of the last outcome.
+    /// No request is in progress. Holds the state of the last outcome.
     Idle(Option<State<V>>),
-    /// The same, after a write: who has accepted it has promised the next ballot.
+    /// Idle after a write. The members that accepted it have promised the next ballot.
     Wrote(Learner<State<V>>),
-    /// Waits until it may try again.
+    /// Backing off before a retry.
     Waiting,
     Preparing(Preparation<State<V>>),
-    /// The caller decides. The flag says whether what was found is known to be chosen.
+    /// The caller has a turn. The flag says whether the found state is known to be chosen.
     Deciding(Permit<State<V>>, bool),
-    /// Once it is chosen, this is the outcome.
+    /// Phase 2, with the outcome to report once the state is chosen.
     Writing(Learner<State<V>>, End),
 }
 
-/// A change that somebody may have accepted.
+/// A write of the current request that an acceptor may have accepted.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Sent {
-    /// In this ballot first.
+    /// The ballot in which it was first proposed.
     pub(super) since: Ballot,
-    /// As this version, the lowest if it was proposed several times.
+    /// Its version, or the lowest one if it was proposed several times.
     pub(super) version: u32,
 }
 
@@ -75,17 +79,19 @@ pub(super) struct Sent {
 /// ```text
 /// request ──▶ poll_turn ──▶ Turn::write or keep ──▶ poll_outcome
 ///                 ▲                  │
-///                 └── somebody was faster
+///                 └── preempted by another member
 /// ```
 ///
-/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
-///   [`handle_persisted`](Self::handle_persisted), [`handle_persist_failed`](Self::handle_persist_failed),
+/// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
+///   [`handle_persisted`](Self::handle_persisted),
+///   [`handle_persist_failed`](Self::handle_persist_failed),
 ///   [`handle_persist_abandoned`](Self::handle_persist_abandoned).
-/// - *The application wants*: [`request`](Self::request).
-/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit), [`poll_outcome`](Self::poll_outcome).
-/// - *The machine needs, until met*: [`poll_turn`](Self::poll_turn), [`poll_persist`](Self::poll_persist),
-///   [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`resting`](Self::resting).
+/// - *Requests*: [`request`](Self::request).
+/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit),
+///   [`poll_outcome`](Self::poll_outcome).
+/// - *Outputs, repeated until handled*: [`poll_turn`](Self::poll_turn),
+///   [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
+/// - *Queries*: [`resting`](Self::resting).
 ///
 /// ```
 /// use paxos_core::register::{Outcome, Register};
@@ -98,7 +104,7 @@ pub(super) struct Sent {
 /// # let (learners, timeout) = (MemberSet::EMPTY, Duration::from_millis(50));
 /// # let config = Config::new(Member::FIRST, Epoch::FIRST, rule, learners, timeout)?;
 /// # let now = Instant::ZERO;
-/// // A group of one, and a lock that whoever finds it free takes.
+/// // A group of one, and a lock that is taken if it is free.
 /// let mut node = Register::restore(config, Memory::BLANK, 42);
 /// node.request(now)?;
 /// loop {
@@ -130,22 +136,23 @@ pub struct Register<V, P, A> {
     pub(super) phase: Phase<V>,
     pub(super) sent: Option<Sent>,
     pub(super) end: Option<End>,
-    /// Who is still to be sent the request of this phase.
+    /// The members that are still to be sent this phase's request.
     pub(super) unsent: MemberSet,
     pub(super) pace: Pace,
     pub(super) witnesses: MemberSet,
 }
 
 impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
-    /// A member with the memory that its medium holds, [`Memory::BLANK`] only if it never took part.
-    /// If the register existed in the epoch before, every voter that keeps values must start from
-    /// [`Memory::enter`], also a new one. Only a learner may start blank there.
+    /// Restores a member from storage. Pass [`Memory::BLANK`] only if it has never taken part.
     ///
-    /// `seed` must differ at every start of every member.
+    /// If the register existed in the previous epoch, every voter except witnesses must start from
+    /// [`Memory::enter`], even a new one. Only a learner may start empty there.
+    ///
+    /// `seed` must differ between members and at every start.
     #[must_use]
     #[expect(
         clippy::cast_possible_truncation,
-        reason = "half of the seed is as random"
+        reason = "32 bits of the seed are enough"
     )]
     pub fn restore(config: Config<P, A>, memory: Memory<State<V>>, seed: u64) -> Self {
         let config = config.patient();
@@ -162,30 +169,32 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         }
     }
 
-    /// The same, among members of which some are [witnesses](crate::synod::Witness). All must mean the same ones.
+    /// Declares which members are [witnesses](crate::synod::Witness). All members must use the same
+    /// set.
     ///
-    /// A witness cannot tell a deletion from a value, so a deleted register is not forgotten there. Which rule goes with witnesses,
-    /// says [`Witness`](crate::synod::Witness#which-rule).
+    /// A witness cannot tell a deletion from a value, so a group with witnesses never forgets a
+    /// deleted register. See [`Witness`](crate::synod::Witness#which-rule) for suitable quorum
+    /// rules.
     ///
     /// # Errors
     ///
-    /// [`WitnessError`].
+    /// [`WitnessError`] if the set does not fit the configuration.
     pub fn with_witnesses(mut self, witnesses: MemberSet) -> Result<Self, WitnessError> {
         self.witnesses = check_witnesses(&self.config, witnesses)?;
         Ok(self)
     }
 
-    /// Asks for a [`Turn`]: to read the value, or to change it.
+    /// Requests a [`Turn`], to read or change the value.
     ///
     /// # Errors
     ///
-    /// [`Busy`].
+    /// [`Busy`] until the outcome of the previous request has been polled.
     pub fn request(&mut self, now: Instant) -> Result<(), Busy> {
         if self.end.is_some() {
             return Err(Busy);
         }
         if self.latest().is_some_and(State::is_last) {
-            // The others need not be there any more.
+            // Answer locally, because the other members may have left the epoch.
             self.end = Some(End::Kept);
             return Ok(());
         }
@@ -197,7 +206,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             }
         };
         match kept {
-            // Unless somebody here has promised a later ballot meanwhile.
+            // Skip phase 1, unless the local acceptor has promised a higher ballot since.
             Some(permit) if self.acceptor.memory().promised() == Some(permit.ballot()) => {
                 self.proposer.observe(permit.ballot());
                 self.phase = Phase::Deciding(permit, false);
@@ -207,8 +216,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         Ok(())
     }
 
-    /// The right to decide what the value shall be, if this member has it. After somebody else was faster it comes again, with
-    /// another value: decide anew.
+    /// The caller's turn to decide on the value, once phase 1 is complete. If another member
+    /// preempts the change, a new turn is offered, and the caller must decide again from its value.
     #[inline]
     pub fn poll_turn(&mut self, now: Instant) -> Option<Turn<'_, V, P, A>> {
         matches!(self.phase, Phase::Deciding(..)).then_some(Turn {
@@ -217,7 +226,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         })
     }
 
-    /// What has become of the request.
+    /// The outcome of the request, returned once.
     #[inline]
     pub fn poll_outcome(&mut self) -> Option<Outcome<'_, V>> {
         let end = self.end.take()?;
@@ -231,7 +240,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         })
     }
 
-    /// The state of the last outcome, while nobody here wants anything.
+    /// The state of the last outcome, while no request is in progress.
     pub(super) fn latest(&self) -> Option<&State<V>> {
         match &self.phase {
             Phase::Idle(state) => state.as_ref(),
@@ -240,12 +249,12 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         }
     }
 
-    /// All that must be kept of an idle register. Drop the state machine, and
+    /// The only state that must be kept of an idle register. Drop the state machine, and
     /// [`restore`](Self::restore) it from this memory when a request or a message arrives. Its next
     /// change takes two round trips.
     ///
-    /// `None` while something is under way: a request or its outcome, an answer to somebody else, a write, or a deletion that not
-    /// everybody has accepted.
+    /// Returns `None` while anything is pending: a request or its outcome, a reply, a write, or a
+    /// deletion that some member has not accepted.
     #[doc(alias = "idle")]
     #[must_use]
     pub fn resting(&self) -> Option<&Memory<State<V>>> {
@@ -256,11 +265,11 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         self.acceptor.stored().filter(|_| is_idle)
     }
 
-    /// A message has arrived. A late or repeated one is `Ok` and does no harm.
+    /// Handles a received message. A late or duplicate one is harmless and returns `Ok`.
     ///
     /// # Errors
     ///
-    /// [`Dropped`], if it makes no sense.
+    /// [`Dropped`] if the sender or the contents of the message are invalid.
     pub fn handle_message(
         &mut self,
         now: Instant,
@@ -274,19 +283,19 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             | Message::Accept(Vote { ballot, .. })
             | Message::Accepted { ballot }
             | Message::Refused { promised: ballot } => *ballot,
-            // A register is never chosen for good.
+            // A register has no final value, so a correct member never sends this.
             Message::Chosen { .. } => return Err(Dropped::Contradiction),
-            // This member is no witness.
+            // This member is not a witness.
             Message::AcceptUnseen { .. } => return Err(Dropped::Stranger),
         };
         if ballot.epoch() > self.config.epoch {
-            // Also from those who are new in it.
+            // Checked before membership, because the sender may be new in that epoch.
             return Err(Dropped::LaterEpoch);
         }
         if ballot.epoch() < self.config.epoch {
             let is_request = matches!(message, Message::Prepare { .. } | Message::Accept(_));
             if is_request && from != self.config.me {
-                // Also those who are members no more have to learn that there is a later one.
+                // Removed members must also learn that there is a later epoch.
                 self.acceptor.refuse(from);
             }
             return Ok(());
@@ -330,7 +339,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         Ok(())
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. Calling it early is harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.pace.correct(now, self.config.patience);
         if !self.pace.is_due(now) {
@@ -340,7 +349,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             Phase::Waiting => return self.retry(now),
             Phase::Preparing(preparation) => preparation.promised(),
             Phase::Writing(learner, _) => learner.accepted(),
-            // Who has not accepted a deletion may be away for long.
+            // Back off: a member that has not accepted the deletion may be down for a long time.
             Phase::Wrote(learner) => {
                 self.unsent = self.config.others().difference(learner.accepted());
                 return self.pace.defeat(now, self.config.patience);
@@ -351,24 +360,25 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         self.pace.repeat(now, self.config.patience);
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next. `None` while nobody here wants anything.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next, or `None` while the register is
+    /// idle.
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
         self.pace.timer()
     }
 
-    /// What the medium has to hold before the next promise or vote leaves.
+    /// The write that must be durable before the next promise or vote is sent.
     #[inline]
     pub const fn poll_persist(&mut self) -> Option<Write<'_, Memory<State<V>>>> {
         self.acceptor.poll_persist()
     }
 
-    /// The write of this ticket is on the medium.
+    /// Reports that the write of this ticket is durable.
     ///
     /// # Errors
     ///
-    /// [`ForeignTicket`].
+    /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persisted(&mut self, now: Instant, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.acceptor.handle_persisted(ticket)?;
         self.hear_myself(now);
@@ -376,22 +386,24 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         Ok(())
     }
 
-    /// The write of this ticket failed: it is offered again, and what rests on it waits.
+    /// Reports that the write of this ticket failed. It is offered again, and messages that depend
+    /// on it wait.
     ///
     /// # Errors
     ///
-    /// [`ForeignTicket`].
+    /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.acceptor.handle_persist_failed(ticket)
     }
 
-    /// The ticket of the outstanding write was dropped, and the write is offered again. Read
-    /// [`Acceptor::handle_persist_abandoned`] first.
+    /// Reports that the ticket of the outstanding write was dropped, so that it is offered again.
+    /// Read [`Acceptor::handle_persist_abandoned`] first.
     pub const fn handle_persist_abandoned(&mut self) {
         self.acceptor.handle_persist_abandoned();
     }
 
-    /// The next message. Who asks in an earlier epoch is answered too, member or not.
+    /// The next message to send. Requests from an earlier epoch are answered too, even those of
+    /// non-members.
     pub fn poll_transmit(&mut self) -> Option<Transmit<State<V>>> {
         while let Some((to, message)) = self.acceptor.poll_transmit() {
             if to != self.config.me {
@@ -400,7 +412,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         }
         let to = self.recipients().iter().next()?;
         let message = match &self.phase {
-            // Nobody hears of a ballot before this member has stored it: so it never uses one twice.
+            // A ballot is sent only after it is stored here, so that a restart cannot reuse it.
             Phase::Preparing(preparation) if preparation.promised().contains(self.config.me) => {
                 Message::Prepare {
                     ballot: preparation.ballot(),
@@ -418,8 +430,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         Some(Transmit { to, message })
     }
 
-    /// Who can be sent something now: witnesses are asked to accept only what this member has stored, so that somebody comes back
-    /// with it.
+    /// The members that can be sent a message now. A witness is asked to accept a value only after
+    /// this member has stored it, so that the value of every witness vote survives a crash.
     fn recipients(&self) -> MemberSet {
         match &self.phase {
             Phase::Writing(learner, _) | Phase::Wrote(learner)

@@ -1,4 +1,4 @@
-//! The value, and the right to change it.
+//! A register's state, and the turn in which the caller changes it.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError, Instant};
 use quorum::System;
@@ -6,30 +6,30 @@ use quorum::System;
 use super::Register;
 use crate::Ballot;
 
-/// What a register holds.
+/// The replicated state of a register: its value, and which write produced it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct State<V> {
-    /// The attempt that it was first proposed in: no two states have the same.
+    /// The ballot in which it was first proposed, which is unique to this state.
     pub(super) origin: Ballot,
     pub(super) version: u32,
     pub(super) kind: Kind,
     pub(super) value: V,
 }
 
-/// What can become of a state.
+/// Whether a state is a value, a deletion or a stop.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Kind {
-    /// There is no value any more, but somebody may still hold an earlier one.
+    /// Deleted, but some member may still hold an earlier value.
     Deleted,
-    /// The value may change.
+    /// An ordinary value.
     Value,
     /// The last value of its epoch.
     Stop,
-    /// There is no value any more, and nobody holds an earlier one.
+    /// Deleted, and no member holds an earlier value.
     Gone,
 }
 
@@ -41,16 +41,19 @@ impl<V> State<V> {
         &self.value
     }
 
-    /// The attempt that it was first proposed in. No two states have the same one, so a value that was read with this origin is
-    /// unchanged as long as [`Turn::current`] has the same: to change it only if nobody else has.
+    /// The ballot in which this state was first proposed, which no other state shares.
+    ///
+    /// Use it for compare-and-swap: a value is unchanged as long as [`Turn::current`] has the
+    /// origin that it was read with.
     #[inline]
     #[must_use]
     pub const fn origin(&self) -> Ballot {
         self.origin
     }
 
-    /// How many changes led to it. The count ends with the largest number, and what is made again after it was
-    /// [forgotten](crate::synod::Memory::forget) counts from 1 again: so equal versions need not be the same state.
+    /// The number of changes that led to this state. It saturates, and restarts at 1 after the
+    /// register is [forgotten](crate::synod::Memory::forget), so equal versions do not imply equal
+    /// states.
     #[deprecated(
         since = "0.1.1",
         note = "compare `origin` to see whether the value has changed: versions come to an end"
@@ -61,7 +64,7 @@ impl<V> State<V> {
         self.version
     }
 
-    /// Whether it says that there is no value any more. The one that it has is the default then.
+    /// Whether this state is a deletion. Its [`value`](Self::value) is then the default.
     #[inline]
     #[must_use]
     pub const fn is_deleted(&self) -> bool {
@@ -118,7 +121,8 @@ impl<V: Canonical> Canonical for State<V> {
     }
 }
 
-/// The right to change the value, once. Let go without a decision, it is offered again.
+/// One opportunity to change the value (the change function of CASPaxos). If it is dropped without
+/// a decision, it is offered again.
 #[derive(Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "decide with `write`, `keep`, `delete` or `stop`"]
@@ -128,10 +132,12 @@ pub struct Turn<'a, V, P, A> {
 }
 
 impl<V: Clone + Eq, P: System, A: System> Turn<'_, V, P, A> {
-    /// What the next value is to be made of: `None` if there never was a value, or it was deleted.
+    /// The state on which to base the next value, or `None` if there never was a value or it was
+    /// deleted.
     ///
-    /// **Nobody may be told of it.** It need not be chosen, and then it may never be: a later reader can find an earlier value. To
-    /// read, [`keep`](Self::keep) it and take the value of the [outcome](super::Register::poll_outcome).
+    /// **Do not return it to a client.** It may never be chosen, so a later read could find an
+    /// older value. To read, [`keep`](Self::keep) it and use the value of the
+    /// [outcome](super::Register::poll_outcome).
     #[inline]
     #[must_use]
     pub fn current(&self) -> Option<&State<V>> {
@@ -145,15 +151,17 @@ impl<V: Clone + Eq, P: System, A: System> Turn<'_, V, P, A> {
         self.register.write(self.now, next, Kind::Value);
     }
 
-    /// Leaves the value as it is: a read, or a change that the value does not allow.
+    /// Leaves the value unchanged, for a read or a change whose precondition failed.
     #[inline]
     pub fn keep(self) {
         self.register.keep(self.now);
     }
 
-    /// Proposes that there is no value any more. Afterwards everybody can [forget](crate::synod::Memory::forget) the register.
+    /// Proposes to delete the value. Afterwards all members can
+    /// [forget](crate::synod::Memory::forget) the register.
     ///
-    /// Whoever has to wait for that for long, because the member that deleted it crashed or was interrupted, deletes it again.
+    /// If the deleting member crashes or is preempted, the register may not become forgettable. A
+    /// member that has waited too long should delete it again.
     #[inline]
     pub fn delete(self)
     where
@@ -162,9 +170,11 @@ impl<V: Clone + Eq, P: System, A: System> Turn<'_, V, P, A> {
         self.register.write(self.now, V::default(), Kind::Deleted);
     }
 
-    /// Proposes `next` as the last value of this epoch, for a change of members. Once it is chosen nobody gets a turn any more:
-    /// each request ends with [`Outcome::Stopped`](super::Outcome::Stopped). The members of the next epoch begin with a memory
-    /// that they [enter](crate::synod::Memory::enter) with it.
+    /// Proposes `next` as the final value of this epoch, in order to change the membership.
+    ///
+    /// Once it is chosen there are no more turns, and every request ends with
+    /// [`Outcome::Stopped`](super::Outcome::Stopped). The members of the next epoch pass that state
+    /// to [`Memory::enter`](crate::synod::Memory::enter).
     #[inline]
     pub fn stop(self, next: V) {
         self.register.write(self.now, next, Kind::Stop);

@@ -1,4 +1,4 @@
-//! Who remembers.
+//! The acceptor role and its stable storage.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 use quorum::{Member, MemberSet};
@@ -7,7 +7,7 @@ use super::message::{Contradiction, Message, Vote};
 use crate::Ballot;
 use crate::durable::{Durable, ForeignTicket, Ticket, Vault, Write};
 
-/// An acceptor's stable storage: what it must not forget in a crash.
+/// An acceptor's stable storage: its promise and its last vote.
 #[doc(alias = "stable_storage")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
@@ -26,20 +26,21 @@ impl<V> Memory<V> {
         vote: None,
     };
 
-    /// For protocols that know what an acceptor has to begin with. No vote is later than the promise.
+    /// An initial state that a protocol has computed. The vote's ballot must not exceed the
+    /// promise.
     #[inline]
     pub(crate) const fn new(promised: Option<Ballot>, vote: Option<Vote<V>>) -> Self {
         Self { promised, vote }
     }
 
-    /// The latest attempt that it takes part in.
+    /// The highest ballot that the acceptor has promised.
     #[inline]
     #[must_use]
     pub const fn promised(&self) -> Option<Ballot> {
         self.promised
     }
 
-    /// What it accepted last.
+    /// The proposal that the acceptor accepted last.
     #[inline]
     #[must_use]
     pub const fn vote(&self) -> Option<&Vote<V>> {
@@ -47,7 +48,7 @@ impl<V> Memory<V> {
     }
 }
 
-/// What stands on the medium: how many of the two there are, the promise, the vote.
+/// The stored form: a count of the fields that are present (0 to 2), the promise, and the vote.
 impl<V: Canonical> Canonical for Memory<V> {
     const LEN_MAX: usize = 1 + Ballot::LEN_MAX + Vote::<V>::LEN_MAX;
 
@@ -84,7 +85,8 @@ impl<V: Canonical> Canonical for Memory<V> {
     }
 }
 
-/// What an acceptor owes to the owner of the ballot that it has promised, and to those who came too late.
+/// Replies that are still to be sent: to the owner of the promised ballot, and refusals to the
+/// owners of lower ballots.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Owed {
@@ -93,10 +95,11 @@ struct Owed {
     refusals: MemberSet,
 }
 
-/// The role of an acceptor: promises, accepts, remembers.
+/// The acceptor role, which answers prepare and accept requests.
 ///
-/// After each `handle_*`, store what [`poll_persist`](Self::poll_persist) offers, hand back the ticket, and send what
-/// [`poll_transmit`](Self::poll_transmit) gives. Answers rest on what is stored, so none comes before it is.
+/// After each `handle_*` call, store what [`poll_persist`](Self::poll_persist) offers, return the
+/// ticket, and send what [`poll_transmit`](Self::poll_transmit) yields. A promise or a vote is sent
+/// only after it is durable.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Acceptor<V> {
@@ -105,9 +108,10 @@ pub struct Acceptor<V> {
 }
 
 impl<V: Clone + Eq> Acceptor<V> {
-    /// An acceptor with the memory that its medium holds, [`Memory::BLANK`] only if it never had any.
+    /// Restores an acceptor from storage. Pass [`Memory::BLANK`] only if it has never stored
+    /// anything.
     ///
-    /// `start` must differ from start to start: it tells tickets of earlier lives apart.
+    /// `start` must differ at every start, so that tickets of earlier incarnations are recognised.
     #[must_use]
     pub const fn restore(memory: Memory<V>, start: u32) -> Self {
         Self {
@@ -120,27 +124,27 @@ impl<V: Clone + Eq> Acceptor<V> {
         }
     }
 
-    /// What it remembers, stored or not.
+    /// The current state, which may not be durable yet.
     #[inline]
     #[must_use]
     pub const fn memory(&self) -> &Memory<V> {
         self.vault.fact()
     }
 
-    /// What it remembers, if it is stored as it is.
+    /// The current state, if it is durable.
     #[inline]
     #[must_use]
     pub fn stored(&self) -> Option<&Memory<V>> {
         self.vault.durable().map(Durable::get)
     }
 
-    /// Whether nobody waits for anything that it has to say.
+    /// Whether no reply is pending.
     #[inline]
     pub(crate) fn is_silent(&self) -> bool {
         self.owed == Owed::default()
     }
 
-    /// Tells `late` what was promised, if anything was.
+    /// Queues a refusal to `late` with the promised ballot, if there is one.
     #[inline]
     pub(crate) fn refuse(&mut self, late: Member) {
         if self.memory().promised.is_some() {
@@ -148,7 +152,7 @@ impl<V: Clone + Eq> Acceptor<V> {
         }
     }
 
-    /// Somebody prepares `ballot`. A repeated request gets the answer once more.
+    /// Handles a prepare request (phase 1a). A duplicate is answered again.
     pub fn handle_prepare(&mut self, ballot: Ballot) {
         let promised = self.memory().promised;
         if promised > Some(ballot) {
@@ -161,22 +165,23 @@ impl<V: Clone + Eq> Acceptor<V> {
         self.owed.promise = true;
     }
 
-    /// Somebody asks to accept a value.
+    /// Handles an accept request (phase 2a).
     ///
     /// # Errors
     ///
-    /// [`Contradiction`] if this very ballot came with another value before.
+    /// [`Contradiction`] if the acceptor has accepted a different value in the same ballot.
     pub fn handle_accept(&mut self, vote: Vote<V>) -> Result<(), Contradiction> {
         let promised = vote.ballot;
         self.accept(vote, promised)
     }
 
-    /// As [`handle_accept`](Self::handle_accept), and promises `next` by it: the ballot itself or a later one of its owner.
+    /// Like [`handle_accept`](Self::handle_accept), but also promises `next`, which is the vote's
+    /// ballot or a higher one of the same owner.
     pub(crate) fn accept(&mut self, vote: Vote<V>, next: Ballot) -> Result<(), Contradiction> {
         let ballot = vote.ballot;
         let last = self.memory().vote.as_ref();
         if let Some(last) = last.filter(|last| last.ballot == ballot) {
-            // Once more. That it was accepted stays true, whatever has been promised since.
+            // A duplicate. It is acknowledged again, even if a higher ballot was promised since.
             if last.value != vote.value {
                 return Err(Contradiction { ballot });
             }
@@ -184,45 +189,47 @@ impl<V: Clone + Eq> Acceptor<V> {
             self.owed.refusals.insert(ballot.member());
             return Ok(());
         } else {
-            // To accept is to promise: an acceptor that never heard the first phase must not join an earlier attempt later.
+            // Accepting implies a promise: an acceptor that missed phase 1 must still reject lower
+            // ballots from now on.
             *self.vault.change() = Memory {
                 promised: Some(next),
                 vote: Some(vote),
             };
-            // Whoever proposes needs no promise any more.
+            // The proposer is past phase 1 and no longer needs the promise.
             self.owed.promise = false;
         }
         self.owed.accepted = true;
         Ok(())
     }
 
-    /// What the medium has to hold before the next answer leaves.
+    /// The write that must be durable before the next reply is sent.
     #[inline]
     pub const fn poll_persist(&mut self) -> Option<Write<'_, Memory<V>>> {
         self.vault.poll_persist()
     }
 
-    /// The write of this ticket is on the medium.
+    /// Reports that the write of this ticket is durable.
     ///
     /// # Errors
     ///
-    /// [`ForeignTicket`].
+    /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persisted(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.vault.persisted(ticket)
     }
 
-    /// The write of this ticket failed. It is offered again; nothing leaves until one succeeds.
+    /// Reports that the write of this ticket failed. It is offered again, and promises and votes
+    /// wait until a write succeeds.
     ///
     /// # Errors
     ///
-    /// [`ForeignTicket`].
+    /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.vault.persist_failed(ticket)
     }
 
-    /// The ticket of the outstanding write was dropped, for example with a cancelled future.
-    /// [`poll_persist`](Self::poll_persist) offers the write again. Without an outstanding write
-    /// nothing changes, and returning the dropped ticket later changes nothing either.
+    /// Reports that the ticket of the outstanding write was dropped, for example with a cancelled
+    /// future. [`poll_persist`](Self::poll_persist) offers the write again. Without an outstanding
+    /// write nothing changes, and returning the dropped ticket later changes nothing either.
     ///
     /// First make sure that the dropped write can no longer reach storage: if it landed after a
     /// later write, it would bring back an earlier promise.
@@ -230,11 +237,11 @@ impl<V: Clone + Eq> Acceptor<V> {
         self.vault.persist_abandoned();
     }
 
-    /// The next answer, and whom it is for.
+    /// The next reply and its recipient.
     pub fn poll_transmit(&mut self) -> Option<(Member, Message<V>)> {
         let promised = self.memory().promised?;
         if let Some(late) = self.owed.refusals.iter().next() {
-            // This binds nobody, so it need not wait for the medium.
+            // A refusal commits the acceptor to nothing, so it need not wait for storage.
             self.owed.refusals.remove(late);
             return Some((late, Message::Refused { promised }));
         }
@@ -246,13 +253,13 @@ impl<V: Clone + Eq> Acceptor<V> {
     }
 }
 
-/// Only a stored promise can be given.
+/// Builds phase 1b. Taking a `Durable` ensures that the promise is stored.
 fn promise<V: Clone>(memory: Durable<'_, Memory<V>>, ballot: Ballot) -> (Member, Message<V>) {
     let vote = memory.get().vote.clone();
     (ballot.member(), Message::Promise { ballot, vote })
 }
 
-/// Only a stored vote counts.
+/// Builds phase 2b. Taking a `Durable` ensures that the vote is stored.
 fn accepted<V>(memory: Durable<'_, Memory<V>>) -> Option<(Member, Message<V>)> {
     let ballot = memory.get().vote.as_ref()?.ballot;
     Some((ballot.member(), Message::Accepted { ballot }))

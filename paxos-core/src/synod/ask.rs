@@ -1,7 +1,8 @@
-//! Finding out the choice without proposing anything.
+//! Learning the chosen value without proposing one.
 //!
-//! Whoever refuses to take part in earlier attempts is told the choice by all who know it. So a process that refuses nothing, because
-//! no attempt is earlier than the one that it names, only asks.
+//! There is no separate query message. A node that knows the chosen value answers any `Refused`
+//! with it. So a node asks by sending `Refused` with its promised ballot, or, if it has none, with
+//! the lowest ballot of the epoch, which preempts no attempt.
 
 use clocks::Instant;
 use quorum::{Member, System};
@@ -9,12 +10,14 @@ use quorum::{Member, System};
 use super::node::{Phase, Synod};
 use crate::Ballot;
 
-/// Attempts can come to nothing: who has no value asks so often what came of them, at growing distances.
+/// How often a node without a value asks, with backoff. It then gives up, because it is possible
+/// that nothing was chosen.
 const ASKS_MAX: u8 = 8;
 
 impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
-    /// Asks the others for the choice, now and a few times later, unless this process knows it. For processes that propose nothing:
-    /// learners, and those that were away.
+    /// Asks the others for the chosen value, now and a few more times, unless this node knows it.
+    ///
+    /// Use this on a node that does not propose, such as a learner or a node that was down.
     pub fn ask(&mut self, now: Instant) {
         self.asked = 0;
         if matches!(self.phase, Phase::Waiting) {
@@ -22,7 +25,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         }
     }
 
-    /// Without a value there is nothing to attempt, but somebody may know what came of other attempts.
+    /// Asks for the result of other nodes' attempts. This node has no value to start one with.
     pub(super) fn maybe_ask(&mut self, now: Instant) {
         if self.asked < ASKS_MAX {
             self.asked += 1;
@@ -31,13 +34,13 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         }
     }
 
-    /// What a process says that asks.
+    /// The ballot to put in a query.
     pub(super) fn question(&self) -> Ballot {
         let promised = self.acceptor.memory().promised();
         promised.unwrap_or(self.lowest())
     }
 
-    /// No attempt comes before this one.
+    /// The lowest ballot of the epoch.
     pub(super) fn lowest(&self) -> Ballot {
         Ballot::first(self.config.epoch, Member::FIRST)
     }

@@ -1,22 +1,23 @@
-//! Whose fault it was.
+//! The errors of single-decree Paxos.
 
 use super::message::Contradiction;
 
-/// Why a message was dropped. Nothing changed.
+/// Why a message was dropped. The node's state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Dropped {
-    /// The sender is a non-member: the transport let it in, or the processes disagree about the
-    /// membership.
+    /// The sender is not a member. Either the transport admitted it wrongly, or the nodes disagree
+    /// about the membership.
     #[doc(alias = "non-member")]
     Stranger,
-    /// Somebody else's ballot, one of another epoch, or one so far ahead that nobody can have got there.
+    /// The ballot is not the sender's, is of another epoch, or is impossibly far ahead.
     ForeignBallot,
-    /// The group has stopped this epoch and gone on with other members. Fetch the state from the sender, and see there whether this
-    /// member is one of them.
+    /// The group has moved to a later epoch. Fetch the state from the sender; it says whether this
+    /// node is still a member.
     LaterEpoch,
-    /// One ballot, or the choice itself, has two values: somebody lies or has forgotten.
+    /// A ballot has two values, or two values were chosen. A member is Byzantine or has lost its
+    /// stored state.
     Contradiction,
 }
 
@@ -26,26 +27,26 @@ impl From<Contradiction> for Dropped {
     }
 }
 
-/// Why a value was not proposed. Nothing changed.
+/// Why a value was not proposed. The node's state is unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ProposeError {
-    /// The choice is made: see [`Synod::chosen`](super::Synod::chosen).
+    /// A value is already chosen: see [`Synod::chosen`](super::Synod::chosen).
     Chosen,
-    /// This process proposes a value already.
+    /// This node is already proposing a value.
     Proposing,
 }
 
-/// Why these members cannot be the witnesses. The caller's configuration is wrong.
+/// Why a set of witnesses was rejected. The caller's configuration is wrong.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum WitnessError {
-    /// This process is among them. It proposes, and so it keeps values.
+    /// The set contains this node, which is a proposer and so stores values.
     Proposer,
-    /// One of them has no vote.
+    /// One of the witnesses is not a voter.
     Stranger,
-    /// Together they could accept a value that nobody else has accepted.
+    /// The witnesses alone form a phase 2 quorum, so a value could be chosen that no member stores.
     Quorum,
 }

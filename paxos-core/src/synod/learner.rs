@@ -1,4 +1,4 @@
-//! Who finds out.
+//! The learner role.
 
 use quorum::{Member, MemberSet, System};
 
@@ -6,13 +6,13 @@ use super::message::{Contradiction, Message, Vote};
 use super::proposer::Permit;
 use crate::Ballot;
 
-/// Counts who has accepted the latest proposal that it knows of.
+/// The learner role, which counts the votes for the highest proposal that it knows.
 ///
-/// A proposer is the learner of its own proposal. Others can learn without it where acceptors tell everybody what they accept:
-/// one message delay less, and as many messages as there are pairs.
+/// A proposer is the learner of its own proposal. If acceptors broadcast their votes, other nodes
+/// can learn without it. That saves one message delay, but takes a quadratic number of messages.
 ///
-/// Earlier ballots are forgotten with the first word of a later one. A value that was chosen in an earlier one is the value of
-/// the later one too, so nothing is lost but time.
+/// The first vote in a higher ballot discards the count for the lower one. That costs only time: if
+/// a value was chosen in the lower ballot, the higher one proposes the same value.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Learner<V> {
@@ -21,7 +21,7 @@ pub struct Learner<V> {
 }
 
 impl<V: Eq> Learner<V> {
-    /// Of a proposal that nobody is known to have accepted.
+    /// A learner for this proposal, with no votes counted yet.
     #[inline]
     #[must_use]
     pub const fn new(vote: Vote<V>) -> Self {
@@ -38,14 +38,15 @@ impl<V: Eq> Learner<V> {
         &self.vote
     }
 
-    /// Who has accepted it.
+    /// The members that have accepted the proposal.
     #[inline]
     #[must_use]
     pub const fn accepted(&self) -> MemberSet {
         self.accepted
     }
 
-    /// Asks `to` to accept it, and to promise `next` by that. Witnesses are not told the value.
+    /// The accept request for `to`, which also asks it to promise `next`. A witness is not sent the
+    /// value.
     pub(crate) fn request(&self, to: Member, witnesses: MemberSet, next: Ballot) -> Message<V>
     where
         V: Clone,
@@ -59,7 +60,7 @@ impl<V: Eq> Learner<V> {
         }
     }
 
-    /// `from` has accepted what was proposed in `ballot`. Counts if that is this proposal, and once.
+    /// Counts a vote of `from`, if `ballot` is that of this proposal. Duplicates count once.
     #[inline]
     pub fn handle_accepted(&mut self, from: Member, ballot: Ballot) {
         if ballot == self.vote.ballot {
@@ -67,11 +68,11 @@ impl<V: Eq> Learner<V> {
         }
     }
 
-    /// `from` tells what it has accepted: a later proposal takes the place of this one.
+    /// Counts a vote that includes its value. A higher ballot replaces the current proposal.
     ///
     /// # Errors
     ///
-    /// [`Contradiction`] if this ballot has another value.
+    /// [`Contradiction`] if the vote has the proposal's ballot but a different value.
     pub fn handle_vote(&mut self, from: Member, vote: Vote<V>) -> Result<(), Contradiction> {
         let ballot = vote.ballot;
         if ballot > self.vote.ballot {
@@ -83,9 +84,12 @@ impl<V: Eq> Learner<V> {
         Ok(())
     }
 
-    /// The right to propose the next value without a first phase, where accepting one ballot promises the next one of the same
-    /// member: whoever has accepted this proposal has promised it, and has accepted nothing later. `None` until a quorum of the
-    /// first phase has, and `me` with it, who must not forget the ballot.
+    /// A permit for the next ballot of `me` that skips phase 1, for protocols in which accepting a
+    /// ballot also promises its owner's next one.
+    ///
+    /// Each acceptor of this proposal has then promised that ballot and accepted nothing higher.
+    /// Returns `None` until they form a phase 1 quorum and include `me`, which must have stored the
+    /// ballot so that it never reuses it.
     pub(crate) fn renew(&self, me: Member, rule: &impl System) -> Option<Permit<V>>
     where
         V: Clone,
@@ -96,7 +100,7 @@ impl<V: Eq> Learner<V> {
         Some(Permit { ballot, found })
     }
 
-    /// The value, if a quorum of the second phase has accepted it: then it is chosen, for ever.
+    /// The chosen value, once a phase 2 quorum has accepted the proposal.
     #[inline]
     #[must_use]
     pub fn chosen(&self, rule: &impl System) -> Option<&V> {

@@ -1,23 +1,25 @@
-//! What the processes say to each other.
+//! The messages of single-decree Paxos, and their encoding.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 use quorum::Member;
 
 use crate::Ballot;
 
-/// A value that was accepted, and in which ballot.
+/// A proposal or an accepted value, with its ballot.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Vote<V> {
-    /// The attempt.
+    /// The ballot in which the value was proposed.
     pub ballot: Ballot,
-    /// Its value: one ballot has one value.
+    /// The value. Each ballot has only one.
     pub value: V,
 }
 
-/// Two different values in the same ballot. Nobody who keeps to the protocol makes such a thing: a process lies, forgot what
-/// it had stored, or was started twice. Nothing changed.
+/// The error for two different values in one ballot. The receiver's state is unchanged.
+///
+/// Correct nodes never cause this. A node is Byzantine, has lost its stored state, or is running
+/// twice.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -38,64 +40,64 @@ impl core::fmt::Display for Contradiction {
 
 impl core::error::Error for Contradiction {}
 
-/// A message. Phases 1a, 1b, 2a and 2b of the papers are the first four.
+/// A Paxos message. The first four variants are phases 1a, 1b, 2a and 2b.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Message<V> {
-    /// 1a. Take part in no earlier attempt any more, and say what you have accepted.
+    /// Phase 1a: asks the acceptor to reject lower ballots and to report its last vote.
     Prepare {
-        /// The attempt.
+        /// The proposer's ballot.
         ballot: Ballot,
     },
-    /// 1b. Promised.
+    /// Phase 1b: the acceptor's promise.
     Promise {
-        /// To take part in no attempt before this one.
+        /// The acceptor will reject ballots below this one.
         ballot: Ballot,
-        /// What was accepted last.
+        /// The acceptor's last vote, if any.
         vote: Option<Vote<V>>,
     },
-    /// 2a. Accept this value.
+    /// Phase 2a: asks the acceptor to accept a value.
     Accept(Vote<V>),
-    /// 2b. Accepted.
+    /// Phase 2b: the acceptor has accepted the proposal.
     Accepted {
-        /// The attempt.
+        /// The ballot of the accepted proposal.
         ballot: Ballot,
     },
-    /// Not done: there was a later attempt.
+    /// A rejection (nack): the acceptor has promised a higher ballot.
     Refused {
-        /// The latest one that was promised.
+        /// The highest ballot that it has promised.
         promised: Ballot,
     },
-    /// This is the value.
+    /// Announces the decision.
     Chosen {
-        /// For ever.
+        /// The chosen value.
         value: V,
     },
-    /// 2a for a witness: accept the value of this ballot, which need not be told.
+    /// Phase 2a for a witness: an accept request without the value.
     AcceptUnseen {
-        /// The attempt.
+        /// The ballot of the proposal.
         ballot: Ballot,
-        /// Take part in no attempt before this one: the same, or the sender's next one.
+        /// The ballot to promise: `ballot` itself, or the sender's next one.
         next: Ballot,
     },
-    /// 1b of a witness that has accepted something: promised.
+    /// Phase 1b from a witness that has voted: a promise without the value of that vote.
     PromiseUnseen {
-        /// To take part in no attempt before this one.
+        /// The witness will reject ballots below this one.
         ballot: Ballot,
-        /// In which one it accepted last.
+        /// The ballot of its last vote.
         voted: Ballot,
     },
 }
 
-/// A message, and to whom.
+/// An outgoing message and its recipient.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Transmit<V> {
-    /// Whom to send it to; never the process itself.
+    /// The recipient, which is never the sender.
     pub to: Member,
-    /// What to send.
+    /// The message.
     pub message: Message<V>,
 }
 
@@ -123,7 +125,7 @@ impl<V: Canonical> Canonical for Vote<V> {
     }
 }
 
-/// A byte that says which, then the fields.
+/// A tag byte, followed by the fields.
 impl<V: Canonical> Canonical for Message<V> {
     const LEN_MAX: usize = 1 + Ballot::LEN_MAX + Vote::<V>::LEN_MAX;
 

@@ -1,8 +1,8 @@
-//! All roles in one process, with time.
+//! A node that combines proposer, acceptor and learner, with timers.
 //!
-//! Nobody hears of a ballot before the acceptor in the same process has stored it. So there is no
-//! counter of ballots to keep, and none that could begin anew after a restart. Price: an attempt
-//! begins with a write.
+//! A ballot is sent only after the local acceptor has stored a promise for it. So a restart cannot
+//! reuse a ballot, and there is no separate counter to store. The cost is one write at the start of
+//! each attempt.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, System};
@@ -16,11 +16,11 @@ use super::witness::check_witnesses;
 use crate::Ballot;
 use crate::config::{Config, Pace};
 
-/// What a process is doing about the choice.
+/// The proposer's progress.
 #[derive(PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Phase<V> {
-    /// Nothing, until the timer says otherwise.
+    /// No attempt is in progress. The timer starts the next one.
     Waiting,
     Preparing(Preparation<V>),
     Accepting(Learner<V>),
@@ -29,16 +29,18 @@ pub(super) enum Phase<V> {
 
 /// One node of single-decree Paxos, in which several processes agree on one value.
 ///
-/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
-///   [`handle_persisted`](Self::handle_persisted), [`handle_persist_failed`](Self::handle_persist_failed),
+/// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
+///   [`handle_persisted`](Self::handle_persisted),
+///   [`handle_persist_failed`](Self::handle_persist_failed),
 ///   [`handle_persist_abandoned`](Self::handle_persist_abandoned).
-/// - *The application wants*: [`propose`](Self::propose), [`ask`](Self::ask).
-/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
-/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`chosen`](Self::chosen).
+/// - *Requests*: [`propose`](Self::propose), [`ask`](Self::ask).
+/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist),
+///   [`poll_timeout`](Self::poll_timeout).
+/// - *Queries*: [`chosen`](Self::chosen).
 ///
-/// A process that does not know the choice asks the others a few times after its start, and after each attempt that it hears of. If
-/// nothing was chosen then, and it is told nothing later, it has to [`ask`](Self::ask).
+/// A node that does not know the chosen value asks for it a few times after it starts, and after
+/// each attempt that it sees. If it misses a decision after that, call [`ask`](Self::ask).
 ///
 /// ```
 /// use paxos_core::synod::{Memory, Synod};
@@ -50,11 +52,11 @@ pub(super) enum Phase<V> {
 /// # let (learners, timeout) = (MemberSet::EMPTY, Duration::from_millis(50));
 /// # let config = Config::new(Member::FIRST, Epoch::FIRST, rule, learners, timeout)?;
 /// # let now = Instant::ZERO;
-/// // A group of one: `config` names nobody else.
+/// // A group of one: `config` has no other members.
 /// let mut node = Synod::restore(config, Memory::BLANK, 42, now);
 /// node.propose(now, "left")?;
 /// while let Some(write) = node.poll_persist() {
-///     // Store write.fact() here. Nothing is promised before.
+///     // Store write.fact() here. No promise is sent before that.
 ///     let ticket = write.into_ticket();
 ///     node.handle_persisted(now, &ticket)?;
 /// }
@@ -68,25 +70,26 @@ pub struct Synod<V, P, A> {
     pub(super) config: Config<P, A>,
     pub(super) acceptor: Acceptor<V>,
     proposer: Proposer,
-    /// What this process would like.
+    /// The value passed to `propose`.
     mine: Option<V>,
     pub(super) phase: Phase<V>,
-    /// Who is still to be sent the request of this phase, or the choice; while it waits, who is to be asked for it.
+    /// The members that are still to be sent this phase's message: a request, the chosen value or,
+    /// while waiting, a query.
     pub(super) unsent: MemberSet,
-    /// How often it has asked for the choice since it last heard of an attempt.
+    /// Queries sent since this node last saw an attempt.
     pub(super) asked: u8,
     pub(super) pace: Pace,
     witnesses: MemberSet,
 }
 
 impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
-    /// A process with the memory that its medium holds, [`Memory::BLANK`] only if it never took part.
+    /// Restores a node from storage. Pass [`Memory::BLANK`] only if it has never taken part.
     ///
-    /// `seed` must differ at every start of every process.
+    /// `seed` must differ between nodes and at every start.
     #[must_use]
     #[expect(
         clippy::cast_possible_truncation,
-        reason = "half of the seed is as random"
+        reason = "32 bits of the seed are enough"
     )]
     pub fn restore(config: Config<P, A>, memory: Memory<V>, seed: u64, now: Instant) -> Self {
         let config = config.patient();
@@ -106,18 +109,19 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         synod
     }
 
-    /// The same, among members of which some are [witnesses](super::Witness). All must mean the same ones. Which rule goes with them,
-    /// says [`Witness`](super::Witness#which-rule).
+    /// Declares which members are [witnesses](super::Witness). All members must use the same set.
+    ///
+    /// See [`Witness`](super::Witness#which-rule) for suitable quorum rules.
     ///
     /// # Errors
     ///
-    /// [`WitnessError`].
+    /// [`WitnessError`] if the set does not fit the configuration.
     pub fn with_witnesses(mut self, witnesses: MemberSet) -> Result<Self, WitnessError> {
         self.witnesses = check_witnesses(&self.config, witnesses)?;
         Ok(self)
     }
 
-    /// The value, once this process knows it. It never changes.
+    /// The chosen value, once this node has learned it. It never changes.
     #[inline]
     #[must_use]
     pub const fn chosen(&self) -> Option<&V> {
@@ -127,11 +131,11 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         }
     }
 
-    /// Proposes `value`. Whether it or another one is chosen, [`chosen`](Self::chosen) says in the end.
+    /// Proposes `value`. [`chosen`](Self::chosen) eventually returns it, or another node's value.
     ///
     /// # Errors
     ///
-    /// [`ProposeError`].
+    /// [`ProposeError`] if a value is already chosen, or this node is already proposing one.
     pub fn propose(&mut self, now: Instant, value: V) -> Result<(), ProposeError> {
         if self.chosen().is_some() {
             return Err(ProposeError::Chosen);
@@ -146,11 +150,11 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         Ok(())
     }
 
-    /// A message has arrived. A late or repeated one is `Ok` and does no harm.
+    /// Handles a received message. A late or duplicate one is harmless and returns `Ok`.
     ///
     /// # Errors
     ///
-    /// [`Dropped`], if it makes no sense.
+    /// [`Dropped`] if the sender or the contents of the message are invalid.
     pub fn handle_message(
         &mut self,
         now: Instant,
@@ -179,14 +183,14 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
                 }
                 Ok(())
             }
-            // This process is no witness.
+            // This node is not a witness.
             Message::AcceptUnseen { .. } => Err(Dropped::Stranger),
         }?;
         self.pace.correct(now, self.config.patience);
         Ok(())
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. Calling it early is harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.pace.correct(now, self.config.patience);
         if !self.pace.is_due(now) {
@@ -205,14 +209,14 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         self.pace.repeat(now, self.config.patience);
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
         self.pace.timer()
     }
 
-    /// The next message.
+    /// The next message to send.
     pub fn poll_transmit(&mut self) -> Option<Transmit<V>> {
         while let Some((to, message)) = self.acceptor.poll_transmit() {
             if to != self.config.me {
@@ -221,11 +225,11 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         }
         let to = self.recipients().iter().next()?;
         let message = match &self.phase {
-            // It takes part in nothing earlier: whoever knows the choice answers with it.
+            // A query: a node that knows the chosen value answers with it. See `ask.rs`.
             Phase::Waiting => Message::Refused {
                 promised: self.question(),
             },
-            // Nobody hears of a ballot before this process has stored it: so it never uses one twice.
+            // A ballot is sent only after it is stored here, so that a restart cannot reuse it.
             Phase::Preparing(preparation) if !preparation.promised().contains(self.config.me) => {
                 return None;
             }
@@ -241,8 +245,8 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         Some(Transmit { to, message })
     }
 
-    /// Who can be sent something now. Witnesses make promises, and accept what this process has stored: so whatever one has
-    /// accepted, somebody comes back with it.
+    /// The members that can be sent a message now. A witness is asked to accept a value only after
+    /// this node has stored it, so that the value of every witness vote survives a crash.
     fn recipients(&self) -> MemberSet {
         let is_for_witnesses = match &self.phase {
             Phase::Preparing(_) => true,
@@ -255,7 +259,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         }
     }
 
-    /// `from` has begun an attempt, or asks to accept its value.
+    /// Handles a prepare request or, if there is a `value`, an accept request.
     fn on_request(
         &mut self,
         now: Instant,
@@ -272,14 +276,14 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         }
         self.proposer.observe(reached);
         if reached != ballot {
-            // It will ask again.
+            // The ballot is too far ahead. The sender will retransmit.
             return Ok(());
         }
         match value {
             Some(value) => self.acceptor.handle_accept(Vote { ballot, value })?,
             None => self.acceptor.handle_prepare(ballot),
         }
-        // Whoever is at it gets the time to finish; if it crashes, somebody has to.
+        // Give the sender time to finish, but keep a timer running in case it crashes.
         self.asked = 0;
         if matches!(self.phase, Phase::Waiting) {
             self.pace.wait(now, self.config.patience);
@@ -308,7 +312,8 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         }
     }
 
-    /// Somebody has promised a later attempt: this one gives way for a while.
+    /// Handles a refusal: abandons the current attempt and backs off if a higher ballot was
+    /// promised.
     fn on_refused(&mut self, now: Instant, from: Member, promised: Ballot) -> Result<(), Dropped> {
         let promised = self.config.reach(self.proposer.latest(), promised);
         let promised = promised.ok_or(Dropped::ForeignBallot)?;
@@ -316,7 +321,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
             self.unsent.insert(from);
         }
         if promised == self.lowest() {
-            // It refuses nothing, and only asks.
+            // The lowest ballot preempts nothing, so this is only a query.
             return Ok(());
         }
         self.proposer.observe(promised);
@@ -338,7 +343,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         }
     }
 
-    /// The acceptor in this process answers without a message, but not before its answer is stored.
+    /// Counts the local acceptor's promise or vote once it is durable. No message is involved.
     pub(super) fn hear_myself(&mut self, now: Instant) {
         let Some(stored) = self.acceptor.stored() else {
             return;
@@ -348,12 +353,13 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
             Phase::Preparing(preparation) => {
                 let ballot = preparation.ballot();
                 if stored.promised() == Some(ballot) {
-                    // What it has accepted is older than the ballot, and its own vote contradicts nobody's.
+                    // Cannot fail: the local vote is below the ballot, and contradicts no other
+                    // vote.
                     let _ =
                         preparation.handle_promise(self.config.me, ballot, stored.vote().cloned());
                     self.maybe_accept(now);
                 } else if !preparation.promised().contains(self.config.me) {
-                    // Another attempt came in between, before anybody heard of this one.
+                    // A higher ballot preempted this one before it was sent.
                     self.become_waiting();
                     self.pace.wait(now, self.config.patience);
                 }
@@ -365,7 +371,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
                 if learner.accepted().contains(self.config.me) {
                     return self.maybe_chosen();
                 }
-                // It accepted a later proposal before this one was stored.
+                // The local acceptor accepted a higher proposal before this one was stored.
                 self.become_waiting();
                 self.pace.defeat(now, self.config.patience);
             }
@@ -412,11 +418,11 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
             return;
         };
         if self.acceptor.memory().promised() > Some(permit.ballot()) {
-            // Somebody else is at it, and has the word of this process.
+            // The local acceptor has promised another proposer's higher ballot.
             return self.pace.defeat(now, self.config.patience);
         }
         let vote = permit.accept(mine);
-        // It has promised nothing later, and the ballot is new.
+        // Cannot fail: nothing higher is promised, and the ballot is new.
         let _ = self.acceptor.handle_accept(vote.clone());
         self.phase = Phase::Accepting(Learner::new(vote));
         self.unsent = self.config.others();
@@ -438,7 +444,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         self.pace.succeed();
     }
 
-    /// The attempt under way.
+    /// The ballot of the attempt in progress.
     fn ballot(&self) -> Option<Ballot> {
         match &self.phase {
             Phase::Waiting | Phase::Chosen(_) => None,
@@ -448,7 +454,8 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
     }
 }
 
-/// To fork a world: a copy is another process in another history, and must never talk to those of this one.
+/// For forking a simulation. A clone reuses the original's ballots, so the two must never talk to
+/// the same group.
 impl<V: Clone + Eq, P: Clone, A: Clone> Clone for Synod<V, P, A> {
     fn clone(&self) -> Self {
         Self {

@@ -1,9 +1,10 @@
-//! Who tries.
+//! The proposer role.
 //!
-//! One ballot must never have two values. That is a rule about what a program does *not* do, over all of its paths: after a
-//! refusal, after a lost answer, after a restart. So an attempt is a chain of values that cannot be copied, each made of the
-//! one before: [`Proposer::prepare`] gives a [`Preparation`], a quorum of promises makes a [`Permit`] of it, and the permit is
-//! used up by the one value that it is for. What comes of it may be repeated as often as messages get lost.
+//! A ballot must never have two values, on any code path: after a refusal, a lost reply or a
+//! restart. The types enforce that, because each step of an attempt consumes the previous one and
+//! none is `Clone`. [`Proposer::prepare`] returns a [`Preparation`], a quorum of promises turns it
+//! into a [`Permit`], and proposing a value consumes the permit. The resulting proposal may be
+//! retransmitted any number of times.
 //!
 //! ```compile_fail,E0382
 //! # use paxos_core::synod::Permit;
@@ -18,24 +19,24 @@ use quorum::{Member, MemberSet, System};
 use super::message::{Contradiction, Vote};
 use crate::{Ballot, Epoch};
 
-/// Where a member's ballots come from: each is given once.
+/// The proposer role, which issues each of a member's ballots at most once.
 ///
-/// Not `Clone`, for that reason.
+/// For that reason it is not `Clone`.
 #[derive(PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Proposer {
     member: Member,
     epoch: Epoch,
-    /// Neither this ballot nor one before it will be given.
+    /// Only ballots above this one will be issued.
     above: Option<Ballot>,
 }
 
 impl Proposer {
-    /// The ballots of `member`, all later than `above`.
+    /// A proposer that issues ballots of `member` that are higher than `above`.
     ///
-    /// After a restart, `above` must be the latest ballot that this member ever used, or a later one. Who lets the acceptor
-    /// in the same process promise a ballot durably before anybody else hears of it, as [`Synod`](super::Synod) does, finds
-    /// it there: [`Memory::promised`](super::Memory::promised).
+    /// After a restart, `above` must be at least the highest ballot that this member has ever used.
+    /// If the local acceptor durably promises each ballot before it is sent, as in
+    /// [`Synod`](super::Synod), pass [`Memory::promised`](super::Memory::promised).
     #[must_use]
     pub const fn new(epoch: Epoch, member: Member, above: Option<Ballot>) -> Self {
         Self {
@@ -45,7 +46,7 @@ impl Proposer {
         }
     }
 
-    /// Somebody has promised this ballot: an earlier one has no chance any more.
+    /// Records a ballot that an acceptor has promised, so that the next attempt uses a higher one.
     #[inline]
     pub fn observe(&mut self, ballot: Ballot) {
         if ballot.epoch() == self.epoch {
@@ -53,14 +54,14 @@ impl Proposer {
         }
     }
 
-    /// The latest ballot that it knows of.
+    /// The highest ballot issued or observed.
     #[inline]
     #[must_use]
     pub const fn latest(&self) -> Option<Ballot> {
         self.above
     }
 
-    /// Begins an attempt. `None` if there is no further ballot in this epoch.
+    /// Starts phase 1 with a new ballot. Returns `None` if the epoch has run out of ballots.
     pub fn prepare<V>(&mut self) -> Option<Preparation<V>> {
         let above = self.above.filter(|above| above.epoch() == self.epoch);
         let ballot = match above {
@@ -78,49 +79,49 @@ impl Proposer {
         })
     }
 
-    /// For a machine that is copied with the whole world it lives in: there each copy uses its ballots once.
+    /// A copy for a forked simulation, in which each branch still uses each ballot once.
     pub(crate) const fn fork(&self) -> Self {
         Self { ..*self }
     }
 }
 
-/// The first phase of an attempt: gathers promises, and the latest vote that they tell of.
+/// Phase 1 of an attempt: collects promises, and the highest vote that they report.
 #[derive(PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Preparation<V> {
     ballot: Ballot,
     promised: MemberSet,
     found: Option<Vote<V>>,
-    /// Who has told of the vote that was found.
+    /// The members that reported the vote in `found`.
     holders: MemberSet,
-    /// The latest vote that a witness has told of, while its value is unknown.
+    /// The ballot of the highest vote that a witness reported, while its value is unknown.
     unseen: Option<Ballot>,
-    /// Who has told of it.
+    /// The witnesses that reported `unseen`.
     witnesses: MemberSet,
 }
 
 impl<V: Clone + Eq> Preparation<V> {
-    /// To be asked of the acceptors, as often as it takes.
+    /// The ballot to send in prepare requests, which may be retransmitted.
     #[inline]
     #[must_use]
     pub const fn ballot(&self) -> Ballot {
         self.ballot
     }
 
-    /// Whose promises count.
+    /// The members whose promises have been counted.
     #[inline]
     #[must_use]
     pub const fn promised(&self) -> MemberSet {
         self.promised
     }
 
-    /// `from` has promised `ballot`, and said what it had accepted. A promise for another attempt counts nothing, a repeated
-    /// one counts once.
+    /// Counts a promise of `from`, with its last vote. A promise for another ballot is ignored, and
+    /// a duplicate counts once.
     ///
     /// # Errors
     ///
-    /// [`Contradiction`] if two members tell of different values in one ballot, or one of a vote in this very attempt, which
-    /// has no value yet. The promise does not count.
+    /// [`Contradiction`] if two members report different values for one ballot, or if the vote is
+    /// not below this attempt's ballot, which has no value yet. The promise is not counted.
     pub fn handle_promise(
         &mut self,
         from: Member,
@@ -139,7 +140,8 @@ impl<V: Clone + Eq> Preparation<V> {
                     ballot: vote.ballot,
                 });
             }
-            // The latest vote counts, whoever tells of it: it may have been chosen, and then so was nothing else before.
+            // Keep the highest vote. It may have been chosen, and no other value can have been
+            // chosen in a lower ballot.
             if known < Some(vote.ballot) {
                 self.found = Some(vote);
                 self.holders = MemberSet::EMPTY;
@@ -153,12 +155,15 @@ impl<V: Clone + Eq> Preparation<V> {
         Ok(())
     }
 
-    /// `from`, a [witness](super::Witness), has promised `ballot`, and had accepted the value of `voted` without keeping it.
-    /// The promise counts as soon as somebody has told the value of that ballot or of a later one.
+    /// Handles the promise of a [witness](super::Witness) whose last vote was in ballot `voted`.
+    ///
+    /// The promise counts only once another member has reported the value of that ballot or of a
+    /// higher one.
     ///
     /// # Errors
     ///
-    /// [`Contradiction`] if that is a vote in this very attempt, which has no value yet. The promise does not count.
+    /// [`Contradiction`] if `voted` is not below this attempt's ballot, which has no value yet. The
+    /// promise is not counted.
     pub fn handle_unseen(
         &mut self,
         from: Member,
@@ -179,7 +184,7 @@ impl<V: Clone + Eq> Preparation<V> {
             self.promised.insert(from);
             return Ok(());
         }
-        // Who told of an earlier vote than another one is asked again.
+        // Only the highest such vote is tracked. Witnesses with lower votes are asked again.
         if self.unseen < Some(voted) {
             (self.unseen, self.witnesses) = (Some(voted), MemberSet::EMPTY);
         }
@@ -195,7 +200,8 @@ impl<V: Clone + Eq> Preparation<V> {
         self.found.is_some()
     }
 
-    /// A vote without a value hides nothing any more once a value of its ballot or a later one is known.
+    /// Counts the waiting witnesses' promises, once a value of their vote's ballot or a higher one
+    /// is known.
     fn count_witnesses(&mut self) {
         let known = self.found.as_ref().map(|found| found.ballot);
         if self.unseen > known {
@@ -208,7 +214,7 @@ impl<V: Clone + Eq> Preparation<V> {
         (self.unseen, self.witnesses) = (None, MemberSet::EMPTY);
     }
 
-    /// The value, if a quorum of the second phase tells of the same vote: it is chosen already.
+    /// The chosen value, if a phase 2 quorum has reported the same vote.
     #[inline]
     #[must_use]
     pub fn chosen(&self, rule: &impl System) -> Option<&V> {
@@ -216,11 +222,11 @@ impl<V: Clone + Eq> Preparation<V> {
         rule.is_quorum(self.holders).then_some(&found.value)
     }
 
-    /// The right to propose one value, if a quorum of the first phase has promised; otherwise this, to go on with.
+    /// Ends phase 1 and returns the permit to propose one value.
     ///
     /// # Errors
     ///
-    /// The preparation itself, unchanged.
+    /// The unchanged preparation, if no phase 1 quorum has promised yet.
     pub fn permit(self, rule: &impl System) -> Result<Permit<V>, Self> {
         if rule.is_quorum(self.promised) {
             Ok(Permit {
@@ -232,7 +238,7 @@ impl<V: Clone + Eq> Preparation<V> {
         }
     }
 
-    /// As that of [`Proposer`].
+    /// See [`Proposer::fork`].
     pub(crate) fn fork(&self) -> Self {
         Self {
             ballot: self.ballot,
@@ -245,7 +251,7 @@ impl<V: Clone + Eq> Preparation<V> {
     }
 }
 
-/// The right to propose one value in one ballot. It ends with its use, and cannot be copied.
+/// Permission to propose one value in one ballot. Proposing consumes it, and it is not `Clone`.
 #[derive(PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "nothing is proposed until `accept` is called"]
@@ -255,14 +261,14 @@ pub struct Permit<V> {
 }
 
 impl<V> Permit<V> {
-    /// What may have been chosen already, if anything.
+    /// The value of the highest vote found in phase 1, which may already be chosen.
     #[inline]
     pub const fn found(&self) -> Option<&V> {
         self.found.as_ref()
     }
 
-    /// The proposal: `mine`, unless something may have been chosen already. Ask the acceptors to accept it, as often as it
-    /// takes.
+    /// Returns the proposal for phase 2: the value found in phase 1, or `mine` if there was none.
+    /// It may be retransmitted any number of times.
     #[inline]
     pub fn accept(self, mine: V) -> Vote<V> {
         Vote {
@@ -271,13 +277,13 @@ impl<V> Permit<V> {
         }
     }
 
-    /// The attempt.
+    /// The ballot that the permit is for.
     #[inline]
     pub const fn ballot(&self) -> Ballot {
         self.ballot
     }
 
-    /// As [`Preparation::fork`].
+    /// See [`Proposer::fork`].
     pub(crate) fn fork(&self) -> Self
     where
         V: Clone,
@@ -288,7 +294,8 @@ impl<V> Permit<V> {
         }
     }
 
-    /// The proposal of a register, whose next value is made from the one found.
+    /// Proposes `next` even if a value was found. A register derives its next value from the found
+    /// one.
     #[inline]
     pub(crate) fn replace(self, next: V) -> Vote<V> {
         Vote {

@@ -1,4 +1,4 @@
-//! The writes of a [`Synod`].
+//! The storage interface of [`Synod`].
 
 use clocks::Instant;
 use quorum::System;
@@ -8,17 +8,17 @@ use super::node::Synod;
 use crate::durable::{ForeignTicket, Ticket, Write};
 
 impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
-    /// What the medium has to hold before the next promise or vote leaves.
+    /// The write that must be durable before the next promise or vote is sent.
     #[inline]
     pub const fn poll_persist(&mut self) -> Option<Write<'_, Memory<V>>> {
         self.acceptor.poll_persist()
     }
 
-    /// The write of this ticket is on the medium.
+    /// Reports that the write of this ticket is durable.
     ///
     /// # Errors
     ///
-    /// [`ForeignTicket`].
+    /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persisted(&mut self, now: Instant, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.acceptor.handle_persisted(ticket)?;
         self.hear_myself(now);
@@ -26,17 +26,19 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         Ok(())
     }
 
-    /// The write of this ticket failed: it is offered again, and what rests on it waits.
+    /// Reports that the write of this ticket failed. It is offered again, and messages that depend
+    /// on it wait.
     ///
     /// # Errors
     ///
-    /// [`ForeignTicket`].
+    /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.acceptor.handle_persist_failed(ticket)
     }
 
-    /// The ticket of the outstanding write was dropped, and the write is offered again. Read
-    /// [`Acceptor::handle_persist_abandoned`](super::Acceptor::handle_persist_abandoned) first.
+    /// Reports that the ticket of the outstanding write was dropped, so that it is offered again.
+    /// Read [`Acceptor::handle_persist_abandoned`](super::Acceptor::handle_persist_abandoned)
+    /// first.
     pub const fn handle_persist_abandoned(&mut self) {
         self.acceptor.handle_persist_abandoned();
     }

@@ -1,4 +1,4 @@
-//! Who breaks ties and keeps no value.
+//! Witnesses: acceptors that break ties but store no values.
 
 use quorum::{Member, MemberSet, System};
 
@@ -9,62 +9,68 @@ use crate::Ballot;
 use crate::config::Config;
 use crate::durable::{ForeignTicket, Ticket, Write};
 
-/// An acceptor that keeps no value, `[Paris86]`: with two members and a witness, any two of the three decide.
+/// An acceptor that stores no value, `[Paris86]`. With two full members and a witness, any two can
+/// decide.
 ///
-/// # The idea
+/// A ballot has only one value, so a vote is identified by its ballot. A witness stores its promise
+/// and the ballot of its vote. That takes 17 bytes whatever the size of the value, and no message
+/// to a witness is longer.
 ///
-/// A ballot has one value, so whoever knows the ballot need not know the value. A witness keeps its promise and the ballot of its
-/// vote: 17 bytes on the medium, whether the value is a bit or a manifest, and no message to it is longer.
+/// # Why it is safe
 ///
-/// # What it takes
+/// 1. A ballot has only one value: see [`Permit`](super::Permit).
+/// 2. A witness promises and accepts like an [`Acceptor`], and stores that before it replies.
+/// 3. Its promise counts only once another member has reported the value of its vote, or of a
+///    higher one. A proposer that continued with an older value could overwrite one that the
+///    witness helped to choose. It would not be enough to show that nothing was chosen in that
+///    ballot, because the last vote of a witness hides its earlier ones.
+/// 4. A witness is asked to accept only what the proposer has stored, so the value of its vote
+///    always survives on a full member. Otherwise a proposer's crash could leave a ballot without a
+///    value.
+/// 5. Witnesses alone are not a phase 2 quorum. So the full members, if all are up, can find any
+///    chosen value without a witness.
 ///
-/// 1. One ballot has one value: see [`Permit`](super::Permit).
-/// 2. A witness promises and accepts as an [`Acceptor`] does, and stores it first.
-/// 3. Its promise counts when somebody has told the value of its vote, or that of a later one. Who went on with an earlier value
-///    could replace one that the witness has helped to choose. Nor does it help to find out that nothing was chosen in that
-///    ballot: the latest vote of a witness hides its earlier ones.
-/// 4. It is asked to accept only what the proposer has stored. So whatever a witness hides, somebody comes back with it;
-///    otherwise a proposer that crashes could leave a ballot without a value.
-/// 5. Witnesses alone are not enough to accept a value. So the members with values, if all are there, know whatever was chosen
-///    without a witness.
+/// Mutants 153, 163, 176 and 177 each break one of the first four rules. A test checks the fifth
+/// for all groups of five.
 ///
-/// The bug museum breaks the first four one by one (mutants 153, 163, 176, 177), and a test goes through all groups of five for
-/// the last.
+/// # Availability
 ///
-/// # What it costs
+/// A value chosen by one full member and witnesses has only one copy. While that member is down,
+/// the others wait for it rather than choose again. The table shows how many arbitrary members may
+/// be down. The third column assumes that the remaining members know all values, and the fourth
+/// holds in every case.
 ///
-/// What one member and witnesses have chosen has one copy. If that member is away, the others wait for it rather than choose
-/// anew. The table says how many of a group may be away, whoever they are, so that the others can decide if they know all values,
-/// and how many so that they can in any case:
-///
-/// | with values + witnesses | must accept | can decide without | never wait without |
+/// | Full members + witnesses | Phase 2 quorum | Tolerated at best | Tolerated always |
 /// |---|---|---|---|
 /// | 3 + 0 | 2 | 1 | 1 |
 /// | 2 + 1 | 2 | 1 | 0 |
 /// | 5 + 0 | 3 | 2 | 2 |
 /// | 3 + 2 | 3 | 2 | 0 |
 /// | 3 + 2 | 4 | 1 | 1 |
-/// | 3 + 2 | 3, two of them with values | 1 | 1 |
+/// | 3 + 2 | 3, with two full members | 1 | 1 |
 ///
-/// So a group never waits for one member if each value is accepted by two that keep it. That is as much as the members with
-/// values can do alone: witnesses are for those who would rather go on with one copy than stand still.
+/// So a single failure never blocks a group in which two full members accept each value. The full
+/// members could achieve that alone. Witnesses are useful if you would rather continue with one
+/// copy than stop.
 ///
 /// # Which rule
 ///
-/// Witnesses alone are refused as a quorum of the second phase. As one of the first phase they are allowed and seldom wanted. Each
-/// value then needs the vote of a witness, so nothing is decided while the witnesses are away, although all members with values are
-/// there. Choose a rule in which the members with values are enough for both phases.
+/// Choose a rule in which the full members are a quorum of both phases. A rule in which the
+/// witnesses alone are a phase 2 quorum is rejected. They may be a phase 1 quorum, but that is
+/// rarely useful: every value then needs a witness's vote, so nothing is decided while the
+/// witnesses are down, even if all full members are up.
 ///
-/// Witnesses do not know the value that a register enters an epoch with. So after the first epoch, a
-/// first phase that has found no value also waits for the promise of one voter that keeps values.
+/// Witnesses do not know the value with which a register enters an epoch. So after the first epoch,
+/// a phase 1 that has found no value also waits for the promise of one full voter.
 ///
-/// # How to drive it
+/// # Usage
 ///
-/// After each [`handle_message`](Self::handle_message), store what [`poll_persist`](Self::poll_persist) offers, hand back the
-/// ticket, and send what [`poll_transmit`](Self::poll_transmit) gives. It has no timer. The others learn who the witnesses are by
-/// [`Synod::with_witnesses`](super::Synod::with_witnesses), or
-/// [`Register::with_witnesses`](crate::register::Register::with_witnesses). In the next epoch of a register a witness goes on with
-/// the memory that it has.
+/// After each [`handle_message`](Self::handle_message), store what
+/// [`poll_persist`](Self::poll_persist) offers, return the ticket, and send what
+/// [`poll_transmit`](Self::poll_transmit) yields. A witness has no timer. Declare the witnesses on
+/// the full members with [`Synod::with_witnesses`](super::Synod::with_witnesses) or
+/// [`Register::with_witnesses`](crate::register::Register::with_witnesses). When a register changes
+/// epoch, a witness keeps its stored state.
 ///
 /// ```
 /// use paxos_core::synod::{Memory, Synod, Witness};
@@ -77,7 +83,7 @@ use crate::durable::{ForeignTicket, Ticket, Write};
 /// # let timeout = Duration::from_millis(50);
 /// # let config = |me| Config::new(me, Epoch::FIRST, rule, MemberSet::EMPTY, timeout);
 /// # let now = Instant::ZERO;
-/// // Three members. The second one is away, the third one is a witness.
+/// // Three members. The second is down, and the third is a witness.
 /// let node = Synod::restore(config(one)?, Memory::BLANK, 42, now);
 /// let mut node = node.with_witnesses(MemberSet::single(third))?;
 /// let mut witness = Witness::restore(config(third)?, Memory::BLANK, 43);
@@ -107,18 +113,19 @@ use crate::durable::{ForeignTicket, Ticket, Write};
 pub struct Witness<P, A> {
     config: Config<P, A>,
     acceptor: Acceptor<[u8; 0]>,
-    /// What it knows of ballots that were too far ahead to take part in.
+    /// How far it has advanced towards ballots that were too far ahead to promise.
     reached: Option<Ballot>,
 }
 
 impl<P: System, A: System> Witness<P, A> {
-    /// A witness with the memory that its medium holds, [`Memory::BLANK`] only if it never took part.
+    /// Restores a witness from storage. Pass [`Memory::BLANK`] only if it has never taken part.
     ///
-    /// `seed` must differ at every start. The witness waits for nothing, so the patience is not used.
+    /// `seed` must differ at every start. A witness has no timer, so [`Config::patience`] is
+    /// unused.
     #[must_use]
     #[expect(
         clippy::cast_possible_truncation,
-        reason = "half of the seed is as random"
+        reason = "32 bits of the seed are enough"
     )]
     pub const fn restore(config: Config<P, A>, memory: Memory<[u8; 0]>, seed: u64) -> Self {
         Self {
@@ -128,12 +135,14 @@ impl<P: System, A: System> Witness<P, A> {
         }
     }
 
-    /// A message has arrived, with values of any type: a witness that knows none reads a `Message<[u8; 0]>`. A late or
-    /// repeated one is `Ok` and does no harm.
+    /// Handles a message. A late or duplicate one is harmless and returns `Ok`.
+    ///
+    /// The value type can be anything. A witness that does not know it can decode a
+    /// `Message<[u8; 0]>`.
     ///
     /// # Errors
     ///
-    /// [`Dropped`], if it makes no sense.
+    /// [`Dropped`] if the sender or the contents of the message are invalid.
     pub fn handle_message<V>(&mut self, from: Member, message: &Message<V>) -> Result<(), Dropped> {
         if !self.config.others().contains(from) {
             return Err(Dropped::Stranger);
@@ -165,37 +174,38 @@ impl<P: System, A: System> Witness<P, A> {
         Ok(())
     }
 
-    /// What the medium has to hold before the next answer leaves: 17 bytes at most.
+    /// The write that must be durable before the next reply is sent. It has at most 17 bytes.
     #[inline]
     pub const fn poll_persist(&mut self) -> Option<Write<'_, Memory<[u8; 0]>>> {
         self.acceptor.poll_persist()
     }
 
-    /// The write of this ticket is on the medium.
+    /// Reports that the write of this ticket is durable.
     ///
     /// # Errors
     ///
-    /// [`ForeignTicket`].
+    /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persisted(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.acceptor.handle_persisted(ticket)
     }
 
-    /// The write of this ticket failed: it is offered again, and what rests on it waits.
+    /// Reports that the write of this ticket failed. It is offered again, and messages that depend
+    /// on it wait.
     ///
     /// # Errors
     ///
-    /// [`ForeignTicket`].
+    /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.acceptor.handle_persist_failed(ticket)
     }
 
-    /// The ticket of the outstanding write was dropped, and the write is offered again. Read
-    /// [`Acceptor::handle_persist_abandoned`] first.
+    /// Reports that the ticket of the outstanding write was dropped, so that it is offered again.
+    /// Read [`Acceptor::handle_persist_abandoned`] first.
     pub const fn handle_persist_abandoned(&mut self) {
         self.acceptor.handle_persist_abandoned();
     }
 
-    /// The next answer. It has no value, whatever the type of the others' values is.
+    /// The next reply. It never contains a value, so `V` can be any type.
     pub fn poll_transmit<V>(&mut self) -> Option<Transmit<V>> {
         let (to, message) = self.acceptor.poll_transmit()?;
         let message = match message {
@@ -208,7 +218,7 @@ impl<P: System, A: System> Witness<P, A> {
             },
             Message::Accepted { ballot } => Message::Accepted { ballot },
             Message::Refused { promised } => Message::Refused { promised },
-            // That is all that an acceptor says.
+            // An acceptor never sends these.
             Message::Prepare { .. }
             | Message::Accept(_)
             | Message::Chosen { .. }
@@ -218,8 +228,8 @@ impl<P: System, A: System> Witness<P, A> {
         Some(Transmit { to, message })
     }
 
-    /// Requests come from the owner of their ballot. Says whether the witness can take part in it: if it is too far ahead, the owner
-    /// will ask again.
+    /// Checks that a request comes from the owner of its ballot. Returns `false` if the ballot is
+    /// still too far ahead, in which case the owner will retransmit.
     fn check_owner(&mut self, from: Member, ballot: Ballot) -> Result<bool, Dropped> {
         let promised = self.config.of_epoch(self.acceptor.memory().promised());
         let latest = promised.max(self.reached);
@@ -234,7 +244,7 @@ impl<P: System, A: System> Witness<P, A> {
     }
 }
 
-/// The witnesses, if a proposer with this configuration can have them.
+/// Checks that a proposer with this configuration can use these witnesses.
 pub(crate) fn check_witnesses<P: System, A: System>(
     config: &Config<P, A>,
     witnesses: MemberSet,

@@ -1,4 +1,4 @@
-//! How long a log has waited for its storage.
+//! Detects stalled storage.
 //!
 //! The wait is counted in election rounds, not read from the clock. So neither a paused process nor
 //! a wrong reading makes healthy storage look stalled.
@@ -8,7 +8,7 @@ use clocks::Duration;
 use super::{Log, Medium};
 use crate::multi::Role;
 
-/// The shortest persist timeout, in rounds. A round is meant to have room for a write.
+/// The shortest persist timeout, in rounds. A round should be long enough for one write.
 const ROUNDS_MIN: u16 = 4;
 
 /// How many rounds cover `timeout`, from 1 to `u16::MAX`. This is long division, because the
@@ -32,10 +32,10 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         self.waited_max = rounds.clamp(ROUNDS_MIN, u16::MAX - 1);
     }
 
-    /// An election round has ended. Says whether the wait has reached the persist timeout.
+    /// Counts an election round, and returns whether the wait has reached the persist timeout.
     ///
-    /// A leader whose window is full of chosen slots waits for storage too: for the snapshot that
-    /// lets it compact. That wait begins again each time that it is reported, because the member
+    /// A leader whose window is full of chosen slots also waits for storage, namely for the
+    /// snapshot that lets it compact. That wait restarts each time it times out, because the member
     /// can still vote.
     pub(crate) fn count_round(&mut self, role: Role) -> bool {
         let is_writing = self.promise != Medium::Current || self.has_unstored();
@@ -54,7 +54,8 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         self.waited > 1
     }
 
-    /// Whether that has lasted for the persist timeout. The first round may have been a partial one.
+    /// Whether no write has succeeded for the persist timeout. The first round may have been
+    /// partial.
     #[inline]
     pub(crate) const fn is_stalled(&self) -> bool {
         self.waited > self.waited_max

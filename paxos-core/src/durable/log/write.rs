@@ -1,4 +1,4 @@
-//! What the driver stores, and what it reads back.
+//! Journal records: writing them, and replaying them after a restart.
 
 use core::cmp::Ordering;
 
@@ -9,13 +9,13 @@ use crate::durable::Ticket;
 use crate::multi::{Entry, Slot};
 use crate::{Ballot, EnterError, Epoch, enter};
 
-/// Everything that memory holds and the medium does not, to be stored as a whole.
+/// A pending write with all changes that are not durable yet. Store it atomically.
 ///
-/// [`record`](Self::record) gives its bytes: a driver that appends records to a journal, each protected by a checksum, and
-/// [replays](Recovered::replay) them in order needs nothing else. A journal may begin anew with a record of
-/// [everything](Self::everything), after which older ones may go.
+/// [`record`](Self::record) encodes it. The driver only has to append each record to a journal
+/// (write-ahead log) with a checksum, and [replay](Recovered::replay) them in order after a
+/// restart. Once a [full record](Self::everything) is durable, older records may be deleted.
 ///
-/// Dropped without taking the ticket, it is offered again.
+/// If the write is dropped without taking the ticket, it is offered again.
 #[derive(Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "store it, then call into_ticket"]
@@ -24,21 +24,21 @@ pub struct Write<'a, V, const W: usize> {
 }
 
 impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
-    /// The latest ballot that this acceptor takes part in.
+    /// The highest ballot that this acceptor has promised.
     #[inline]
     #[must_use]
     pub const fn promised(&self) -> Option<Ballot> {
         self.log.promised()
     }
 
-    /// The first slot that is still kept: the state of the application must hold what is before.
+    /// The first slot of the window. The application's state must cover all earlier slots.
     #[inline]
     #[must_use]
     pub const fn base(&self) -> Slot {
         self.log.base()
     }
 
-    /// The slots that have changed, in order, with what was accepted there and in which ballot.
+    /// The changed slots in order, each with the ballot and the entry of its vote.
     pub fn slots(&self) -> impl Iterator<Item = (Slot, Ballot, &Entry<V>)> {
         let Span(from, to) = self.log.behind;
         (from.max(self.log.base)..to).filter_map(|slot| {
@@ -48,7 +48,7 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
         })
     }
 
-    /// The same write with all that is known, for a journal that begins anew.
+    /// Extends the write to a full record of the window, which can start a new journal.
     pub fn everything(self) -> Self {
         let (base, end) = (self.log.base, self.log.end);
         self.log.behind = Span(base, end);
@@ -60,12 +60,12 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
         self
     }
 
-    /// Writes one record to the front of `buffer` and returns its bytes. [`Recovered::RECORD_BYTES_MAX`] are always
-    /// enough.
+    /// Encodes the record at the start of `buffer` and returns its bytes.
+    /// [`Recovered::RECORD_BYTES_MAX`] bytes are always enough.
     ///
     /// # Errors
     ///
-    /// [`BufferTooSmall`]; the write is as it was.
+    /// [`BufferTooSmall`] if the record does not fit. The write is unchanged.
     pub fn record<'b>(&self, buffer: &'b mut [u8]) -> Result<&'b [u8], BufferTooSmall>
     where
         V: Canonical,
@@ -84,7 +84,7 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
         buffer.get(..used).ok_or(BufferTooSmall)
     }
 
-    /// The driver has taken the write. Hand the ticket back when the medium has it for sure.
+    /// Marks the write as started. Return the ticket once the record is durable.
     pub fn into_ticket(self) -> Ticket {
         let log = self.log;
         let span = core::mem::take(&mut log.behind);
@@ -108,7 +108,7 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
     }
 }
 
-/// What the records of a journal come to.
+/// An acceptor's state, rebuilt by replaying its journal.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Recovered<V, const W: usize> {
@@ -116,7 +116,7 @@ pub struct Recovered<V, const W: usize> {
 }
 
 impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
-    /// The longest record there is.
+    /// The maximum length of a record.
     pub const RECORD_BYTES_MAX: usize = 24 + W * (16 + Entry::<V>::LEN_MAX);
 
     /// The empty state of an acceptor that has **never** taken part. An acceptor that forgets a
@@ -127,21 +127,25 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
         Self { log: Log::blank(0) }
     }
 
-    /// What a member with this memory begins `epoch` with, which follows the one that `stop` has ended: everything up to and including
-    /// `stop` is decided, and its application has the state that led there. The journal begins anew with it.
+    /// The state with which this member starts `epoch`, after the previous epoch ended at slot
+    /// `stop`.
     ///
-    /// A member that never took part has a [blank](Self::blank) memory. A running member calls
-    /// [`Multi::enter`](crate::multi::Multi::enter) instead.
+    /// The application's state must cover all slots up to and including `stop`. Start a new journal
+    /// with the result.
+    ///
+    /// For a member that has never taken part, call this on a [blank](Self::blank) state. A running
+    /// member calls [`Multi::enter`](crate::multi::Multi::enter) instead.
     ///
     /// # Errors
     ///
-    /// [`EnterError::Entered`] if it has begun that epoch already: what it has is newer.
+    /// [`EnterError::Entered`] if the member has already entered that epoch. Keep its current
+    /// state, which is newer.
     pub fn enter(&self, epoch: Epoch, stop: Slot) -> Result<Self, EnterError> {
         enter::check(self.log.promised(), epoch)?;
         Ok(Self::starting_at(stop.plus(1)))
     }
 
-    /// What was accepted in a slot, and in which ballot. It may never have been chosen.
+    /// The ballot and the entry of the vote in a slot. The entry is not necessarily chosen.
     #[must_use]
     pub fn vote(&self, slot: Slot) -> Option<(Ballot, &Entry<V>)> {
         self.log.vote(slot)
@@ -155,8 +159,8 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
         Self { log }
     }
 
-    /// As [`enter`](Self::enter), for a member that has not begun the next epoch. **Never** give it to one that has: it would forget
-    /// what it has promised and accepted there.
+    /// Like [`enter`](Self::enter), but unchecked. **Never** use it for a member that has already
+    /// entered the next epoch: it would forget its promises and votes there.
     #[deprecated(
         since = "0.1.1",
         note = "use `enter`, which refuses to begin an epoch twice"
@@ -166,12 +170,14 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
         Self::starting_at(stop.plus(1))
     }
 
-    /// Adds the next record, as [`Write::record`] gave it. Replaying one twice, or all of them again, changes nothing.
+    /// Replays the next record that [`Write::record`] produced. Replaying a record, or all records,
+    /// a second time changes nothing.
     /// If the journal holds records of several epochs, only those of the latest one count.
     ///
     /// # Errors
     ///
-    /// [`DecodeError`]: the bytes are damaged, or belong to a window or a value of another type. Records before it count.
+    /// [`DecodeError`] if the record is corrupt, or was written with another window size or value
+    /// type. Earlier records remain in effect.
     pub fn replay(&mut self, record: &[u8]) -> Result<(), DecodeError> {
         let (word, rest) = u64::take(record)?;
         let promised = match word {
@@ -183,7 +189,8 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
         if chosen < base {
             return Err(DecodeError::NotCanonical);
         }
-        // All of it is read before anything changes, as a copy of the window for each record would cost more.
+        // Validate the whole record before changing anything. That is cheaper than copying the
+        // window for each record.
         let limit = base.max(self.log.base()).plus(W as u64);
         let mut unread = slots;
         while !unread.is_empty() {
@@ -214,8 +221,8 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
     }
 }
 
-/// What was accepted in a slot, and what follows it in the record.
-#[expect(clippy::type_complexity, reason = "it is taken apart at once")]
+/// Decodes one vote of a record, and returns it with the remaining bytes.
+#[expect(clippy::type_complexity, reason = "callers destructure it")]
 fn take_vote<V: Canonical>(bytes: &[u8]) -> Result<(Slot, Ballot, Entry<V>, &[u8]), DecodeError> {
     let (slot, rest) = Slot::take(bytes)?;
     let (ballot, rest) = Ballot::take(rest)?;
