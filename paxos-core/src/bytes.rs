@@ -53,9 +53,9 @@ impl<const L: usize> Bytes<L> {
     pub fn extend(&mut self, bytes: &[u8]) -> Result<(), BufferTooSmall> {
         let start = usize::from(self.len);
         let end = start.saturating_add(bytes.len());
-        let place = self.bytes.get_mut(start..end).ok_or(BufferTooSmall)?;
+        let target = self.bytes.get_mut(start..end).ok_or(BufferTooSmall)?;
         self.len = u16::try_from(end).map_err(|_| BufferTooSmall)?;
-        place
+        target
             .iter_mut()
             .zip(bytes)
             .for_each(|(to, from)| *to = *from);
@@ -94,10 +94,10 @@ impl<const L: usize> Canonical for Bytes<L> {
 
     fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
         let rest = self.len.put(buffer)?;
-        let (place, rest) = rest
+        let (target, rest) = rest
             .split_at_mut_checked(self.len())
             .ok_or(BufferTooSmall)?;
-        place
+        target
             .iter_mut()
             .zip(&**self)
             .for_each(|(to, from)| *to = *from);

@@ -12,7 +12,7 @@ use crate::{Ballot, Epoch};
 /// The most rounds by which one message may raise the highest known ballot. Without a limit, a
 /// faulty member could jump to the last round and block all further attempts. A member that has
 /// missed 1,000 changes a second for years still catches up in a few messages.
-const LEAP_MAX: u64 = 1 << 32;
+const ROUND_JUMP_MAX: u64 = 1 << 32;
 
 /// The most times that the backoff doubles.
 const DOUBLINGS_MAX: u8 = 6;
@@ -82,14 +82,14 @@ impl<P: System, A: System> Config<P, A> {
             learners,
             patience,
         };
-        match config.everybody().contains(me) {
+        match config.all_members().contains(me) {
             true => Ok(config),
             false => Err(ConfigError::Stranger),
         }
     }
 
     /// Raises a zero timeout to 1 µs. A timer that is always due would make the driver spin.
-    pub(crate) fn patient(mut self) -> Self {
+    pub(crate) fn with_min_timeout(mut self) -> Self {
         self.patience = self.patience.max(Duration::from_micros(1));
         self
     }
@@ -97,12 +97,12 @@ impl<P: System, A: System> Config<P, A> {
     /// All voters and learners except this member.
     #[inline]
     pub(crate) fn others(&self) -> MemberSet {
-        self.everybody().difference(MemberSet::single(self.me))
+        self.all_members().difference(MemberSet::single(self.me))
     }
 
     /// All voters and learners.
     #[inline]
-    pub(crate) fn everybody(&self) -> MemberSet {
+    pub(crate) fn all_members(&self) -> MemberSet {
         self.voters().union(self.learners)
     }
 
@@ -115,12 +115,12 @@ impl<P: System, A: System> Config<P, A> {
             .union(self.rule.write().members())
     }
 
-    /// Whether `ballot` is of this epoch and at most `LEAP_MAX` rounds ahead of `latest`, the
+    /// Whether `ballot` is of this epoch and at most `ROUND_JUMP_MAX` rounds ahead of `latest`, the
     /// highest known ballot.
     #[inline]
-    pub(crate) fn is_near(&self, latest: Option<Ballot>, ballot: Ballot) -> bool {
+    pub(crate) fn is_in_range(&self, latest: Option<Ballot>, ballot: Ballot) -> bool {
         let latest = latest.map_or(0, Ballot::round);
-        ballot.epoch() == self.epoch && ballot.round() <= latest.saturating_add(LEAP_MAX)
+        ballot.epoch() == self.epoch && ballot.round() <= latest.saturating_add(ROUND_JUMP_MAX)
     }
 
     /// `latest`, if it is of this epoch.
@@ -129,13 +129,13 @@ impl<P: System, A: System> Config<P, A> {
         latest.filter(|latest| latest.epoch() == self.epoch)
     }
 
-    /// The ballot to record on seeing `ballot`: the ballot itself, or one `LEAP_MAX` rounds after
-    /// `latest` if it is too far ahead. `None` if it is of another epoch.
-    pub(crate) fn reach(&self, latest: Option<Ballot>, ballot: Ballot) -> Option<Ballot> {
-        if self.is_near(latest, ballot) {
+    /// The ballot to record on seeing `ballot`: the ballot itself, or one `ROUND_JUMP_MAX` rounds
+    /// after `latest` if it is too far ahead. `None` if it is of another epoch.
+    pub(crate) fn step_toward(&self, latest: Option<Ballot>, ballot: Ballot) -> Option<Ballot> {
+        if self.is_in_range(latest, ballot) {
             return Some(ballot);
         }
-        let before = latest.map_or(0, Ballot::round) + (LEAP_MAX - 1);
+        let before = latest.map_or(0, Ballot::round) + (ROUND_JUMP_MAX - 1);
         (ballot.epoch() == self.epoch).then(|| Ballot::of(self.epoch, before, ballot.member()))
     }
 }
@@ -155,33 +155,33 @@ pub(crate) fn is_far_ahead(timer: Instant, now: Instant, longest: Duration) -> b
 /// random time, whose upper bound doubles with every consecutive conflict.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub(crate) struct Pace {
+pub(crate) struct Backoff {
     timer: Option<Instant>,
     /// Consecutive attempts that were preempted.
-    defeats: u8,
+    conflicts: u8,
     jitter: Jitter,
 }
 
 /// Compares only the deadline. The other fields affect only the length of the next wait.
-impl PartialEq for Pace {
+impl PartialEq for Backoff {
     fn eq(&self, other: &Self) -> bool {
         self.timer == other.timer
     }
 }
 
-impl Eq for Pace {}
+impl Eq for Backoff {}
 
-impl Hash for Pace {
+impl Hash for Backoff {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.timer.hash(state);
     }
 }
 
-impl Pace {
+impl Backoff {
     pub(crate) const fn new(seed: u64) -> Self {
         Self {
             timer: None,
-            defeats: 0,
+            conflicts: 0,
             jitter: Jitter::new(seed),
         }
     }
@@ -198,19 +198,19 @@ impl Pace {
 
     /// Restarts a timer that was set from a reading far in the future.
     #[inline]
-    pub(crate) fn correct(&mut self, now: Instant, patience: Duration) {
+    pub(crate) fn correct(&mut self, now: Instant, timeout: Duration) {
         // The first comparison avoids the multiplication in nearly all calls.
         if let Some(timer) = self.timer
             && is_far_ahead(timer, now, Duration::ZERO)
-            && is_far_ahead(timer, now, self.longest(patience))
+            && is_far_ahead(timer, now, self.longest(timeout))
         {
-            self.repeat(now, patience);
+            self.repeat(now, timeout);
         }
     }
 
     /// The upper bound of the next random wait, and of the current one.
-    fn longest(&self, patience: Duration) -> Duration {
-        patience.saturating_mul(2 << self.defeats.min(DOUBLINGS_MAX))
+    fn longest(&self, timeout: Duration) -> Duration {
+        timeout.saturating_mul(2 << self.conflicts.min(DOUBLINGS_MAX))
     }
 
     pub(crate) const fn stop(&mut self) {
@@ -218,25 +218,25 @@ impl Pace {
     }
 
     /// Schedules a retransmission after one timeout.
-    pub(crate) fn repeat(&mut self, now: Instant, patience: Duration) {
-        self.timer = Some(now.saturating_add(patience));
+    pub(crate) fn repeat(&mut self, now: Instant, timeout: Duration) {
+        self.timer = Some(now.saturating_add(timeout));
     }
 
     /// Stops the timer and resets the backoff, after a successful attempt.
     pub(crate) const fn succeed(&mut self) {
-        self.defeats = 0;
+        self.conflicts = 0;
         self.timer = None;
     }
 
     /// Doubles the backoff and waits, after a preempted attempt.
-    pub(crate) fn defeat(&mut self, now: Instant, patience: Duration) {
-        self.defeats = self.defeats.saturating_add(1);
-        self.wait(now, patience);
+    pub(crate) fn back_off(&mut self, now: Instant, timeout: Duration) {
+        self.conflicts = self.conflicts.saturating_add(1);
+        self.wait(now, timeout);
     }
 
     /// Waits for a random time, so that another proposer can finish.
-    pub(crate) fn wait(&mut self, now: Instant, patience: Duration) {
-        let longest = self.longest(patience);
-        self.timer = Some(now.saturating_add(self.jitter.between(patience, longest)));
+    pub(crate) fn wait(&mut self, now: Instant, timeout: Duration) {
+        let longest = self.longest(timeout);
+        self.timer = Some(now.saturating_add(self.jitter.between(timeout, longest)));
     }
 }

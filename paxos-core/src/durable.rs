@@ -61,7 +61,7 @@ impl core::error::Error for ForeignTicket {}
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "store the fact, then call into_ticket"]
 pub struct Write<'a, F> {
-    vault: &'a mut Vault<F>,
+    storage: &'a mut StorageState<F>,
 }
 
 impl<F> Write<'_, F> {
@@ -69,17 +69,17 @@ impl<F> Write<'_, F> {
     #[inline]
     #[must_use]
     pub const fn fact(&self) -> &F {
-        &self.vault.fact
+        &self.storage.fact
     }
 
     /// Marks the write as started. Return the ticket once the write is durable.
     pub const fn into_ticket(self) -> Ticket {
-        let vault = self.vault;
-        vault.medium = Medium::Writing;
-        vault.writes = vault.writes.wrapping_add(1);
+        let storage = self.storage;
+        storage.durability = Durability::Writing;
+        storage.writes = storage.writes.wrapping_add(1);
         Ticket {
-            start: vault.start,
-            write: vault.writes,
+            start: storage.start,
+            write: storage.writes,
         }
     }
 }
@@ -87,7 +87,7 @@ impl<F> Write<'_, F> {
 /// How storage relates to the fact in memory.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-enum Medium {
+enum Durability {
     /// Storage holds the current fact.
     Current,
     /// Storage holds an older fact, or part of a failed write.
@@ -101,21 +101,21 @@ enum Medium {
 /// A fact in memory, and whether it is durable.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub(crate) struct Vault<F> {
+pub(crate) struct StorageState<F> {
     fact: F,
-    medium: Medium,
+    durability: Durability,
     /// Identifies this incarnation in tickets.
     start: u32,
     /// Numbers the tickets. It is compared only for equality, so it may wrap.
     writes: u32,
 }
 
-impl<F> Vault<F> {
+impl<F> StorageState<F> {
     /// Starts with `fact` as durable: it was read from storage, or is the empty state.
     pub(crate) const fn new(fact: F, start: u32) -> Self {
         Self {
             fact,
-            medium: Medium::Current,
+            durability: Durability::Current,
             start,
             writes: 0,
         }
@@ -130,18 +130,18 @@ impl<F> Vault<F> {
     /// The fact, if it is durable.
     #[inline]
     pub(crate) const fn durable(&self) -> Option<Durable<'_, F>> {
-        match self.medium {
-            Medium::Current => Some(Durable(&self.fact)),
-            Medium::Behind | Medium::Writing | Medium::WritingEarlier => None,
+        match self.durability {
+            Durability::Current => Some(Durable(&self.fact)),
+            Durability::Behind | Durability::Writing | Durability::WritingEarlier => None,
         }
     }
 
     /// Mutable access to the fact, which marks it as not durable.
     #[inline]
     pub(crate) const fn change(&mut self) -> &mut F {
-        self.medium = match self.medium {
-            Medium::Current | Medium::Behind => Medium::Behind,
-            Medium::Writing | Medium::WritingEarlier => Medium::WritingEarlier,
+        self.durability = match self.durability {
+            Durability::Current | Durability::Behind => Durability::Behind,
+            Durability::Writing | Durability::WritingEarlier => Durability::WritingEarlier,
         };
         &mut self.fact
     }
@@ -149,18 +149,18 @@ impl<F> Vault<F> {
     /// The next write, if one is needed and none is in flight.
     #[inline]
     pub(crate) const fn poll_persist(&mut self) -> Option<Write<'_, F>> {
-        match self.medium {
-            Medium::Behind => Some(Write { vault: self }),
-            Medium::Current | Medium::Writing | Medium::WritingEarlier => None,
+        match self.durability {
+            Durability::Behind => Some(Write { storage: self }),
+            Durability::Current | Durability::Writing | Durability::WritingEarlier => None,
         }
     }
 
     /// Reports that the write of this ticket is durable.
     pub(crate) fn persisted(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         if self.is_outstanding(ticket)? {
-            self.medium = match self.medium {
-                Medium::Writing | Medium::Current => Medium::Current,
-                Medium::WritingEarlier | Medium::Behind => Medium::Behind,
+            self.durability = match self.durability {
+                Durability::Writing | Durability::Current => Durability::Current,
+                Durability::WritingEarlier | Durability::Behind => Durability::Behind,
             };
         }
         Ok(())
@@ -169,15 +169,18 @@ impl<F> Vault<F> {
     /// After a failed write the contents of storage are unknown, so the fact is written again.
     pub(crate) fn persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         if self.is_outstanding(ticket)? {
-            self.medium = Medium::Behind;
+            self.durability = Durability::Behind;
         }
         Ok(())
     }
 
     /// The outstanding write, if there is one, will never be reported. It counts as failed.
     pub(crate) const fn persist_abandoned(&mut self) {
-        if matches!(self.medium, Medium::Writing | Medium::WritingEarlier) {
-            self.medium = Medium::Behind;
+        if matches!(
+            self.durability,
+            Durability::Writing | Durability::WritingEarlier
+        ) {
+            self.durability = Durability::Behind;
         }
     }
 
@@ -186,72 +189,75 @@ impl<F> Vault<F> {
         if ticket.start != self.start {
             return Err(ForeignTicket);
         }
-        let is_writing = matches!(self.medium, Medium::Writing | Medium::WritingEarlier);
+        let is_writing = matches!(
+            self.durability,
+            Durability::Writing | Durability::WritingEarlier
+        );
         Ok(is_writing && ticket.write == self.writes)
     }
 }
 
 /// Ignores the ticket counters, which depend only on history.
-impl<F: PartialEq> PartialEq for Vault<F> {
+impl<F: PartialEq> PartialEq for StorageState<F> {
     fn eq(&self, other: &Self) -> bool {
-        (&self.fact, self.medium) == (&other.fact, other.medium)
+        (&self.fact, self.durability) == (&other.fact, other.durability)
     }
 }
 
-impl<F: Eq> Eq for Vault<F> {}
+impl<F: Eq> Eq for StorageState<F> {}
 
-impl<F: Hash> Hash for Vault<F> {
+impl<F: Hash> Hash for StorageState<F> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        (&self.fact, self.medium).hash(state);
+        (&self.fact, self.durability).hash(state);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{ForeignTicket, Ticket, Vault};
+    use super::{ForeignTicket, StorageState, Ticket};
 
-    fn taken(vault: &mut Vault<u8>) -> Ticket {
-        vault
+    fn taken(storage: &mut StorageState<u8>) -> Ticket {
+        storage
             .poll_persist()
             .expect("something to write")
             .into_ticket()
     }
 
     #[test]
-    fn a_fact_is_durable_when_its_latest_change_is() {
-        let mut vault = Vault::new(1, 7);
-        assert!(vault.durable().is_some());
-        *vault.change() = 2;
-        let first = taken(&mut vault);
-        assert!(vault.poll_persist().is_none(), "one write at a time");
-        *vault.change() = 3;
-        assert_eq!(vault.persisted(&first), Ok(()));
-        assert!(vault.durable().is_none(), "3 was never written");
-        let second = taken(&mut vault);
-        assert_eq!(vault.persisted(&first), Ok(()));
-        assert!(vault.durable().is_none(), "an old ticket proves nothing");
-        assert_eq!(vault.persisted(&second), Ok(()));
-        assert_eq!(vault.durable().map(|fact| *fact.get()), Some(3));
+    fn a_fact_is_durable_once_its_latest_change_is_written() {
+        let mut storage = StorageState::new(1, 7);
+        assert!(storage.durable().is_some());
+        *storage.change() = 2;
+        let first = taken(&mut storage);
+        assert!(storage.poll_persist().is_none(), "one write at a time");
+        *storage.change() = 3;
+        assert_eq!(storage.persisted(&first), Ok(()));
+        assert!(storage.durable().is_none(), "3 was never written");
+        let second = taken(&mut storage);
+        assert_eq!(storage.persisted(&first), Ok(()));
+        assert!(storage.durable().is_none(), "an old ticket proves nothing");
+        assert_eq!(storage.persisted(&second), Ok(()));
+        assert_eq!(storage.durable().map(|fact| *fact.get()), Some(3));
     }
 
     #[test]
     fn a_write_that_failed_or_was_not_taken_is_offered_again() {
-        let mut vault = Vault::new(1, 7);
-        *vault.change() = 2;
-        assert!(vault.poll_persist().is_some());
-        let ticket = taken(&mut vault);
-        assert_eq!(vault.persist_failed(&ticket), Ok(()));
-        assert_eq!(vault.persisted(&ticket), Ok(()));
-        assert!(vault.durable().is_none(), "a write ends once");
-        assert!(vault.poll_persist().is_some());
+        let mut storage = StorageState::new(1, 7);
+        *storage.change() = 2;
+        assert!(storage.poll_persist().is_some());
+        let ticket = taken(&mut storage);
+        assert_eq!(storage.persist_failed(&ticket), Ok(()));
+        assert_eq!(storage.persisted(&ticket), Ok(()));
+        assert!(storage.durable().is_none(), "a write ends once");
+        assert!(storage.poll_persist().is_some());
     }
 
     #[test]
-    fn tickets_of_another_life_are_refused() {
-        let mut vault = Vault::new(1, 7);
-        let mut later = Vault::new(1, 8);
-        (*vault.change(), *later.change()) = (2, 2);
-        let ticket = taken(&mut vault);
+    fn tickets_of_another_incarnation_are_refused() {
+        let mut storage = StorageState::new(1, 7);
+        let mut later = StorageState::new(1, 8);
+        (*storage.change(), *later.change()) = (2, 2);
+        let ticket = taken(&mut storage);
         let _ = taken(&mut later);
         assert_eq!(later.persisted(&ticket), Err(ForeignTicket));
         assert_eq!(later.persist_failed(&ticket), Err(ForeignTicket));

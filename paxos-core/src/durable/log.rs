@@ -18,7 +18,7 @@ pub use write::{Recovered, Write};
 /// How storage relates to a record or the promise in memory.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-enum Medium {
+enum Durability {
     #[default]
     Current,
     Behind,
@@ -33,14 +33,14 @@ struct Record<V> {
     /// The [packed](Ballot::pack) ballot of the vote, or `None` if the slot is empty.
     ballot: [u8; 8],
     entry: Entry<V>,
-    medium: Medium,
+    durability: Durability,
 }
 
 impl<V> Record<V> {
     const EMPTY: Self = Self {
         ballot: Ballot::pack(None),
         entry: Entry::Noop,
-        medium: Medium::Current,
+        durability: Durability::Current,
     };
 
     #[inline]
@@ -81,14 +81,14 @@ impl Span {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Log<V, const W: usize> {
     promised: Option<Ballot>,
-    promise: Medium,
+    promise: Durability,
     /// The first slot of the window.
     base: u64,
     /// Every slot before this one is chosen, and durable here.
     chosen: u64,
     /// The leader has reported all slots before this one as chosen with the entries of the promised
     /// ballot. This member may not have them yet.
-    told: u64,
+    leader_chosen: u64,
     /// Every slot before this one is durable here, and is chosen or accepted in the promised
     /// ballot.
     stored: u64,
@@ -100,9 +100,9 @@ pub(crate) struct Log<V, const W: usize> {
     writing: Span,
     is_writing: bool,
     /// Election rounds that have ended with unwritten changes since the last successful write.
-    /// `waited_max` is the persist timeout, in rounds.
-    waited: u16,
-    waited_max: u16,
+    /// `rounds_waited_max` is the persist timeout, in rounds.
+    rounds_waited: u16,
+    rounds_waited_max: u16,
     start: u32,
     writes: u32,
 }
@@ -116,18 +116,18 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     pub(crate) const fn blank(start: u32) -> Self {
         Self {
             promised: None,
-            promise: Medium::Current,
+            promise: Durability::Current,
             base: 0,
             chosen: 0,
-            told: 0,
+            leader_chosen: 0,
             stored: 0,
             end: 0,
             records: [const { Record::EMPTY }; W],
             behind: Span(0, 0),
             writing: Span(0, 0),
             is_writing: false,
-            waited: 0,
-            waited_max: u16::MAX,
+            rounds_waited: 0,
+            rounds_waited_max: u16::MAX,
             start,
             writes: 0,
         }
@@ -159,24 +159,32 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             promise,
             base,
             chosen,
-            told,
+            leader_chosen,
             stored,
             end,
             records: _,
             behind,
             writing: _,
             is_writing,
-            waited,
-            waited_max: _,
+            rounds_waited,
+            rounds_waited_max: _,
             start: _,
             writes: _,
         } = self;
-        (promised, promise, is_writing, waited, behind.is_empty()).hash(form);
-        // `told` matters only where it is ahead of `chosen`, for entries that arrive later.
-        (base, chosen, told.max(chosen), stored, end).hash(form);
+        (
+            promised,
+            promise,
+            is_writing,
+            rounds_waited,
+            behind.is_empty(),
+        )
+            .hash(form);
+        // `leader_chosen` matters only where it is ahead of `chosen`, for entries that arrive
+        // later.
+        (base, chosen, leader_chosen.max(chosen), stored, end).hash(form);
         (*base..*end).for_each(|slot| self.record(slot).hash(form));
         let kept = usize::try_from(*end & Self::MASK);
-        let kept = kept.ok().and_then(|place| self.records.get(place));
+        let kept = kept.ok().and_then(|index| self.records.get(index));
         kept.map(|record| &record.entry).hash(form);
     }
 
@@ -206,8 +214,8 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
 
     #[inline]
     fn record(&self, slot: u64) -> Option<&Record<V>> {
-        let place = usize::try_from(slot & Self::MASK).ok()?;
-        let record = self.records.get(place)?;
+        let index = usize::try_from(slot & Self::MASK).ok()?;
+        let record = self.records.get(index)?;
         (self.base <= slot && slot < self.end).then_some(record)
     }
 
@@ -222,9 +230,9 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     pub(crate) fn promise(&mut self, ballot: Ballot) {
         if self.promised < Some(ballot) {
             self.promised = Some(ballot);
-            self.promise = Medium::Behind;
+            self.promise = Durability::Behind;
             // Earlier votes, and the earlier leader's reports, do not count for the new ballot.
-            (self.stored, self.told) = (self.chosen, self.chosen);
+            (self.stored, self.leader_chosen) = (self.chosen, self.chosen);
         }
     }
 
@@ -242,8 +250,8 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         // Appending leaves no gap to clear, and the record is overwritten below.
         let is_next = slot == self.end;
         self.end += u64::from(is_next);
-        self.reach(slot);
-        let Some(record) = place(&mut self.records, slot & Self::MASK) else {
+        self.extend_to(slot);
+        let Some(record) = record_at(&mut self.records, slot & Self::MASK) else {
             return false;
         };
         // A ballot has only one value, so a second entry in the same ballot is ignored.
@@ -251,7 +259,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             *record = Record {
                 ballot: Ballot::pack(Some(ballot)),
                 entry,
-                medium: Medium::Behind,
+                durability: Durability::Behind,
             };
             self.behind.add(slot);
         }
@@ -261,23 +269,23 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     /// Parks `entry` in the free record after the last slot. That is not a vote: it is neither
     /// stored nor sent.
     pub(crate) fn hold_back(&mut self, entry: Entry<V>) {
-        if let Some(record) = place(&mut self.records, self.end & Self::MASK) {
+        if let Some(record) = record_at(&mut self.records, self.end & Self::MASK) {
             record.entry = entry;
         }
     }
 
     /// Removes and returns the entry that `hold_back` parked.
     pub(crate) fn take_back(&mut self) -> Entry<V> {
-        place(&mut self.records, self.end & Self::MASK).map_or(Entry::Noop, |record| {
+        record_at(&mut self.records, self.end & Self::MASK).map_or(Entry::Noop, |record| {
             core::mem::replace(&mut record.entry, Entry::Noop)
         })
     }
 
     /// Extends the used part of the window to include `slot`, and clears the new records.
     #[inline]
-    fn reach(&mut self, slot: u64) {
+    fn extend_to(&mut self, slot: u64) {
         while self.end <= slot {
-            if let Some(record) = place(&mut self.records, self.end & Self::MASK) {
+            if let Some(record) = record_at(&mut self.records, self.end & Self::MASK) {
                 *record = Record::EMPTY;
             }
             self.end += 1;
@@ -289,7 +297,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     fn advance(&mut self) {
         while let Some(record) = self.record(self.stored)
             && record.ballot() == self.promised
-            && record.medium == Medium::Current
+            && record.durability == Durability::Current
         {
             self.stored += 1;
         }
@@ -300,18 +308,18 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     /// Returns whether it grew.
     #[inline]
     pub(crate) fn learn(&mut self, chosen: Slot) -> bool {
-        self.told = self.told.max(chosen.number());
-        let known = self.told.min(self.stored);
-        let is_news = known > self.chosen;
+        self.leader_chosen = self.leader_chosen.max(chosen.number());
+        let known = self.leader_chosen.min(self.stored);
+        let is_progress = known > self.chosen;
         self.chosen = self.chosen.max(known);
-        is_news
+        is_progress
     }
 
     /// The promised ballot, if it is durable.
     #[inline]
-    pub(crate) fn held(&self) -> Option<Durable<'_, Ballot>> {
+    pub(crate) fn durable_promise(&self) -> Option<Durable<'_, Ballot>> {
         match (&self.promised, self.promise) {
-            (Some(ballot), Medium::Current) => Some(Durable(ballot)),
+            (Some(ballot), Durability::Current) => Some(Durable(ballot)),
             _ => None,
         }
     }
@@ -330,7 +338,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         let last = self.end.min(first.saturating_add(64));
         (first..last).fold(0, |beyond, slot| {
             let has = self.record(slot).is_some_and(|record| {
-                record.ballot() == self.promised && record.medium == Medium::Current
+                record.ballot() == self.promised && record.durability == Durability::Current
             });
             beyond | u64::from(has) << (slot - first)
         })
@@ -344,8 +352,8 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         if base > self.base {
             self.forget(base);
             // Time spent waiting for a snapshot does not count against the next write.
-            if self.promise == Medium::Current && !self.has_unstored() {
-                self.waited = 0;
+            if self.promise == Durability::Current && !self.has_unstored() {
+                self.rounds_waited = 0;
             }
         }
         self.base()
@@ -354,7 +362,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     /// Advances the base. The entries before it are dropped now, because they may own heap memory.
     fn forget(&mut self, base: u64) {
         for slot in self.base..base.min(self.end) {
-            if let Some(record) = place(&mut self.records, slot & Self::MASK) {
+            if let Some(record) = record_at(&mut self.records, slot & Self::MASK) {
                 *record = Record::EMPTY;
             }
         }
@@ -369,7 +377,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             self.chosen = slot;
             self.stored = self.stored.max(slot);
             self.end = self.end.max(slot);
-            self.promise = Medium::Behind;
+            self.promise = Durability::Behind;
             self.advance();
         }
     }
@@ -377,7 +385,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     /// The next write, if one is needed and none is in flight.
     #[inline]
     pub(crate) fn poll_persist(&mut self) -> Option<Write<'_, V, W>> {
-        let is_behind = self.promise == Medium::Behind || !self.behind.is_empty();
+        let is_behind = self.promise == Durability::Behind || !self.behind.is_empty();
         (is_behind && !self.is_writing).then_some(Write { log: self })
     }
 
@@ -389,11 +397,11 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     /// Marks the write of this ticket as durable. Returns whether it contained votes.
     #[inline]
     pub(crate) fn persisted(&mut self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
-        if !self.ends(ticket)? {
+        if !self.finish_write(ticket)? {
             return Ok(false);
         }
-        self.settle(Medium::Current);
-        self.waited = 0;
+        self.settle(Durability::Current);
+        self.rounds_waited = 0;
         let votes = core::mem::take(&mut self.writing);
         self.advance();
         Ok(!votes.is_empty())
@@ -407,8 +415,8 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
 
     /// Queues the contents of a failed write for the next one.
     pub(crate) fn persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
-        if self.ends(ticket)? {
-            self.settle(Medium::Behind);
+        if self.finish_write(ticket)? {
+            self.settle(Durability::Behind);
             self.behind.join(core::mem::take(&mut self.writing));
         }
         Ok(())
@@ -443,14 +451,14 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     fn restore(&mut self, slot: Slot, ballot: Ballot, entry: Entry<V>) {
         let slot = slot.number();
         if slot >= self.base {
-            self.reach(slot);
-            if let Some(record) = place(&mut self.records, slot & Self::MASK)
+            self.extend_to(slot);
+            if let Some(record) = record_at(&mut self.records, slot & Self::MASK)
                 && record.ballot() <= Some(ballot)
             {
                 *record = Record {
                     ballot: Ballot::pack(Some(ballot)),
                     entry,
-                    medium: Medium::Current,
+                    durability: Durability::Current,
                 };
             }
         }
@@ -462,32 +470,35 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         self.advance();
     }
 
-    fn ends(&mut self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
+    fn finish_write(&mut self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
         if ticket.start != self.start {
             return Err(ForeignTicket);
         }
-        let ends = self.is_writing && ticket.write == self.writes;
-        self.is_writing &= !ends;
-        Ok(ends)
+        let finish_write = self.is_writing && ticket.write == self.writes;
+        self.is_writing &= !finish_write;
+        Ok(finish_write)
     }
 
     /// Gives the new status to everything in the outstanding write that has not changed since.
-    fn settle(&mut self, medium: Medium) {
-        if self.promise == Medium::Writing {
-            self.promise = medium;
+    fn settle(&mut self, durability: Durability) {
+        if self.promise == Durability::Writing {
+            self.promise = durability;
         }
         let Span(from, to) = self.writing;
         for slot in from.max(self.base)..to {
-            if let Some(record) = place(&mut self.records, slot & Self::MASK)
-                && record.medium == Medium::Writing
+            if let Some(record) = record_at(&mut self.records, slot & Self::MASK)
+                && record.durability == Durability::Writing
             {
-                record.medium = medium;
+                record.durability = durability;
             }
         }
     }
 }
 
 #[inline]
-fn place<V, const W: usize>(records: &mut [Record<V>; W], place: u64) -> Option<&mut Record<V>> {
-    records.get_mut(usize::try_from(place).ok()?)
+fn record_at<V, const W: usize>(
+    records: &mut [Record<V>; W],
+    index: u64,
+) -> Option<&mut Record<V>> {
+    records.get_mut(usize::try_from(index).ok()?)
 }

@@ -6,7 +6,7 @@
 use quorum::{Member, MemberSet};
 
 use super::command::Command;
-use super::instance::{Ballot, Vector, quorum, spare};
+use super::instance::{Ballot, Vector, fast_path_faults, quorum};
 use super::slot::{Phase, Role, Slot, Step};
 use super::wire::Value;
 
@@ -70,11 +70,13 @@ impl<C: Command, const N: usize> Slot<C, N> {
             Some(deps) => union.join(deps),
             None => _ = agreed.insert(from),
         }
-        if agreed.len() >= N - spare(N) {
+        if agreed.len() >= N - fast_path_faults(N) {
             (self.phase, self.role) = (Phase::Decided, Role::Idle);
             return Step::Store(MemberSet::EMPTY);
         }
-        if answered.len() >= quorum(N) && ((*answered | silent) - *agreed).len() > spare(N) {
+        if answered.len() >= quorum(N)
+            && ((*answered | silent) - *agreed).len() > fast_path_faults(N)
+        {
             let deps = *union;
             return self.begin_accept(me, Some(deps));
         }

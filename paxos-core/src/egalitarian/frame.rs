@@ -126,7 +126,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         let (kind, instance, ballot) = (&message.kind, message.instance, message.ballot);
         if self.window.committed(instance).is_some() {
             if kind.is_request() {
-                self.carry_out(instance, Step::Send(sender));
+                self.apply_step(instance, Step::Send(sender));
             }
             return;
         }
@@ -162,7 +162,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         if matches!((kind, &step), (Kind::Accepted, Step::Commit(_))) {
             count(&mut self.counters.slow_commits);
         }
-        self.carry_out(instance, step);
+        self.apply_step(instance, step);
         if validates {
             count(&mut self.counters.validations);
             self.validate_own(instance);
@@ -176,7 +176,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         let mut conflicts = (self.window).conflicts(&self.state, instance, value.command.access());
         if let Some(slot) = self.window.open(instance) {
             let step = slot.on_pre_accept(owner, value, &mut conflicts);
-            self.carry_out(instance, step);
+            self.apply_step(instance, step);
         }
     }
 
@@ -186,7 +186,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         let verdict = self.window.validate(&self.state, instance);
         if let Some(slot) = self.window.open(instance) {
             let step = slot.on_validated(self.me, self.me, verdict);
-            self.carry_out(instance, step);
+            self.apply_step(instance, step);
         }
     }
 
@@ -230,7 +230,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         State::read(&mut reader, Some(&mut self.state))?;
         if self.state.executed != before {
             count(&mut self.counters.merges);
-            self.pass_over();
+            self.skip_merged();
         }
         Ok(())
     }

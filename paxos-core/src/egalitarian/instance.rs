@@ -26,7 +26,7 @@ pub(super) const fn quorum(members: usize) -> usize {
 }
 
 /// How many failures the fast path tolerates: the largest e ≤ f with n ≥ 2e + f − 1.
-pub(super) const fn spare(members: usize) -> usize {
+pub(super) const fn fast_path_faults(members: usize) -> usize {
     if members < 5 { 1 } else { 2 }
 }
 

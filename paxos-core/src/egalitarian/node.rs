@@ -191,7 +191,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
                     deps: &deps,
                 },
             );
-            self.carry_out(instance, step);
+            self.apply_step(instance, step);
         }
         Ok(instance)
     }
@@ -221,7 +221,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         {
             let step = slot.begin_recovery(self.me);
             count(&mut self.counters.recoveries);
-            self.carry_out(instance, step);
+            self.apply_step(instance, step);
             return true;
         }
         false
@@ -260,7 +260,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
     }
 
     /// Applies the step that the slot of `instance` returned.
-    pub(super) fn carry_out(&mut self, instance: Instance, step: Step) {
+    pub(super) fn apply_step(&mut self, instance: Instance, step: Step) {
         let Some(ring) = self.window.rings.get_mut(instance.owner.index()) else {
             return;
         };
@@ -274,7 +274,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
                 if let Some(slot) = ring.slots.get_mut(index) {
                     slot.age = 0;
                 }
-                self.journal.make_room::<W>(instance);
+                self.journal.note_change::<W>(instance);
             }
             Step::Commit(members) => {
                 ring.set_due(index, members_byte(members));
@@ -326,7 +326,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
     }
 
     /// After a snapshot is merged: drops the instances that it covers, and executes what follows.
-    pub(super) fn pass_over(&mut self) {
+    pub(super) fn skip_merged(&mut self) {
         let executed = self.state.executed;
         self.window.learn_of(&executed, &executed);
         for (ring, executed) in self.window.rings.iter_mut().zip(executed.0) {
@@ -362,7 +362,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
                 slot.phase = Phase::Committed;
                 let number = slot.number;
                 count(&mut self.counters.fast_commits);
-                self.carry_out(Instance { owner, number }, Step::Commit(others));
+                self.apply_step(Instance { owner, number }, Step::Commit(others));
             }
         }
     }

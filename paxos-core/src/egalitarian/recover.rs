@@ -14,7 +14,7 @@ use quorum::{Member, MemberSet};
 
 use super::command::Command;
 use super::commit::others;
-use super::instance::{Ballot, Instance, Vector, quorum, spare};
+use super::instance::{Ballot, Instance, Vector, fast_path_faults, quorum};
 use super::slot::{Phase, Recovery, Role, Slot, Step};
 use super::wire::{Kind, Value, Verdict};
 
@@ -66,7 +66,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
             }
             // An owner that has promised has not committed on the fast path, and never will.
             let objectors = recovery.answered - recovery.supporters;
-            if recovery.answered.contains(owner) || objectors.len() > spare(N) {
+            if recovery.answered.contains(owner) || objectors.len() > fast_path_faults(N) {
                 return self.begin_accept(me, None);
             }
             if recovery.validators.is_empty() {
@@ -99,7 +99,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
         // With e objectors among the validators, a fast quorum would have to include all other
         // members. But the owner of a rival cannot have agreed, so one outside the validators rules
         // out a fast commit.
-        let is_tight = (recovery.validators - recovery.supporters).len() == spare(N);
+        let is_tight = (recovery.validators - recovery.supporters).len() == fast_path_faults(N);
         if verdict.is_refuted || (is_tight && !verdict.rivals.is_subset(recovery.validators)) {
             return self.begin_accept(me, None);
         }

@@ -48,7 +48,7 @@ impl<const N: usize> Journal<N> {
     /// Requests a full record if the changed `instance` lies beyond the window of the stored
     /// snapshot.
     #[inline]
-    pub(super) fn make_room<const W: usize>(&mut self, instance: Instance) {
+    pub(super) fn note_change<const W: usize>(&mut self, instance: Instance) {
         self.needs_full |= instance.number > self.base.at(instance.owner) + W as u64;
     }
 
@@ -275,8 +275,8 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Recovered<C, N,
             if !Window::<C, N, W>::admits(&self.state.executed, instance) {
                 return Err(InputError::MissingRecords);
             }
-            if let Some(place) = self.window.open(instance) {
-                *place = slot;
+            if let Some(target) = self.window.open(instance) {
+                *target = slot;
             }
         }
         Ok(author)

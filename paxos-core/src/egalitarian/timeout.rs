@@ -68,7 +68,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             } else if slot.age >= REPEAT_AGE {
                 let recovers = matches!(slot.role, Role::Recovers(_));
                 let step = slot.repeat(self.me);
-                self.carry_out(instance, step);
+                self.apply_step(instance, step);
                 if recovers {
                     self.validate_own(instance);
                 }

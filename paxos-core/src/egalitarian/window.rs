@@ -90,8 +90,8 @@ impl<C: Command, const N: usize, const W: usize> Ring<C, N, W> {
     /// Clears the slot at `index` and assigns it to instance `number`, or to none for 0.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn reset(&mut self, index: usize, number: u64) {
-        if let Some(place) = self.slots.get_mut(index) {
-            *place = Slot::empty(number);
+        if let Some(target) = self.slots.get_mut(index) {
+            *target = Slot::empty(number);
             self.changed &= !(1 << index);
             self.writing &= !(1 << index);
             self.set_due(index, 0);

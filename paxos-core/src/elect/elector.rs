@@ -12,7 +12,7 @@ use crate::synod::Dropped;
 
 /// Rounds that a member sits out after resigning. The others need two to notice that there is no
 /// leader.
-const GRACE_AFTER_OFFICE: u8 = 4;
+const GRACE_AFTER_RESIGNING: u8 = 4;
 
 /// The state of an election. See [`Election`](super::Election) for the methods of the same name.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -23,9 +23,9 @@ pub(crate) struct Elector<const N: usize> {
     latest: Option<Ballot>,
     is_content: bool,
     /// Rounds to wait before campaigning.
-    reluctance: u8,
+    defer_rounds: u8,
     /// Consecutive rounds in which it could have campaigned.
-    chances: u8,
+    rounds_deferred: u8,
     /// Rounds without campaigning, because another member has just taken over or this one has
     /// resigned.
     grace: u8,
@@ -43,7 +43,7 @@ impl<const N: usize> Elector<N> {
     pub(crate) fn new<P: System, A: System>(
         config: &Config<P, A>,
         above: Option<Ballot>,
-        reluctance: u8,
+        defer_rounds: u8,
         seed: u64,
         now: Instant,
     ) -> Self {
@@ -51,8 +51,8 @@ impl<const N: usize> Elector<N> {
             leader: None,
             latest: config.of_epoch(above),
             is_content: false,
-            reluctance,
-            chances: 0,
+            defer_rounds,
+            rounds_deferred: 0,
             grace: 0,
             round: Round::default(),
             unasked: MemberSet::EMPTY,
@@ -77,7 +77,7 @@ impl<const N: usize> Elector<N> {
     }
 
     pub(crate) fn observe<P: System, A: System>(&mut self, config: &Config<P, A>, ballot: Ballot) {
-        self.latest = self.latest.max(config.reach(self.latest, ballot));
+        self.latest = self.latest.max(config.step_toward(self.latest, ballot));
     }
 
     /// Follows a new candidate whose ballot this member has promised, and gives it a full round to
@@ -93,7 +93,7 @@ impl<const N: usize> Elector<N> {
     /// Steps down, and sits out some rounds so that another member takes over.
     pub(crate) const fn resign(&mut self) {
         (self.leader, self.is_content) = (None, false);
-        self.grace = GRACE_AFTER_OFFICE;
+        self.grace = GRACE_AFTER_RESIGNING;
     }
 
     #[inline]
@@ -122,15 +122,17 @@ impl<const N: usize> Elector<N> {
                 leader,
                 is_content,
             } => {
-                if let Some(leader) = leader.filter(|leader| !config.is_near(self.latest, *leader))
+                if let Some(leader) =
+                    leader.filter(|leader| !config.is_in_range(self.latest, *leader))
                 {
-                    let reached = config.reach(self.latest, leader);
+                    let reached = config.step_toward(self.latest, leader);
                     self.latest = Some(reached.ok_or(Dropped::ForeignBallot)?);
                     // The ballot is too far ahead. The next round asks again.
                     return Ok(());
                 }
                 if round == self.round.number {
-                    self.round.hear(from, self.leader, leader, is_content);
+                    self.round
+                        .record_reply(from, self.leader, leader, is_content);
                 }
             }
         }
@@ -152,8 +154,8 @@ impl<const N: usize> Elector<N> {
     }
 
     /// The clock was corrected to `now`: the round ends after one more timeout at the latest.
-    pub(crate) fn correct(&mut self, now: Instant, patience: Duration) {
-        self.timer = self.timer.min(now.saturating_add(patience));
+    pub(crate) fn correct(&mut self, now: Instant, timeout: Duration) {
+        self.timer = self.timer.min(now.saturating_add(timeout));
     }
 
     /// The end of the round, or the time at which `clock` wants another reading if that is earlier.
@@ -167,7 +169,7 @@ impl<const N: usize> Elector<N> {
 
     /// Drops the heartbeat requests that have not been answered yet.
     #[inline]
-    pub(crate) const fn ignore_questions(&mut self) {
+    pub(crate) const fn ignore_requests(&mut self) {
         self.unanswered = MemberSet::EMPTY;
     }
 
@@ -201,8 +203,10 @@ impl<const N: usize> Elector<N> {
     pub(crate) fn handle_contact(&mut self, me: Member, with: Member) {
         let round = &mut self.round;
         match self.leader.map(Ballot::member) {
-            Some(leader) if leader == me => drop(round.loyal.insert(with)),
-            Some(leader) if leader == with => round.present = round.present.max(self.leader),
+            Some(leader) if leader == me => drop(round.supporters.insert(with)),
+            Some(leader) if leader == with => {
+                round.live_leader = round.live_leader.max(self.leader)
+            }
             Some(_) | None => {}
         }
     }
@@ -213,24 +217,24 @@ impl<const N: usize> Elector<N> {
 
     fn end_round<P: System, A: System>(&mut self, config: &Config<P, A>, can_lead: bool) {
         let round = self.round;
-        let leads = can_lead && self.leads(config.me) && round.praised <= self.leader;
+        let leads = can_lead && self.leads(config.me) && round.endorsed <= self.leader;
         self.latest = self.latest.max(round.latest);
         // Others may still follow this member's ballot from before a restart. It cannot resume that
         // ballot, because it has forgotten what it proposed.
-        let is_back = round.praised > self.leader
+        let is_own_old_ballot = round.endorsed > self.leader
             && round
-                .praised
-                .is_some_and(|praised| praised.member() == config.me);
+                .endorsed
+                .is_some_and(|endorsed| endorsed.member() == config.me);
         // Otherwise follow any leader that a peer is content with, even one that this member cannot
         // hear.
-        if !is_back {
-            self.leader = self.leader.max(round.praised);
+        if !is_own_old_ballot {
+            self.leader = self.leader.max(round.endorsed);
         }
         let me = MemberSet::single(config.me);
         self.is_content = if leads {
-            config.rule.write().is_quorum(round.loyal.union(me))
+            config.rule.write().is_quorum(round.supporters.union(me))
         } else {
-            self.leader.is_some() && round.present == self.leader
+            self.leader.is_some() && round.live_leader == self.leader
         };
         let can_win = can_lead
             && config.voters().contains(config.me)
@@ -239,13 +243,13 @@ impl<const N: usize> Elector<N> {
         // one. So this leader must outbid it. A ballot that appeared during this round is left to
         // the next, in which its owner can reply.
         let is_overtaken = leads && round.known.max(round.latest) > self.leader;
-        let is_free = !self.is_content && (round.praised.is_none() || is_back);
+        let is_free = !self.is_content && (round.endorsed.is_none() || is_own_old_ballot);
         let has_grace = self.grace > 0;
         self.grace = self.grace.saturating_sub(1);
         if has_grace || !can_win || !(is_free || is_overtaken) {
-            self.chances = 0;
-        } else if self.chances < self.reluctance && !leads {
-            self.chances = self.chances.saturating_add(1);
+            self.rounds_deferred = 0;
+        } else if self.rounds_deferred < self.defer_rounds && !leads {
+            self.rounds_deferred = self.rounds_deferred.saturating_add(1);
         } else {
             self.campaign(config);
         }
@@ -258,7 +262,7 @@ impl<const N: usize> Elector<N> {
         };
         if ballot.is_some() {
             (self.leader, self.latest) = (ballot, ballot);
-            (self.is_content, self.chances) = (true, 0);
+            (self.is_content, self.rounds_deferred) = (true, 0);
         }
         ballot.is_some()
     }
@@ -268,8 +272,8 @@ impl<const N: usize> Elector<N> {
     fn begin_round<P: System, A: System>(&mut self, config: &Config<P, A>, now: Instant) {
         self.round = Round::new(self.round.number.wrapping_add(1), self.latest);
         self.unasked = config.others();
-        let patience = config.patience;
-        let longest = patience.saturating_add(Duration::from_micros(patience.as_micros() / 4));
-        self.timer = now.saturating_add(self.jitter.between(patience, longest));
+        let timeout = config.patience;
+        let longest = timeout.saturating_add(Duration::from_micros(timeout.as_micros() / 4));
+        self.timer = now.saturating_add(self.jitter.between(timeout, longest));
     }
 }

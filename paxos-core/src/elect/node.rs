@@ -61,7 +61,7 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
     /// should be a few round trips.
     ///
     /// `above` is the highest ballot that this member may have used before. It must be stored
-    /// durably if the ballots are used for consensus. `reluctance` is an inverse priority: the
+    /// durably if the ballots are used for consensus. `defer_rounds` is an inverse priority: the
     /// number of rounds that this member waits before it campaigns, 0 for a preferred leader.
     ///
     /// # Errors
@@ -70,16 +70,16 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
     pub fn restore(
         config: Config<P, A>,
         above: Option<Ballot>,
-        reluctance: u8,
+        defer_rounds: u8,
         seed: u64,
         now: Instant,
     ) -> Result<Self, RestoreError> {
-        let everybody = config.everybody().union(MemberSet::single(config.me));
-        if !everybody.is_subset(MemberSet::first(N)) {
+        let all_members = config.all_members().union(MemberSet::single(config.me));
+        if !all_members.is_subset(MemberSet::first(N)) {
             return Err(RestoreError::MembersOutOfRange);
         }
-        let config = config.patient();
-        let elector = Elector::new(&config, above, reluctance, seed, now);
+        let config = config.with_min_timeout();
+        let elector = Elector::new(&config, above, defer_rounds, seed, now);
         Ok(Self {
             config,
             elector,
@@ -97,12 +97,12 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
     pub fn new(
         config: Config<P, A>,
         above: Option<Ballot>,
-        reluctance: u8,
+        defer_rounds: u8,
         seed: u64,
         now: Instant,
     ) -> Self {
-        let config = config.patient();
-        let elector = Elector::new(&config, above, reluctance, seed, now);
+        let config = config.with_min_timeout();
+        let elector = Elector::new(&config, above, defer_rounds, seed, now);
         Self {
             config,
             elector,

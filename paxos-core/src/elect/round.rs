@@ -14,11 +14,11 @@ pub(super) struct Round {
     /// The members that have replied.
     pub(super) heard: MemberSet,
     /// Those of them that follow no higher ballot than this member does.
-    pub(super) loyal: MemberSet,
+    pub(super) supporters: MemberSet,
     /// The highest leader that any member is content with.
-    pub(super) praised: Option<Ballot>,
+    pub(super) endorsed: Option<Ballot>,
     /// The highest leader that has itself replied that it is content.
-    pub(super) present: Option<Ballot>,
+    pub(super) live_leader: Option<Ballot>,
     /// The highest ballot in any reply.
     pub(super) latest: Option<Ballot>,
 }
@@ -33,7 +33,7 @@ impl Round {
     }
 
     /// Records a reply. Only the first from each member counts.
-    pub(super) fn hear(
+    pub(super) fn record_reply(
         &mut self,
         from: Member,
         own: Option<Ballot>,
@@ -44,14 +44,14 @@ impl Round {
             return;
         }
         if leader <= own {
-            self.loyal.insert(from);
+            self.supporters.insert(from);
         }
         self.latest = self.latest.max(leader);
         if is_content {
-            self.praised = self.praised.max(leader);
+            self.endorsed = self.endorsed.max(leader);
             let speaks_for_itself = leader.is_some_and(|leader| leader.member() == from);
             if speaks_for_itself {
-                self.present = self.present.max(leader);
+                self.live_leader = self.live_leader.max(leader);
             }
         }
     }

@@ -24,27 +24,27 @@ impl<V: Canonical + Clone + Eq + Hash, P: System, A: System, const N: usize, con
             log,
             phase,
             peers,
-            owed,
+            pending,
             gap,
             elector,
             applied,
             is_over,
             round,
             is_round_open,
-            beat: _,
+            next_heartbeat: _,
             others: _,
             unserved,
-            turn: _,
+            last_served: _,
             survey,
             lease,
             clock: _,
         } = self;
         log.canonical(form);
-        (phase, owed, gap, applied, is_over).hash(form);
+        (phase, pending, gap, applied, is_over).hash(form);
         (round, is_round_open).hash(form);
         (elector, unserved, survey, lease).hash(form);
         match phase {
-            Phase::Following => self.first_owed_vote().hash(form),
+            Phase::Following => self.first_requested_slot().hash(form),
             Phase::Preparing { .. } | Phase::Leading { .. } => peers.hash(form),
         }
     }

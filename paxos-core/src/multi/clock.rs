@@ -38,7 +38,9 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.distrust_lease();
         let length = Duration::from_micros(u64::from(self.lease.length));
         self.lease.until = self.lease.until.min(now.saturating_add(length));
-        self.beat = self.beat.min(now.saturating_add(self.config.patience));
+        self.next_heartbeat = self
+            .next_heartbeat
+            .min(now.saturating_add(self.config.patience));
         self.elector.correct(now, self.config.patience);
     }
 }

@@ -250,7 +250,7 @@ mod tests {
     use super::{HEAD_BYTES_MAX, Head};
 
     #[test]
-    fn each_head_has_one_form() {
+    fn each_header_has_one_encoding() {
         let mut random = clocks::Jitter::new(1);
         let mut read = 0;
         for _ in 0..100_000 {

@@ -30,11 +30,11 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
                 let rounds = NonZeroU8::new(gap.rounds.get() - 1)?;
                 Some(Gap { rounds, ..gap })
             });
-            let can_lead = self.check_storage() && !self.is_behind() && !self.is_bound(now);
+            let can_lead = self.check_storage() && !self.is_behind() && !self.is_lease_granted(now);
             self.elector.handle_timeout(&self.config, now, can_lead);
-            self.obey(now);
+            self.follow_election(now);
         }
-        if matches!(self.phase, Phase::Following) || now < self.beat {
+        if matches!(self.phase, Phase::Following) || now < self.next_heartbeat {
             return;
         }
         for peer in &mut self.peers {
@@ -46,7 +46,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             peer.is_due = true;
         }
         self.unserved = self.others;
-        self.beat = now.saturating_add(self.config.patience);
+        self.next_heartbeat = now.saturating_add(self.config.patience);
         if matches!(self.phase, Phase::Leading { .. }) {
             self.extend_lease();
         }
@@ -78,7 +78,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         let election = self.elector.wake_up(&self.clock);
         match self.phase {
             Phase::Following => election,
-            Phase::Preparing { .. } | Phase::Leading { .. } => election.min(self.beat),
+            Phase::Preparing { .. } | Phase::Leading { .. } => election.min(self.next_heartbeat),
         }
     }
 
@@ -141,10 +141,11 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     ///
     /// If the snapshot contains an [`Entry::Stop`](super::Entry::Stop), this epoch is over. Start
     /// the next one with [`enter`](Self::enter) instead.
+    #[doc(alias = "InstallSnapshot")]
     pub fn install(&mut self, slot: Slot) {
         self.log.install(slot);
         self.applied = self.applied.max(slot);
-        self.owed.accepted = true;
+        self.pending.accepted = true;
         self.maybe_stop();
     }
 
@@ -168,10 +169,10 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         if latest.wrapping_sub(round) < latest.wrapping_sub(peer.round) {
             peer.round = round;
         }
-        let is_news = peer.hear(end, beyond);
+        let is_progress = peer.record_ack(end, beyond);
         let is_waiting = peer.next < log_end;
         self.confirm_lease();
-        if is_news {
+        if is_progress {
             if is_waiting {
                 self.unserved.insert(from);
             }

@@ -32,11 +32,11 @@ const MILLION: u64 = 1_000_000;
 
 impl Lease {
     /// How long the leader may rely on a lease, from when it sent the request.
-    fn counted(&self) -> Duration {
+    fn safe_length(&self) -> Duration {
         let length = u64::from(self.length);
         // Twice the drift: the leader's clock may be slow while a follower's is fast.
-        let doubt = length.saturating_mul(u64::from(self.drift)) / (MILLION / 2);
-        Duration::from_micros(length.saturating_sub(doubt.saturating_add(1)))
+        let margin = length.saturating_mul(u64::from(self.drift)) / (MILLION / 2);
+        Duration::from_micros(length.saturating_sub(margin.saturating_add(1)))
     }
 }
 
@@ -65,7 +65,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         // It may have granted a lease before the restart. Not if its last promise was to itself: a
         // member campaigns only after its lease has expired.
         if promised.is_some_and(|promised| promised != self.config.me) {
-            self.lend(now);
+            self.grant_lease(now);
         }
         self
     }
@@ -113,6 +113,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     ///
     /// If no member campaigns, the election picks one within a few rounds. It picks this member
     /// again only if no other can lead. A candidate abandons its campaign.
+    #[doc(alias = "step_down")]
     pub fn resign(&mut self) {
         let has_lease = match self.phase {
             Phase::Following => return,
@@ -129,14 +130,14 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// Releases the lease: the leader of this ballot serves no more reads.
     pub(super) fn on_resigned(&mut self, ballot: Ballot) {
         if self.log.promised() == Some(ballot) {
-            (self.lease.until, self.lease.is_returned) = (Instant::ZERO, true);
+            (self.lease.until, self.lease.is_released) = (Instant::ZERO, true);
         }
     }
 
     /// Grants or renews the lease of the current leader.
     #[inline]
-    pub(super) fn lend(&mut self, now: Instant) {
-        if self.lease.length > 0 && !self.lease.is_returned {
+    pub(super) fn grant_lease(&mut self, now: Instant) {
+        if self.lease.length > 0 && !self.lease.is_released {
             let length = Duration::from_micros(u64::from(self.lease.length));
             self.lease.until = now.max(self.clock.now()).saturating_add(length);
         }
@@ -144,7 +145,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
 
     /// Whether this member has granted a lease that forbids it to promise another ballot.
     #[inline]
-    pub(super) fn is_bound(&self, now: Instant) -> bool {
+    pub(super) fn is_lease_granted(&self, now: Instant) -> bool {
         !matches!(self.phase, Phase::Leading { .. }) && now < self.lease.until
     }
 
@@ -161,9 +162,9 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// Renews the lease if a quorum has answered its heartbeat round.
     #[inline]
     pub(super) fn confirm_lease(&mut self) {
-        if self.lease.is_open && self.is_loyal(self.lease.round) {
-            let began = self.beat.saturating_sub(self.config.patience);
-            self.lease.until = began.saturating_add(self.lease.counted());
+        if self.lease.is_open && self.is_confirmed(self.lease.round) {
+            let began = self.next_heartbeat.saturating_sub(self.config.patience);
+            self.lease.until = began.saturating_add(self.lease.safe_length());
             self.lease.is_open = false;
         }
     }
@@ -175,7 +176,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         matches!(self.phase, Phase::Leading { .. })
             && self.lease.length > 0
             && !self.elector.is_content()
-            && self.lease.until <= self.beat.saturating_sub(self.config.patience)
+            && self.lease.until <= self.next_heartbeat.saturating_sub(self.config.patience)
     }
 
     /// Resets the lease state on a change of leadership. A leader loses its lease.
@@ -183,6 +184,6 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         if matches!(self.phase, Phase::Leading { .. }) {
             self.lease.until = Instant::ZERO;
         }
-        (self.lease.is_open, self.lease.is_returned) = (false, false);
+        (self.lease.is_open, self.lease.is_released) = (false, false);
     }
 }

@@ -8,7 +8,7 @@ use quorum::{Member, MemberSet, System};
 use super::error::{ProposeError, RestoreError};
 use super::frame::{FrameError, Head, Refused, is_whole};
 use super::peer::Peer;
-use super::phase::{Asked, Gap, Lease, Owed, Phase};
+use super::phase::{Gap, Lease, PendingQueries, PendingReplies, Phase};
 use super::storage::PERSIST_TIMEOUT;
 use super::{Entry, Slot};
 use crate::Ballot;
@@ -92,7 +92,7 @@ pub struct Multi<V, P, A, const N: usize, const W: usize> {
     pub(super) log: Log<V, W>,
     pub(super) phase: Phase,
     pub(super) peers: [Peer; N],
-    pub(super) owed: Owed,
+    pub(super) pending: PendingReplies,
     /// Slots that this member must obtain, or make room for, before it can lead.
     pub(super) gap: Option<Gap>,
     pub(super) elector: Elector<N>,
@@ -104,14 +104,14 @@ pub struct Multi<V, P, A, const N: usize, const W: usize> {
     pub(super) round: u32,
     pub(super) is_round_open: bool,
     /// On a candidate or leader: when to send the next heartbeat and retransmit.
-    pub(super) beat: Instant,
+    pub(super) next_heartbeat: Instant,
     /// All voters and learners except this member.
     pub(super) others: MemberSet,
     /// The members that are due a request, whether new or retransmitted.
     pub(super) unserved: MemberSet,
     /// The last recipient of a request, for round-robin sending.
-    pub(super) turn: Member,
-    pub(super) survey: Asked<N>,
+    pub(super) last_served: Member,
+    pub(super) survey: PendingQueries<N>,
     pub(super) lease: Lease,
     pub(super) clock: Latest,
 }
@@ -126,8 +126,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// change, the member enters the epoch of `config` at `applied`.
     ///
     /// `applied` is the first slot that the application's state does not cover. `seed` must differ
-    /// at every start. `reluctance` is an inverse election priority: the number of rounds that this
-    /// member waits before it campaigns, 0 for a preferred leader.
+    /// at every start. `defer_rounds` is an inverse election priority: the number of rounds that
+    /// this member waits before it campaigns, 0 for a preferred leader.
     ///
     /// # Errors
     ///
@@ -140,14 +140,14 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         config: Config<P, A>,
         recovered: Recovered<V, W>,
         applied: Slot,
-        reluctance: u8,
+        defer_rounds: u8,
         seed: u64,
         now: Instant,
     ) -> Result<Self, RestoreError> {
-        let (config, mut log) = (config.patient(), recovered.log);
-        let elector = Elector::new(&config, log.promised(), reluctance, seed, now);
-        let everybody = config.everybody().union(MemberSet::single(config.me));
-        if !everybody.is_subset(MemberSet::first(N)) {
+        let (config, mut log) = (config.with_min_timeout(), recovered.log);
+        let elector = Elector::new(&config, log.promised(), defer_rounds, seed, now);
+        let all_members = config.all_members().union(MemberSet::single(config.me));
+        if !all_members.is_subset(MemberSet::first(N)) {
             return Err(RestoreError::MembersOutOfRange);
         }
         let epoch = log.promised().map_or(config.epoch, Ballot::epoch);
@@ -175,13 +175,13 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             log,
             phase: Phase::Following,
             peers: [Peer::default(); N],
-            owed: Owed::default(),
+            pending: PendingReplies::default(),
             gap: None,
-            beat: Instant::ZERO,
+            next_heartbeat: Instant::ZERO,
             others: config.others(),
             unserved: MemberSet::EMPTY,
-            turn: config.me,
-            survey: Asked::NOBODY,
+            last_served: config.me,
+            survey: PendingQueries::EMPTY,
             lease: Lease::default(),
             clock: Latest::new(now),
             config,
@@ -349,7 +349,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             }
             let heard = self.elector.handle_message(&self.config, from, message);
             if heard.is_ok() && self.is_stalled() && self.is_replaceable() {
-                self.elector.ignore_questions();
+                self.elector.ignore_requests();
             }
             return heard.map_err(|_| FrameError::Refused(Refused::ForeignBallot));
         }
@@ -360,17 +360,18 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         );
         // Nearly every frame has the latest ballot, which is of this epoch.
         let latest = self.elector.latest();
-        let is_near = latest == Some(ballot) || self.config.is_near(latest, ballot);
-        if !is_near || (!is_answer && ballot.member() != from) {
-            return self.on_strange(from, ballot, is_answer);
+        let is_in_range = latest == Some(ballot) || self.config.is_in_range(latest, ballot);
+        if !is_in_range || (!is_answer && ballot.member() != from) {
+            return self.on_unexpected_ballot(from, ballot, is_answer);
         }
         match head {
             Head::Prepare { from: first } => {
                 // While a lease is granted, ignore higher ballots. The candidate will retransmit.
-                let is_bound = self.is_bound(now) && self.log.promised() < Some(ballot);
-                if !is_bound && self.follow(from, ballot) {
-                    self.owed.votes = true;
-                    self.set_first_owed_vote(first);
+                let is_lease_granted =
+                    self.is_lease_granted(now) && self.log.promised() < Some(ballot);
+                if !is_lease_granted && self.follow(from, ballot) {
+                    self.pending.votes = true;
+                    self.set_first_requested_slot(first);
                 }
             }
             Head::Accept {
@@ -381,9 +382,9 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             } => {
                 is_whole(rest, Entry::<V>::take)?;
                 if self.follow(from, ballot) {
-                    self.lend(now);
-                    self.owed.accepted |= is_asking;
-                    self.owed.round = round;
+                    self.grant_lease(now);
+                    self.pending.accepted |= is_asking;
+                    self.pending.round = round;
                     self.on_accept(first, chosen, ballot, rest);
                 }
             }
@@ -408,7 +409,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// Refuses a ballot that is of another epoch or is not its sender's. A ballot that is only too
     /// far ahead is ignored, but each such frame moves the highest known ballot closer to it.
     #[cold]
-    fn on_strange(
+    fn on_unexpected_ballot(
         &mut self,
         from: Member,
         ballot: Ballot,
@@ -429,7 +430,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     #[inline]
     fn follow(&mut self, from: Member, ballot: Ballot) -> bool {
         if self.log.promised() > Some(ballot) {
-            self.owed.refusals.insert(from);
+            self.pending.refusals.insert(from);
             return false;
         }
         if self.log.promised() < Some(ballot) {
@@ -444,7 +445,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     #[inline]
     fn on_accept(&mut self, first: Slot, chosen: Slot, ballot: Ballot, mut entries: &[u8]) {
         // A frame without entries that starts where this member's log ends needs no reply.
-        let is_news = !entries.is_empty() || first != self.log.stored();
+        let is_progress = !entries.is_empty() || first != self.log.stored();
         let mut slot = first;
         while let Ok((entry, rest)) = Entry::take(entries) {
             if !self.log.accept(slot, ballot, entry) {
@@ -453,7 +454,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             (slot, entries) = (slot.plus(1), rest);
         }
         // If votes are not durable yet, `handle_persisted` queues the acknowledgement.
-        self.owed.accepted |= is_news && !self.log.has_unstored();
+        self.pending.accepted |= is_progress && !self.log.has_unstored();
         self.log.learn(chosen);
     }
 
@@ -467,22 +468,22 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             self.log.take_back();
         }
         self.phase = Phase::Following;
-        self.owed = Owed {
-            refusals: self.owed.refusals,
-            ..Owed::default()
+        self.pending = PendingReplies {
+            refusals: self.pending.refusals,
+            ..PendingReplies::default()
         };
-        self.set_first_owed_vote(Slot::ZERO);
+        self.set_first_requested_slot(Slot::ZERO);
         self.unserved = MemberSet::EMPTY;
     }
 
     /// The slot from which a candidate has asked for votes. A follower keeps it in its own entry of
     /// `peers`, which is otherwise unused.
-    pub(super) fn first_owed_vote(&self) -> Slot {
+    pub(super) fn first_requested_slot(&self) -> Slot {
         let own = self.peers.get(self.config.me.index());
         own.map_or(Slot::ZERO, |own| own.next)
     }
 
-    fn set_first_owed_vote(&mut self, first: Slot) {
+    fn set_first_requested_slot(&mut self, first: Slot) {
         if let Some(own) = self.peer(self.config.me) {
             own.next = first;
         }

@@ -35,17 +35,17 @@ impl Peer {
 
     /// Records an acknowledgement, and returns whether it shows progress.
     #[inline]
-    pub(super) fn hear(&mut self, held: Slot, beyond: u64) -> bool {
+    pub(super) fn record_ack(&mut self, held: Slot, beyond: u64) -> bool {
         if !self.is_known {
             // The first reply tells the leader where to start sending.
             self.next = held;
         }
-        let is_news = !self.is_known || held > self.held || beyond & !self.beyond != 0;
-        if is_news && held >= self.held {
+        let is_progress = !self.is_known || held > self.held || beyond & !self.beyond != 0;
+        if is_progress && held >= self.held {
             (self.held, self.beyond) = (held, beyond);
             self.next = self.next.max(held);
         }
-        (self.is_known, self.is_silent) = (true, self.is_silent && !is_news);
-        is_news
+        (self.is_known, self.is_silent) = (true, self.is_silent && !is_progress);
+        is_progress
     }
 }

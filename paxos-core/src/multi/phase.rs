@@ -30,7 +30,7 @@ pub(super) enum Phase {
 /// Replies that are still to be sent.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub(super) struct Owed {
+pub(super) struct PendingReplies {
     /// A promise with votes (phase 1b), for the owner of the promised ballot.
     pub(super) votes: bool,
     /// An acknowledgement (phase 2b), for the same member.
@@ -75,19 +75,19 @@ pub(super) struct Lease {
     pub(super) is_open: bool,
     /// The leader of the promised ballot has resigned, so its delayed frames must not renew the
     /// lease.
-    pub(super) is_returned: bool,
+    pub(super) is_released: bool,
 }
 
 /// Unanswered quorum read queries: the latest round of each sender.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub(super) struct Asked<const N: usize> {
+pub(super) struct PendingQueries<const N: usize> {
     by: MemberSet,
     rounds: [u32; N],
 }
 
-impl<const N: usize> Asked<N> {
-    pub(super) const NOBODY: Self = Self {
+impl<const N: usize> PendingQueries<N> {
+    pub(super) const EMPTY: Self = Self {
         by: MemberSet::EMPTY,
         rounds: [0; N],
     };

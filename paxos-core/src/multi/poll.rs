@@ -36,8 +36,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         &mut self,
         buffer: &'a mut [u8],
     ) -> Result<Option<Frame<'a>>, BufferTooSmall> {
-        let everybody = self.others;
-        self.poll_frame_to(everybody, buffer)
+        let all_members = self.others;
+        self.poll_frame_to(all_members, buffer)
     }
 
     /// Like [`poll_frame`](Self::poll_frame), but sends entries only to the `ready` members.
@@ -100,7 +100,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
                 },
             },
             Phase::Preparing { ballot, .. } | Phase::Leading { ballot, .. } => {
-                if self.owed.refusals.is_empty() {
+                if self.pending.refusals.is_empty() {
                     match self.request(ballot, ready, buffer)? {
                         Some(request) => request,
                         None => return Ok(None),
@@ -145,8 +145,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.is_round_open = false;
         let size = buffer.len();
         let rest = head.put(ballot, buffer).ok()?;
-        let (place, rest) = rest.split_at_mut_checked(entries.len())?;
-        place.copy_from_slice(entries);
+        let (body, rest) = rest.split_at_mut_checked(entries.len())?;
+        body.copy_from_slice(entries);
         let used = size.saturating_sub(rest.len());
         buffer.get(..used)
     }
@@ -173,36 +173,36 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         let Some(promised) = self.log.promised() else {
             return Ok(None);
         };
-        if let Some(late) = self.owed.refusals.iter().next() {
+        if let Some(rejected) = self.pending.refusals.iter().next() {
             // A nack commits this member to nothing, so it need not wait for storage.
-            self.owed.refusals.remove(late);
+            self.pending.refusals.remove(rejected);
             let rest = Head::Refused.put(promised, buffer)?;
-            return Ok(Some((late, rest.len())));
+            return Ok(Some((rejected, rest.len())));
         }
-        if !self.owed.votes && !self.owed.accepted {
+        if !self.pending.votes && !self.pending.accepted {
             return Ok(None);
         }
         // Every other reply implies a promise, which must be durable first.
-        let Some(ballot) = self.log.held().map(|ballot| *ballot.get()) else {
+        let Some(ballot) = self.log.durable_promise().map(|ballot| *ballot.get()) else {
             return Ok(None);
         };
         if ballot.member() == self.config.me {
             // The promise is to this member's own abandoned ballot.
             return Ok(None);
         }
-        if core::mem::take(&mut self.owed.votes) {
-            let left = self.tell_votes(ballot, self.first_owed_vote(), buffer)?;
+        if core::mem::take(&mut self.pending.votes) {
+            let left = self.put_promise(ballot, self.first_requested_slot(), buffer)?;
             return Ok(Some((ballot.member(), left)));
         }
-        self.owed.accepted = false;
+        self.pending.accepted = false;
         let (end, beyond) = (self.log.stored(), self.log.beyond());
-        let round = self.owed.round;
+        let round = self.pending.round;
         let rest = Head::Accepted { end, beyond, round }.put(ballot, buffer)?;
         Ok(Some((ballot.member(), rest.len())))
     }
 
     /// Encodes a promise with as many votes from `first` on as fit.
-    fn tell_votes(
+    fn put_promise(
         &self,
         ballot: Ballot,
         first: Slot,
@@ -217,7 +217,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         let mut left = head.put(ballot, buffer)?.len();
         let mut slot = first;
         while slot < end
-            && let Some(rest) = back(buffer, left)
+            && let Some(rest) = unused_tail(buffer, left)
             && let Ok(rest) = put_vote(self.log.vote(slot), rest)
         {
             (left, slot) = (rest.len(), slot.plus(1));
@@ -238,17 +238,17 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             return Ok(None);
         }
         // A ballot is sent only after it is stored, so that a restart cannot reuse it.
-        if self.log.held().map(|ballot| *ballot.get()) != Some(ballot) {
+        if self.log.durable_promise().map(|ballot| *ballot.get()) != Some(ballot) {
             return Ok(None);
         }
         // Round-robin, so that members with high indexes do not starve.
-        let served = MemberSet::first(self.turn.index() + 1);
+        let served = MemberSet::first(self.last_served.index() + 1);
         let next = waiting.difference(served).iter().next();
         let Some(to) = next.or_else(|| waiting.iter().next()) else {
             return Ok(None);
         };
         self.unserved.remove(to);
-        self.turn = to;
+        self.last_served = to;
         let left = match self.phase {
             Phase::Leading { .. } => self.propose_to(to, ballot, buffer)?,
             Phase::Preparing { .. } | Phase::Following => {
@@ -288,7 +288,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.is_round_open = false;
         let mut left = head.put(ballot, buffer)?.len();
         while let Some((_, entry)) = self.log.vote(slot)
-            && let Some(rest) = back(buffer, left)
+            && let Some(rest) = unused_tail(buffer, left)
             && let Ok(rest) = entry.put(rest)
         {
             (left, slot) = (rest.len(), slot.plus(1));
@@ -305,7 +305,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
 
 /// The last `len` bytes of `buffer`. This recovers the unused part after a failed `put`.
 #[inline]
-fn back(buffer: &mut [u8], len: usize) -> Option<&mut [u8]> {
+fn unused_tail(buffer: &mut [u8], len: usize) -> Option<&mut [u8]> {
     let used = buffer.len().checked_sub(len)?;
     buffer.get_mut(used..)
 }

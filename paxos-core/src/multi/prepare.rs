@@ -29,22 +29,22 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// [stalled](Self::is_stalled) storage, or has granted a [lease](Self::with_lease) that is
     /// still running.
     pub fn campaign(&mut self, now: Instant) -> bool {
-        let is_member = self.config.everybody().contains(self.config.me);
-        if !is_member || self.is_bound(now) || self.is_stalled() {
+        let is_member = self.config.all_members().contains(self.config.me);
+        if !is_member || self.is_lease_granted(now) || self.is_stalled() {
             return false;
         }
         self.read_clock(now);
         let has_ballot = self.elector.campaign(&self.config);
-        self.obey(now);
+        self.follow_election(now);
         has_ballot
     }
 
     /// Acts on the election's result: starts phase 1 if this member was elected, and steps down if
     /// another was.
-    pub(super) fn obey(&mut self, now: Instant) {
+    pub(super) fn follow_election(&mut self, now: Instant) {
         let elected = self.elector.leader();
         let is_mine = elected.is_some_and(|elected| elected.member() == self.config.me);
-        let is_able = !self.is_behind() && !self.is_bound(now) && !self.is_stalled();
+        let is_able = !self.is_behind() && !self.is_lease_granted(now) && !self.is_stalled();
         match (self.phase, elected) {
             (Phase::Preparing { ballot, .. } | Phase::Leading { ballot, .. }, Some(elected))
                 if ballot == elected => {}
@@ -78,13 +78,13 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             ..Peer::default()
         }; N];
         self.unserved = self.others;
-        self.beat = now.saturating_add(self.config.patience);
+        self.next_heartbeat = now.saturating_add(self.config.patience);
     }
 
     /// Counts the candidate's own promise once it is durable. The ballot is not sent before that,
     /// so a restart cannot reuse it.
-    pub(super) fn hear_own_promise(&mut self, now: Instant) {
-        let stored = self.log.held().map(|ballot| *ballot.get());
+    pub(super) fn on_own_promise_stored(&mut self, now: Instant) {
+        let stored = self.log.durable_promise().map(|ballot| *ballot.get());
         if let Phase::Preparing { ballot, promised } = &mut self.phase
             && stored == Some(*ballot)
         {
@@ -125,7 +125,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         let mut slot = first;
         while let Ok((vote, rest)) = take_vote::<V>(votes) {
             if let Some((ballot, entry)) = vote {
-                self.hear_vote(slot, ballot, entry);
+                self.adopt_vote(slot, ballot, entry);
             }
             (slot, votes) = (slot.plus(1), rest);
         }
@@ -145,7 +145,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     }
 
     /// Adopts a reported vote if its ballot is higher than that of the local vote.
-    fn hear_vote(&mut self, slot: Slot, ballot: Ballot, entry: Entry<V>) {
+    fn adopt_vote(&mut self, slot: Slot, ballot: Ballot, entry: Entry<V>) {
         let known = self.log.vote(slot).map(|(ballot, _)| ballot);
         if known < Some(ballot) && Some(ballot) < self.log.promised() {
             self.log.accept(slot, ballot, entry);
@@ -155,8 +155,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// Whether a stop is chosen but not yet applied.
     fn is_ending(&self) -> bool {
         let (first, last) = (self.applied.number(), self.log.chosen().number());
-        let mut told = (first..last).filter_map(|slot| self.log.vote(Slot::new(slot)));
-        told.any(|(_, entry)| matches!(entry, Entry::Stop(_)))
+        let mut unapplied = (first..last).filter_map(|slot| self.log.vote(Slot::new(slot)));
+        unapplied.any(|(_, entry)| matches!(entry, Entry::Stop(_)))
     }
 
     /// Becomes leader if a quorum has promised. Proposes again every value that may have been
@@ -192,7 +192,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             ..Peer::default()
         }; N];
         self.unserved = self.others;
-        self.beat = now.saturating_add(self.config.patience);
+        self.next_heartbeat = now.saturating_add(self.config.patience);
         self.extend_lease();
     }
 }

@@ -49,6 +49,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// If this member does not lead, the error is the leader, or `None` if that is unknown. It is
     /// also `None` if this epoch is ending. Retry in the next epoch, which may already have newer
     /// writes.
+    #[doc(alias = "ReadIndex")]
     pub fn read(&mut self) -> Result<ReadTicket, Option<Member>> {
         let (ballot, tail) = match self.phase {
             Phase::Leading {
@@ -75,7 +76,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
                 return ReadState::Lost;
             }
         }
-        if self.is_loyal(ticket.round) && self.applied >= ticket.slot {
+        if self.is_confirmed(ticket.round) && self.applied >= ticket.slot {
             ReadState::Ready
         } else {
             ReadState::Pending
@@ -95,14 +96,14 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
 
     /// Whether a phase 2 quorum has confirmed this ballot in `round` or a later one.
     #[inline]
-    pub(super) fn is_loyal(&self, round: u32) -> bool {
-        let behind = self.round.wrapping_sub(round);
+    pub(super) fn is_confirmed(&self, round: u32) -> bool {
+        let distance = self.round.wrapping_sub(round);
         let has_answered = |member: &Member| {
             let peer = self.peers.get(member.index());
-            peer.is_some_and(|peer| self.round.wrapping_sub(peer.round) <= behind)
+            peer.is_some_and(|peer| self.round.wrapping_sub(peer.round) <= distance)
         };
         let answered: MemberSet = self.others.iter().filter(has_answered).collect();
-        let loyal = answered.union(MemberSet::single(self.config.me));
-        self.config.rule.write().is_quorum(loyal)
+        let confirmed = answered.union(MemberSet::single(self.config.me));
+        self.config.rule.write().is_quorum(confirmed)
     }
 }

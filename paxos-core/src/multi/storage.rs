@@ -49,10 +49,10 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             Phase::Following => {
                 // Acknowledge the votes that are now durable. They may also extend the chosen
                 // prefix.
-                self.owed.accepted |= has_votes;
+                self.pending.accepted |= has_votes;
                 self.log.learn(Slot::ZERO);
             }
-            Phase::Preparing { .. } => self.hear_own_promise(now),
+            Phase::Preparing { .. } => self.on_own_promise_stored(now),
             Phase::Leading { .. } => self.on_own_votes_stored(),
         }
         Ok(())

@@ -220,8 +220,8 @@ impl Survey {
 
     /// Ends a wait that began at a reading far in the future.
     #[inline(never)]
-    fn correct(&mut self, now: Instant, patience: Duration) {
-        if is_far_ahead(self.timer, now, patience) {
+    fn correct(&mut self, now: Instant, timeout: Duration) {
+        if is_far_ahead(self.timer, now, timeout) {
             self.timer = now;
         }
     }

@@ -9,7 +9,7 @@ use crate::synod::{Dropped, Learner, Permit, Preparation, Vote};
 use crate::{Ballot, Epoch};
 
 /// Rounds that a repeated attempt skips: more than a busy writer uses during one round trip.
-const HEAD_START: u64 = 8;
+const RETRY_ROUNDS_SKIPPED: u64 = 8;
 
 impl Sent {
     /// Whether `state` was written by this change of `me`.
@@ -97,7 +97,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
                 return;
             }
         };
-        self.pace.stop();
+        self.backoff.stop();
         let state = permit.found().cloned();
         let (end, state) = match (self.sent, state) {
             (Some(sent), Some(state)) if sent.made(self.config.me, &state) => (End::Applied, state),
@@ -128,10 +128,13 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     /// Whether all promises so far may have missed the value with which the epoch began. Only full
     /// voters are sure to enter with it, and witnesses alone can be a phase 1 quorum.
     fn may_miss_first_value(&self, preparation: &Preparation<State<V>>) -> bool {
-        let keepers = || self.config.voters().difference(self.witnesses);
+        let full_voters = || self.config.voters().difference(self.witnesses);
         self.config.epoch > Epoch::FIRST
             && !preparation.has_found()
-            && preparation.promised().intersection(keepers()).is_empty()
+            && preparation
+                .promised()
+                .intersection(full_voters())
+                .is_empty()
     }
 
     /// Whether phase 1 uses this member's vote. A learner's vote is ignored, because it decides
@@ -161,7 +164,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     /// Handles a refusal: abandons the current attempt and backs off if a higher ballot was
     /// promised.
     pub(super) fn on_refused(&mut self, now: Instant, promised: Ballot) -> Result<(), Dropped> {
-        let promised = self.config.reach(self.proposer.latest(), promised);
+        let promised = self.config.step_toward(self.proposer.latest(), promised);
         let promised = promised.ok_or(Dropped::ForeignBallot)?;
         self.proposer.observe(promised);
         let ballot = match &self.phase {
@@ -172,7 +175,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         if ballot < promised {
             match self.phase {
                 // The acceptor has moved past this write, or has already forgotten the register.
-                Phase::Wrote(_) => self.pace.stop(),
+                Phase::Wrote(_) => self.backoff.stop(),
                 _ => self.become_waiting(now),
             }
         }
@@ -180,7 +183,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     }
 
     /// Counts the local acceptor's promise or vote once it is durable. No message is involved.
-    pub(super) fn hear_myself(&mut self, now: Instant) {
+    pub(super) fn on_local_state_stored(&mut self, now: Instant) {
         let (me, sent, counts) = (self.config.me, self.sent, self.counts(self.config.me));
         let Some(stored) = self.acceptor.stored() else {
             return;
@@ -225,9 +228,10 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     /// some rounds, unless the epoch has used too few for such a writer to exist.
     pub(super) fn retry(&mut self, now: Instant) {
         let latest = self.proposer.latest();
-        let busy = latest.filter(|latest| latest.round() > HEAD_START);
-        let skip =
-            |latest| (0..HEAD_START).try_fold(latest, |it: Ballot, _| it.next(self.config.me));
+        let busy = latest.filter(|latest| latest.round() > RETRY_ROUNDS_SKIPPED);
+        let skip = |latest| {
+            (0..RETRY_ROUNDS_SKIPPED).try_fold(latest, |it: Ballot, _| it.next(self.config.me))
+        };
         if let Some(skipped) = busy.and_then(skip) {
             self.proposer.observe(skipped);
         }
@@ -235,7 +239,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     }
 
     pub(super) fn become_preparing(&mut self, now: Instant) {
-        self.pace.stop();
+        self.backoff.stop();
         // Each vote also promised the next ballot, which the proposer has not observed yet.
         if let Some(promised) = self.acceptor.memory().promised() {
             self.proposer.observe(promised);
@@ -248,7 +252,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         self.acceptor.handle_prepare(preparation.ballot());
         self.phase = Phase::Preparing(preparation);
         self.unsent = self.config.others();
-        self.pace.repeat(now, self.config.patience);
+        self.backoff.repeat(now, self.config.patience);
     }
 
     fn become_writing(&mut self, now: Instant, vote: Vote<State<V>>, end: End) {
@@ -274,7 +278,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         let _ = self.acceptor.accept(vote.clone(), next);
         self.phase = Phase::Writing(Learner::new(vote), end);
         self.unsent = self.config.others();
-        self.pace.repeat(now, self.config.patience);
+        self.backoff.repeat(now, self.config.patience);
     }
 
     fn maybe_end(&mut self, now: Instant) {
@@ -290,10 +294,10 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         };
         self.phase = Phase::Wrote(learner);
         self.sent = None;
-        self.pace.succeed();
+        self.backoff.succeed();
         if self.latest().is_some_and(State::is_deleted) {
             // Keep retransmitting, because all members must accept a deletion.
-            self.pace.repeat(now, self.config.patience);
+            self.backoff.repeat(now, self.config.patience);
             self.maybe_clear(now);
         }
     }
@@ -301,18 +305,18 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     fn become_idle(&mut self, end: End, state: Option<State<V>>) {
         self.phase = Phase::Idle(state);
         (self.end, self.sent, self.unsent) = (Some(end), None, MemberSet::EMPTY);
-        self.pace.succeed();
+        self.backoff.succeed();
     }
 
     fn become_waiting(&mut self, now: Instant) {
         self.phase = Phase::Waiting;
-        self.pace.defeat(now, self.config.patience);
+        self.backoff.back_off(now, self.config.patience);
     }
 
     /// Checks that a request comes from the owner of its ballot. Returns `false` if the ballot is
     /// still too far ahead, in which case the owner will retransmit.
     pub(super) fn check_owner(&mut self, from: Member, ballot: Ballot) -> Result<bool, Dropped> {
-        let reached = self.config.reach(self.proposer.latest(), ballot);
+        let reached = self.config.step_toward(self.proposer.latest(), ballot);
         let reached = reached.filter(|_| ballot.member() == from);
         let reached = reached.ok_or(Dropped::ForeignBallot)?;
         self.proposer.observe(reached);
@@ -339,7 +343,7 @@ impl<V: Clone + Eq, P: Clone, A: Clone> Clone for Register<V, P, A> {
             sent: self.sent,
             end: self.end,
             unsent: self.unsent,
-            pace: self.pace.clone(),
+            backoff: self.backoff.clone(),
             witnesses: self.witnesses,
         }
     }

@@ -136,7 +136,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         if !vote.value.is_deleted() || !self.config.others().is_subset(learner.accepted()) {
             return;
         }
-        self.pace.succeed();
+        self.backoff.succeed();
         // Nothing is forgotten with witnesses, which would keep a vote whose value no member has.
         if is_gone(vote) || !self.witnesses.is_empty() {
             return;
@@ -161,7 +161,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         let _ = self.acceptor.accept(vote.clone(), next);
         self.phase = Phase::Wrote(Learner::new(vote));
         self.unsent = self.config.others();
-        self.pace.repeat(now, self.config.patience);
+        self.backoff.repeat(now, self.config.patience);
     }
 
     /// Notes an accepted deletion with this version. It may erase the last trace of this member's

@@ -5,7 +5,7 @@ use quorum::{Member, MemberSet, System};
 
 use super::turn::{State, Turn};
 use crate::Ballot;
-use crate::config::{Config, Pace};
+use crate::config::{Backoff, Config};
 use crate::durable::{ForeignTicket, Ticket, Write};
 use crate::synod::{
     Acceptor, Dropped, Learner, Memory, Message, Permit, Preparation, Proposer, Transmit, Vote,
@@ -138,7 +138,7 @@ pub struct Register<V, P, A> {
     pub(super) end: Option<End>,
     /// The members that are still to be sent this phase's request.
     pub(super) unsent: MemberSet,
-    pub(super) pace: Pace,
+    pub(super) backoff: Backoff,
     pub(super) witnesses: MemberSet,
 }
 
@@ -155,7 +155,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         reason = "32 bits of the seed are enough"
     )]
     pub fn restore(config: Config<P, A>, memory: Memory<State<V>>, seed: u64) -> Self {
-        let config = config.patient();
+        let config = config.with_min_timeout();
         Self {
             proposer: Proposer::new(config.epoch, config.me, config.of_epoch(memory.promised())),
             acceptor: Acceptor::restore(memory, seed as u32),
@@ -163,7 +163,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             sent: None,
             end: None,
             unsent: MemberSet::EMPTY,
-            pace: Pace::new(seed),
+            backoff: Backoff::new(seed),
             witnesses: MemberSet::EMPTY,
             config,
         }
@@ -260,7 +260,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     pub fn resting(&self) -> Option<&Memory<State<V>>> {
         let is_idle = matches!(self.phase, Phase::Idle(_) | Phase::Wrote(_))
             && self.end.is_none()
-            && self.pace.timer().is_none()
+            && self.backoff.timer().is_none()
             && self.acceptor.is_silent();
         self.acceptor.stored().filter(|_| is_idle)
     }
@@ -335,14 +335,14 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             }
             Message::Chosen { .. } | Message::AcceptUnseen { .. } => {}
         }
-        self.pace.correct(now, self.config.patience);
+        self.backoff.correct(now, self.config.patience);
         Ok(())
     }
 
     /// Fires the timers that are due. Calling it early is harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
-        self.pace.correct(now, self.config.patience);
-        if !self.pace.is_due(now) {
+        self.backoff.correct(now, self.config.patience);
+        if !self.backoff.is_due(now) {
             return;
         }
         let answered = match &self.phase {
@@ -352,12 +352,12 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             // Back off: a member that has not accepted the deletion may be down for a long time.
             Phase::Wrote(learner) => {
                 self.unsent = self.config.others().difference(learner.accepted());
-                return self.pace.defeat(now, self.config.patience);
+                return self.backoff.back_off(now, self.config.patience);
             }
-            Phase::Idle(_) | Phase::Deciding(..) => return self.pace.stop(),
+            Phase::Idle(_) | Phase::Deciding(..) => return self.backoff.stop(),
         };
         self.unsent = self.config.others().difference(answered);
-        self.pace.repeat(now, self.config.patience);
+        self.backoff.repeat(now, self.config.patience);
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout) next, or `None` while the register is
@@ -365,7 +365,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
-        self.pace.timer()
+        self.backoff.timer()
     }
 
     /// The write that must be durable before the next promise or vote is sent.
@@ -381,8 +381,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persisted(&mut self, now: Instant, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.acceptor.handle_persisted(ticket)?;
-        self.hear_myself(now);
-        self.pace.correct(now, self.config.patience);
+        self.on_local_state_stored(now);
+        self.backoff.correct(now, self.config.patience);
         Ok(())
     }
 

@@ -123,6 +123,7 @@ impl<V: Canonical> Canonical for State<V> {
 
 /// One opportunity to change the value (the change function of CASPaxos). If it is dropped without
 /// a decision, it is offered again.
+#[doc(alias = "change_function")]
 #[derive(Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "decide with `write`, `keep`, `delete` or `stop`"]

@@ -5,7 +5,7 @@ use quorum::{Member, MemberSet};
 
 use super::message::{Contradiction, Message, Vote};
 use crate::Ballot;
-use crate::durable::{Durable, ForeignTicket, Ticket, Vault, Write};
+use crate::durable::{Durable, ForeignTicket, StorageState, Ticket, Write};
 
 /// An acceptor's stable storage: its promise and its last vote.
 #[doc(alias = "stable_storage")]
@@ -89,7 +89,7 @@ impl<V: Canonical> Canonical for Memory<V> {
 /// owners of lower ballots.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-struct Owed {
+struct PendingReplies {
     promise: bool,
     accepted: bool,
     refusals: MemberSet,
@@ -103,8 +103,8 @@ struct Owed {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Acceptor<V> {
-    vault: Vault<Memory<V>>,
-    owed: Owed,
+    storage: StorageState<Memory<V>>,
+    pending: PendingReplies,
 }
 
 impl<V: Clone + Eq> Acceptor<V> {
@@ -115,8 +115,8 @@ impl<V: Clone + Eq> Acceptor<V> {
     #[must_use]
     pub const fn restore(memory: Memory<V>, start: u32) -> Self {
         Self {
-            vault: Vault::new(memory, start),
-            owed: Owed {
+            storage: StorageState::new(memory, start),
+            pending: PendingReplies {
                 promise: false,
                 accepted: false,
                 refusals: MemberSet::EMPTY,
@@ -128,27 +128,27 @@ impl<V: Clone + Eq> Acceptor<V> {
     #[inline]
     #[must_use]
     pub const fn memory(&self) -> &Memory<V> {
-        self.vault.fact()
+        self.storage.fact()
     }
 
     /// The current state, if it is durable.
     #[inline]
     #[must_use]
     pub fn stored(&self) -> Option<&Memory<V>> {
-        self.vault.durable().map(Durable::get)
+        self.storage.durable().map(Durable::get)
     }
 
     /// Whether no reply is pending.
     #[inline]
     pub(crate) fn is_silent(&self) -> bool {
-        self.owed == Owed::default()
+        self.pending == PendingReplies::default()
     }
 
-    /// Queues a refusal to `late` with the promised ballot, if there is one.
+    /// Queues a refusal to `rejected` with the promised ballot, if there is one.
     #[inline]
-    pub(crate) fn refuse(&mut self, late: Member) {
+    pub(crate) fn refuse(&mut self, rejected: Member) {
         if self.memory().promised.is_some() {
-            self.owed.refusals.insert(late);
+            self.pending.refusals.insert(rejected);
         }
     }
 
@@ -156,13 +156,13 @@ impl<V: Clone + Eq> Acceptor<V> {
     pub fn handle_prepare(&mut self, ballot: Ballot) {
         let promised = self.memory().promised;
         if promised > Some(ballot) {
-            self.owed.refusals.insert(ballot.member());
+            self.pending.refusals.insert(ballot.member());
             return;
         }
         if promised != Some(ballot) {
-            self.vault.change().promised = Some(ballot);
+            self.storage.change().promised = Some(ballot);
         }
-        self.owed.promise = true;
+        self.pending.promise = true;
     }
 
     /// Handles an accept request (phase 2a).
@@ -186,26 +186,26 @@ impl<V: Clone + Eq> Acceptor<V> {
                 return Err(Contradiction { ballot });
             }
         } else if self.memory().promised > Some(ballot) {
-            self.owed.refusals.insert(ballot.member());
+            self.pending.refusals.insert(ballot.member());
             return Ok(());
         } else {
             // Accepting implies a promise: an acceptor that missed phase 1 must still reject lower
             // ballots from now on.
-            *self.vault.change() = Memory {
+            *self.storage.change() = Memory {
                 promised: Some(next),
                 vote: Some(vote),
             };
             // The proposer is past phase 1 and no longer needs the promise.
-            self.owed.promise = false;
+            self.pending.promise = false;
         }
-        self.owed.accepted = true;
+        self.pending.accepted = true;
         Ok(())
     }
 
     /// The write that must be durable before the next reply is sent.
     #[inline]
     pub const fn poll_persist(&mut self) -> Option<Write<'_, Memory<V>>> {
-        self.vault.poll_persist()
+        self.storage.poll_persist()
     }
 
     /// Reports that the write of this ticket is durable.
@@ -214,7 +214,7 @@ impl<V: Clone + Eq> Acceptor<V> {
     ///
     /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persisted(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
-        self.vault.persisted(ticket)
+        self.storage.persisted(ticket)
     }
 
     /// Reports that the write of this ticket failed. It is offered again, and promises and votes
@@ -224,7 +224,7 @@ impl<V: Clone + Eq> Acceptor<V> {
     ///
     /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
-        self.vault.persist_failed(ticket)
+        self.storage.persist_failed(ticket)
     }
 
     /// Reports that the ticket of the outstanding write was dropped, for example with a cancelled
@@ -234,22 +234,22 @@ impl<V: Clone + Eq> Acceptor<V> {
     /// First make sure that the dropped write can no longer reach storage: if it landed after a
     /// later write, it would bring back an earlier promise.
     pub const fn handle_persist_abandoned(&mut self) {
-        self.vault.persist_abandoned();
+        self.storage.persist_abandoned();
     }
 
     /// The next reply and its recipient.
     pub fn poll_transmit(&mut self) -> Option<(Member, Message<V>)> {
         let promised = self.memory().promised?;
-        if let Some(late) = self.owed.refusals.iter().next() {
+        if let Some(rejected) = self.pending.refusals.iter().next() {
             // A refusal commits the acceptor to nothing, so it need not wait for storage.
-            self.owed.refusals.remove(late);
-            return Some((late, Message::Refused { promised }));
+            self.pending.refusals.remove(rejected);
+            return Some((rejected, Message::Refused { promised }));
         }
-        let durable = self.vault.durable()?;
-        if core::mem::take(&mut self.owed.accepted) {
+        let durable = self.storage.durable()?;
+        if core::mem::take(&mut self.pending.accepted) {
             return accepted(durable);
         }
-        core::mem::take(&mut self.owed.promise).then(|| promise(durable, promised))
+        core::mem::take(&mut self.pending.promise).then(|| promise(durable, promised))
     }
 }
 

@@ -30,12 +30,12 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         if self.asked < ASKS_MAX {
             self.asked += 1;
             self.unsent = self.config.others();
-            self.pace.defeat(now, self.config.patience);
+            self.backoff.back_off(now, self.config.patience);
         }
     }
 
     /// The ballot to put in a query.
-    pub(super) fn question(&self) -> Ballot {
+    pub(super) fn query_ballot(&self) -> Ballot {
         let promised = self.acceptor.memory().promised();
         promised.unwrap_or(self.lowest())
     }

@@ -65,6 +65,7 @@ pub enum Message<V> {
         ballot: Ballot,
     },
     /// A rejection (nack): the acceptor has promised a higher ballot.
+    #[doc(alias = "nack")]
     Refused {
         /// The highest ballot that it has promised.
         promised: Ballot,

@@ -14,7 +14,7 @@ use super::message::{Message, Transmit, Vote};
 use super::proposer::{Preparation, Proposer};
 use super::witness::check_witnesses;
 use crate::Ballot;
-use crate::config::{Config, Pace};
+use crate::config::{Backoff, Config};
 
 /// The proposer's progress.
 #[derive(PartialEq, Eq, Hash, Debug)]
@@ -78,7 +78,7 @@ pub struct Synod<V, P, A> {
     pub(super) unsent: MemberSet,
     /// Queries sent since this node last saw an attempt.
     pub(super) asked: u8,
-    pub(super) pace: Pace,
+    pub(super) backoff: Backoff,
     witnesses: MemberSet,
 }
 
@@ -92,7 +92,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         reason = "32 bits of the seed are enough"
     )]
     pub fn restore(config: Config<P, A>, memory: Memory<V>, seed: u64, now: Instant) -> Self {
-        let config = config.patient();
+        let config = config.with_min_timeout();
         let patience = config.patience;
         let mut synod = Self {
             proposer: Proposer::new(config.epoch, config.me, config.of_epoch(memory.promised())),
@@ -101,11 +101,11 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
             phase: Phase::Waiting,
             unsent: MemberSet::EMPTY,
             asked: 0,
-            pace: Pace::new(seed),
+            backoff: Backoff::new(seed),
             witnesses: MemberSet::EMPTY,
             config,
         };
-        synod.pace.wait(now, patience);
+        synod.backoff.wait(now, patience);
         synod
     }
 
@@ -186,14 +186,14 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
             // This node is not a witness.
             Message::AcceptUnseen { .. } => Err(Dropped::Stranger),
         }?;
-        self.pace.correct(now, self.config.patience);
+        self.backoff.correct(now, self.config.patience);
         Ok(())
     }
 
     /// Fires the timers that are due. Calling it early is harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
-        self.pace.correct(now, self.config.patience);
-        if !self.pace.is_due(now) {
+        self.backoff.correct(now, self.config.patience);
+        if !self.backoff.is_due(now) {
             return;
         }
         let answered = match &self.phase {
@@ -201,19 +201,19 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
             Phase::Preparing(preparation) => preparation.promised(),
             Phase::Accepting(learner) => learner.accepted(),
             Phase::Chosen(_) => {
-                self.pace.stop();
+                self.backoff.stop();
                 return;
             }
         };
         self.unsent = self.config.others().difference(answered);
-        self.pace.repeat(now, self.config.patience);
+        self.backoff.repeat(now, self.config.patience);
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
-        self.pace.timer()
+        self.backoff.timer()
     }
 
     /// The next message to send.
@@ -227,7 +227,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         let message = match &self.phase {
             // A query: a node that knows the chosen value answers with it. See `ask.rs`.
             Phase::Waiting => Message::Refused {
-                promised: self.question(),
+                promised: self.query_ballot(),
             },
             // A ballot is sent only after it is stored here, so that a restart cannot reuse it.
             Phase::Preparing(preparation) if !preparation.promised().contains(self.config.me) => {
@@ -267,7 +267,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         ballot: Ballot,
         value: Option<V>,
     ) -> Result<(), Dropped> {
-        let reached = self.config.reach(self.proposer.latest(), ballot);
+        let reached = self.config.step_toward(self.proposer.latest(), ballot);
         let reached = reached.filter(|_| ballot.member() == from);
         let reached = reached.ok_or(Dropped::ForeignBallot)?;
         if self.chosen().is_some() {
@@ -286,7 +286,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         // Give the sender time to finish, but keep a timer running in case it crashes.
         self.asked = 0;
         if matches!(self.phase, Phase::Waiting) {
-            self.pace.wait(now, self.config.patience);
+            self.backoff.wait(now, self.config.patience);
         }
         Ok(())
     }
@@ -315,7 +315,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
     /// Handles a refusal: abandons the current attempt and backs off if a higher ballot was
     /// promised.
     fn on_refused(&mut self, now: Instant, from: Member, promised: Ballot) -> Result<(), Dropped> {
-        let promised = self.config.reach(self.proposer.latest(), promised);
+        let promised = self.config.step_toward(self.proposer.latest(), promised);
         let promised = promised.ok_or(Dropped::ForeignBallot)?;
         if self.chosen().is_some() {
             self.unsent.insert(from);
@@ -327,7 +327,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         self.proposer.observe(promised);
         if self.ballot().is_some_and(|ballot| ballot < promised) {
             self.become_waiting();
-            self.pace.defeat(now, self.config.patience);
+            self.backoff.back_off(now, self.config.patience);
         }
         Ok(())
     }
@@ -344,7 +344,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
     }
 
     /// Counts the local acceptor's promise or vote once it is durable. No message is involved.
-    pub(super) fn hear_myself(&mut self, now: Instant) {
+    pub(super) fn on_local_state_stored(&mut self, now: Instant) {
         let Some(stored) = self.acceptor.stored() else {
             return;
         };
@@ -361,7 +361,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
                 } else if !preparation.promised().contains(self.config.me) {
                     // A higher ballot preempted this one before it was sent.
                     self.become_waiting();
-                    self.pace.wait(now, self.config.patience);
+                    self.backoff.wait(now, self.config.patience);
                 }
             }
             Phase::Accepting(learner) => {
@@ -373,13 +373,13 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
                 }
                 // The local acceptor accepted a higher proposal before this one was stored.
                 self.become_waiting();
-                self.pace.defeat(now, self.config.patience);
+                self.backoff.back_off(now, self.config.patience);
             }
         }
     }
 
     pub(super) fn become_preparing(&mut self, now: Instant) {
-        self.pace.stop();
+        self.backoff.stop();
         let has_value = self.mine.is_some() || self.acceptor.memory().vote().is_some();
         if !has_value {
             return self.maybe_ask(now);
@@ -388,7 +388,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
             self.acceptor.handle_prepare(preparation.ballot());
             self.phase = Phase::Preparing(preparation);
             self.unsent = self.config.others();
-            self.pace.repeat(now, self.config.patience);
+            self.backoff.repeat(now, self.config.patience);
         }
     }
 
@@ -419,14 +419,14 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         };
         if self.acceptor.memory().promised() > Some(permit.ballot()) {
             // The local acceptor has promised another proposer's higher ballot.
-            return self.pace.defeat(now, self.config.patience);
+            return self.backoff.back_off(now, self.config.patience);
         }
         let vote = permit.accept(mine);
         // Cannot fail: nothing higher is promised, and the ballot is new.
         let _ = self.acceptor.handle_accept(vote.clone());
         self.phase = Phase::Accepting(Learner::new(vote));
         self.unsent = self.config.others();
-        self.pace.repeat(now, self.config.patience);
+        self.backoff.repeat(now, self.config.patience);
     }
 
     fn maybe_chosen(&mut self) {
@@ -441,7 +441,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
     fn become_chosen(&mut self, value: V, unsent: MemberSet) {
         self.phase = Phase::Chosen(value);
         (self.mine, self.unsent) = (None, unsent);
-        self.pace.succeed();
+        self.backoff.succeed();
     }
 
     /// The ballot of the attempt in progress.
@@ -471,7 +471,7 @@ impl<V: Clone + Eq, P: Clone, A: Clone> Clone for Synod<V, P, A> {
             },
             unsent: self.unsent,
             asked: self.asked,
-            pace: self.pace.clone(),
+            backoff: self.backoff.clone(),
             witnesses: self.witnesses,
         }
     }

@@ -132,7 +132,7 @@ impl<V: Clone + Eq> Preparation<V> {
             return Ok(());
         }
         if let Some(vote) = vote {
-            let told = Some(vote.ballot);
+            let reported = Some(vote.ballot);
             let known = self.found.as_ref().map(|found| found.ballot);
             let is_other = known == Some(vote.ballot) && self.found.as_ref() != Some(&vote);
             if is_other || vote.ballot >= ballot {
@@ -147,7 +147,7 @@ impl<V: Clone + Eq> Preparation<V> {
                 self.holders = MemberSet::EMPTY;
             }
             self.count_witnesses();
-            if known <= told {
+            if known <= reported {
                 self.holders.insert(from);
             }
         }

@@ -21,8 +21,8 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
     /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persisted(&mut self, now: Instant, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.acceptor.handle_persisted(ticket)?;
-        self.hear_myself(now);
-        self.pace.correct(now, self.config.patience);
+        self.on_local_state_stored(now);
+        self.backoff.correct(now, self.config.patience);
         Ok(())
     }
 

@@ -233,14 +233,14 @@ impl<P: System, A: System> Witness<P, A> {
     fn check_owner(&mut self, from: Member, ballot: Ballot) -> Result<bool, Dropped> {
         let promised = self.config.of_epoch(self.acceptor.memory().promised());
         let latest = promised.max(self.reached);
-        let reached = self.config.reach(latest, ballot);
+        let reached = self.config.step_toward(latest, ballot);
         let reached = reached.filter(|_| ballot.member() == from);
         let reached = reached.ok_or(Dropped::ForeignBallot)?;
-        let is_near = reached == ballot;
-        if !is_near {
+        let is_in_range = reached == ballot;
+        if !is_in_range {
             self.reached = Some(reached);
         }
-        Ok(is_near)
+        Ok(is_in_range)
     }
 }
 

@@ -317,7 +317,7 @@ fn the_document_says_what_witnesses_cost() {
         rows.push((keepers, witnesses, accept.to_string(), rule));
     }
     let rule = two_keep(MemberSet::first(5), MemberSet::first(3));
-    rows.push((3, 2, "3, two of them with values".into(), rule));
+    rows.push((3, 2, "3, with two full members".into(), rule));
     for (keepers, witnesses, accept, rule) in rows {
         let kept = MemberSet::first(keepers as usize);
         let [any, sure] = [false, true].map(|is_sure| spared(&rule, kept, is_sure));

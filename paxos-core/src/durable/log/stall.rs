@@ -5,7 +5,7 @@
 
 use clocks::Duration;
 
-use super::{Log, Medium};
+use super::{Durability, Log};
 use crate::multi::Role;
 
 /// The shortest persist timeout, in rounds. A round should be long enough for one write.
@@ -29,7 +29,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     /// Sets the persist timeout, given the length of the shortest round.
     pub(crate) fn set_timeout(&mut self, timeout: Duration, round: Duration) {
         let rounds = rounds_in(timeout, round);
-        self.waited_max = rounds.clamp(ROUNDS_MIN, u16::MAX - 1);
+        self.rounds_waited_max = rounds.clamp(ROUNDS_MIN, u16::MAX - 1);
     }
 
     /// Counts an election round, and returns whether the wait has reached the persist timeout.
@@ -38,12 +38,12 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     /// snapshot that lets it compact. That wait restarts each time it times out, because the member
     /// can still vote.
     pub(crate) fn count_round(&mut self, role: Role) -> bool {
-        let is_writing = self.promise != Medium::Current || self.has_unstored();
+        let is_writing = self.promise != Durability::Current || self.has_unstored();
         let is_full = role == Role::Leader && self.chosen() >= self.limit();
-        self.waited = self.waited.saturating_add(1);
+        self.rounds_waited = self.rounds_waited.saturating_add(1);
         let is_over = self.is_stalled();
         if !is_writing && (is_over || !is_full) {
-            self.waited = 0;
+            self.rounds_waited = 0;
         }
         is_over && (is_writing || is_full)
     }
@@ -51,14 +51,14 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     /// Whether no write has succeeded for a whole round, although one was needed.
     #[inline]
     pub(crate) const fn is_slow(&self) -> bool {
-        self.waited > 1
+        self.rounds_waited > 1
     }
 
     /// Whether no write has succeeded for the persist timeout. The first round may have been
     /// partial.
     #[inline]
     pub(crate) const fn is_stalled(&self) -> bool {
-        self.waited > self.waited_max
+        self.rounds_waited > self.rounds_waited_max
     }
 }
 

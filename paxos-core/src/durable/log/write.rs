@@ -4,7 +4,7 @@ use core::cmp::Ordering;
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 
-use super::{Log, Medium, Span};
+use super::{Durability, Log, Span};
 use crate::durable::Ticket;
 use crate::multi::{Entry, Slot};
 use crate::{Ballot, EnterError, Epoch, enter};
@@ -49,12 +49,14 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
     }
 
     /// Extends the write to a full record of the window, which can start a new journal.
+    #[doc(alias = "full_record")]
     pub fn everything(self) -> Self {
         let (base, end) = (self.log.base, self.log.end);
         self.log.behind = Span(base, end);
         for slot in base..end {
-            if let Some(record) = super::place(&mut self.log.records, slot & Log::<V, W>::MASK) {
-                record.medium = Medium::Behind;
+            if let Some(record) = super::record_at(&mut self.log.records, slot & Log::<V, W>::MASK)
+            {
+                record.durability = Durability::Behind;
             }
         }
         self
@@ -89,14 +91,14 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
         let log = self.log;
         let span = core::mem::take(&mut log.behind);
         for slot in span.0.max(log.base)..span.1 {
-            if let Some(record) = super::place(&mut log.records, slot & Log::<V, W>::MASK)
-                && record.medium == Medium::Behind
+            if let Some(record) = super::record_at(&mut log.records, slot & Log::<V, W>::MASK)
+                && record.durability == Durability::Behind
             {
-                record.medium = Medium::Writing;
+                record.durability = Durability::Writing;
             }
         }
-        if log.promise == Medium::Behind {
-            log.promise = Medium::Writing;
+        if log.promise == Durability::Behind {
+            log.promise = Durability::Writing;
         }
         log.writing = span;
         log.is_writing = true;
