@@ -1,7 +1,7 @@
-//! For a crate that runs another consensus protocol under `raft-driver`, and so has to make and read
-//! the values that a [`Raft`](crate::Raft) node hands to its driver. It is not a stable API.
+//! Constructors and accessors for running another consensus protocol under `raft-driver`.
 //!
-//! Never give a value that was made here to a Raft node.
+//! Such a crate has to create and read the values that a [`Raft`](crate::Raft) node exchanges with
+//! its driver. This is not a stable API. Never pass a value created here to a Raft node.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -46,7 +46,7 @@ impl Common {
 
 const NOBODY: Identity = Identity::new(NodeId::new(0), Incarnation::new(0));
 
-/// The ticket of a protocol that has one write in flight at a time, and needs no other.
+/// A constant ticket, for a protocol with one write in flight at a time.
 pub const TICKET: Ticket = Ticket {
     node: NOBODY.node,
     group: GroupId::new(0),
@@ -67,7 +67,7 @@ pub const fn piece(snapshot: Snapshot, offset: u64, data: &[u8]) -> Piece<'_> {
     }
 }
 
-/// The snapshot of a receipt, and the offset and the length of its chunk.
+/// A receipt's snapshot, and the offset and length of its chunk.
 pub const fn open_receipt(receipt: &Receipt) -> (Snapshot, u64, u64) {
     (receipt.snapshot, receipt.offset, receipt.len)
 }
@@ -90,7 +90,7 @@ pub fn is_ready(ready: Ready<'_>, node: NodeId) -> bool {
     ready.has(node)
 }
 
-/// What precedes the payload in [`Entries`](crate::Entries).
+/// The encoded header that precedes an entry's payload in [`Entries`](crate::Entries).
 pub fn entry_header(entry: &Entry<'_>) -> [u8; ENTRY_HEADER_BYTES] {
     let header = Header {
         term: entry.id.term,

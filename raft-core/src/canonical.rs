@@ -1,32 +1,31 @@
-//! Canonical forms for model checking: equivalent states become equal sequences of words.
+//! Canonical forms for model checking: equivalent states map to the same sequence of `u64` words.
 //!
-//! Whoever explores what a group can do meets the same situation again and again, with other
-//! times on the clocks, another count of attempts, the roles played by other nodes. Equality of
-//! machines is too fine to see that: it compares clocks and counters. Throwing them away is too
-//! coarse: whether a leader was heard just now decides a vote. A canonical form keeps of each
-//! value what the protocol can still notice, and writes names as the caller wants them.
+//! A model checker reaches the same situation many times, with different clock values, counters and
+//! node ids. `Eq` on nodes is too strict to merge those states. Dropping the times would be too
+//! lax, because a vote depends on how recently the leader was heard from. A canonical form keeps
+//! only what can affect the protocol, and lets the caller rename ids for symmetry reduction.
 //!
-//! # What is written
+//! # Contents
 //!
-//! - A time is written as its relation to now. Only a leader's own deadlines and the ages of its
-//!   contacts are written as durations (ages up to the time that ends its authority); everything
-//!   else is "before" or "after", unless whoever asks wants all of it ([`Names::is_timed`]).
-//! - Drawn timeouts and the versions of writes are left out, and so is everything
-//!   that is set anew before it is read: progress outside of office, the attempt outside of a
-//!   pre-vote, events that nobody fetched, whose turn it is to be sent to.
-//! - Reads are numbered anew: whether their numbers go on where others end is written. Life and
-//!   number of a question are names that its answers repeat ([`Names::own_question`]).
-//! - Members are written in the order of their new names, so that a group with its nodes renamed
-//!   has the form of another one.
+//! - Times are relative to now. A leader's deadlines and contact ages (capped at the check-quorum
+//!   timeout) are written as durations. Other times are only "past" or "future", unless
+//!   [`Names::is_timed`] is set.
+//! - Random timeouts and write versions are omitted. So is state that is reset before its next use:
+//!   follower progress on a non-leader, the attempt number outside a pre-vote, unfetched events,
+//!   and the round-robin cursor.
+//! - Read numbers are omitted, except for whether batches are consecutive. The nonce and number of
+//!   a ReadIndex request are renamed by [`Names::own_question`].
+//! - Members are written in the order of their new ids, so groups that differ only by a renaming
+//!   have the same form.
 //!
-//! # What it promises
+//! # Guarantee
 //!
-//! Two machines with equal forms answer the same input with messages of equal forms, and have
-//! equal forms afterwards, as long as time stands still or moves to a deadline that both have.
-//! How much later a deadline lies is not part of the form, except for a leader's. In a timed form
-//! all of it is, but for what chance drew: there an election may be due anywhere in its range.
+//! Two nodes with equal forms respond to the same input with messages of equal forms, and have
+//! equal forms afterwards, provided that time stands still or advances to a deadline that both
+//! have. The distance to a deadline is part of the form only on a leader. A timed form includes all
+//! distances except the random part of an election timeout, which may expire anywhere in its range.
 //!
-//! Work: O(members² + log window). Nothing is allocated.
+//! Computing a form takes O(members² + log window) and does not allocate.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -39,111 +38,112 @@ use crate::types::{
     EntryId, GroupId, HardState, Identity, Incarnation, LogIndex, Round, Snapshot, Term,
 };
 
-/// How names are written that mean nothing by themselves. The methods given here keep them, and
-/// hold for a machine that is looked at alone, with nothing of it under way.
+/// How a canonical form renames arbitrary values, such as node ids, nonces and round numbers.
+///
+/// The default methods suit a single node with no messages in flight, and keep most values as they
+/// are.
 pub trait Names {
-    /// The name of a node. Different nodes must get different names.
+    /// Renames a node. Different nodes must get different ids.
     fn node(&self, node: NodeId) -> NodeId {
         node
     }
 
-    /// The number of this node's latest pre-vote attempt. It is compared with answers under way
-    /// and with nothing else; `is_open` says whether an answer to it would count.
+    /// Renames this node's latest pre-vote attempt, which is compared only with replies in flight.
+    /// `is_open` says whether a reply to it would still count.
     fn own_attempt(&self, attempt: u32, is_open: bool) -> u32 {
         let _ = (attempt, is_open);
         0
     }
 
-    /// The number of an attempt of `node` that a question or an answer names.
+    /// Renames a pre-vote attempt of `node`, as found in a request or a reply.
     fn attempt(&self, node: NodeId, attempt: u32) -> u32 {
         let _ = node;
         attempt
     }
 
-    /// The life of this node that asks for an index to read at, and the number of a question that it
-    /// has asked and not seen answered, or would ask next. Compared with questions and answers of
-    /// this node under way, and with nothing else.
+    /// Renames the nonce and number of this node's pending or next ReadIndex request. They are
+    /// compared only with this node's requests and replies in flight.
     fn own_question(&self, nonce: u64, number: u64) -> (u64, u64) {
         let _ = (nonce, number);
         (0, 0)
     }
 
-    /// The same of a question of `node` that a message names, or the leader that was asked.
+    /// Renames a ReadIndex request of `node`, as found in a message or on the leader.
     fn question(&self, node: NodeId, nonce: u64, number: u64) -> (u64, u64) {
         let _ = node;
         (nonce, number)
     }
 
-    /// Whether times of all nodes are written as durations, not a leader's alone: for whoever lets
-    /// clocks run step by step.
+    /// Whether to write all nodes' times as durations, not only a leader's. Use it in a model that
+    /// advances clocks step by step.
     fn is_timed(&self) -> bool {
         false
     }
 
-    /// The number of a leader's round.
+    /// Renames a leader's round.
     fn round(&self, round: Round) -> Round {
         round
     }
 
-    /// A term. Whoever compares groups of which one began later counts it from there.
+    /// Renames a term, for example to compare groups that started at different terms.
     fn term(&self, term: Term) -> Term {
         term
     }
 
-    /// An index of the log, likewise.
+    /// Renames a log index, for example to compare groups that started at different indexes.
     fn index(&self, index: LogIndex) -> LogIndex {
         index
     }
 
-    /// What was drawn by chance when a group began: its name, and which life of a node speaks.
+    /// Renames a randomly chosen id: a group id or an incarnation.
     fn drawn(&self, number: u64) -> u64 {
         number
     }
 
-    /// What the driver says of a snapshot: its length, and its checksum.
+    /// Renames a snapshot's size or checksum.
     fn contents(&self, number: u64) -> u64 {
         number
     }
 
-    /// A time of the settings, or a leader's.
+    /// Renames a duration, such as a configured timeout or the time to a deadline.
     fn time(&self, time: Duration) -> Duration {
         time
     }
 
-    /// Bytes that a window has free. Whoever knows that some amount is more than will ever be
-    /// used can write it as one number.
+    /// Renames an amount of free space in a log window. A caller can merge all amounts that are
+    /// larger than its model will ever use.
     fn room(&self, bytes: u32) -> u32 {
         bytes
     }
 
-    /// Whether a detail can still be noticed. A machine cannot know that no question and no answer
-    /// is under way to it, nor will be; whoever sees the whole group may.
+    /// Whether a detail can still affect the protocol. A node cannot know that no request or reply
+    /// will reach it, but a caller that sees the whole group can.
     fn keeps(&self, detail: Detail) -> bool {
         let _ = detail;
         true
     }
 }
 
-/// What a form can leave out, see [`Names::keeps`].
+/// A detail that a canonical form can omit, see [`Names::keeps`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Detail {
-    /// Whom a node voted for: only a request for a vote in its term tells it.
+    /// The node's vote. Only a vote request in the same term can observe it.
     Vote,
-    /// That a node asks for pre-votes or votes, and what it was answered. Left out, it is written
-    /// as a follower without a leader.
+    /// That the node is a candidate or pre-candidate, and its replies so far. If omitted, the node
+    /// is written as a follower without a leader.
     Asking,
 }
 
-/// Every name stays.
+/// The default [`Names`], which renames no nodes, terms or indexes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct AsTheyAre;
 
 impl Names for AsTheyAre {}
 
-/// Where a form is written.
+/// The writer of a canonical form.
 pub(crate) struct Form<'a> {
     pub(crate) names: &'a dyn Names,
     pub(crate) word: &'a mut dyn FnMut(u64),
@@ -170,7 +170,7 @@ impl Form<'_> {
         self.put(self.names.time(time).as_micros());
     }
 
-    /// How much later a deadline lies, if this form says so, else whether it does.
+    /// Writes the time until a deadline in a timed form, and otherwise whether it is in the future.
     pub(crate) fn deadline(&mut self, deadline: Instant, now: Instant) {
         if self.names.is_timed() {
             self.time(deadline.saturating_since(now));
@@ -221,7 +221,7 @@ impl Form<'_> {
         self.incarnation(identity.incarnation);
     }
 
-    /// Whether there is something, and what: an absent value differs from every present one.
+    /// Writes a presence flag and then the value, so that `None` differs from every `Some`.
     pub(crate) fn option<T>(&mut self, value: Option<T>, put: impl FnOnce(&mut Self, T)) {
         self.flag(value.is_some());
         if let Some(value) = value {
@@ -252,7 +252,8 @@ impl Form<'_> {
         }
     }
 
-    /// A configuration, its seats in the order of their new names. Bytes that are none stay.
+    /// Writes a configuration with its members in renamed order. Invalid bytes are written as they
+    /// are.
     pub(crate) fn configuration(&mut self, bytes: &[u8]) {
         let Ok(encoded) = Encoded::decode(bytes, usize::from(u16::MAX)) else {
             self.put(u64::MAX);
@@ -287,7 +288,7 @@ impl Form<'_> {
             len = len.saturating_sub(entry.payload.len() as u64);
             self.entry(&entry);
         }
-        // Bytes behind the last whole entry, and where the entries end.
+        // An end marker, which also accounts for trailing bytes after the last whole entry.
         self.put(len | 1 << 63);
     }
 
@@ -393,7 +394,7 @@ impl Form<'_> {
     }
 }
 
-/// The item with the smallest new name above `previous`.
+/// The item with the smallest renamed id above `previous`.
 pub(crate) fn next_by_name<T>(
     names: &dyn Names,
     previous: Option<NodeId>,
@@ -413,8 +414,8 @@ impl Entry<'_> {
 }
 
 impl Message<'_> {
-    /// Writes the canonical form of this message under way from `from` to `to`, see
-    /// [`Names`] and [`Raft::canonical`](crate::Raft::canonical).
+    /// Writes the canonical form of this message, in flight from `from` to `to`. See [`Names`] and
+    /// [`Raft::canonical`](crate::Raft::canonical).
     pub fn canonical(
         &self,
         from: NodeId,

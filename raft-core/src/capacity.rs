@@ -1,38 +1,40 @@
-//! What a member can read and hold, in its own words.
+//! A member's capabilities: the versions that it understands and the sizes that it can hold.
 //!
-//! Members of one group can be of different builds, versions and sizes. A leader that does not know that lets entries and
-//! members in that others cannot take, and then nothing is committed any more. So members tell each other, in a frame of
-//! their own: the *greeting*, the only frame to which later versions may add something at the end. A member of the first
-//! version does not read it and never answers; it stands for the first version, and for no limits.
+//! Members of a group can differ in build, version and memory. A leader that does not know this
+//! could accept entries or members that others cannot hold, and nothing would commit any more. So
+//! members exchange capabilities in a *handshake* frame, the only frame that later versions may
+//! extend.
+//!
+//! A member on the first version ignores handshakes. It is treated as version 1 with no limits.
 
 use crate::canonical::Form;
 
-/// What a member can read and hold, as it said itself.
+/// A member's capabilities, as it reported them: supported versions and size limits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub struct Capacity {
-    /// The latest version of frames, configurations and records that it reads.
+    /// The latest version of frames, configurations and records that it can read.
     pub version: u8,
-    /// The latest version of the application's commands that it reads, see
+    /// The latest version of the application's commands that it can read, see
     /// [`commands_version`](crate::ConfigBuilder::commands_version).
     pub commands_version: u8,
-    /// The most members that a configuration may have there, those that join and those that leave counted together.
+    /// The largest configuration that it can hold, counting both joining and leaving members.
     pub members_max: u8,
-    /// Whether it takes part in groups with witnesses: its build has the feature `witnesses`.
+    /// Whether it supports groups with witnesses (the feature `witnesses`).
     pub has_witnesses: bool,
-    /// The longest entry, header included, that its log window takes and its frames carry, in bytes.
+    /// The longest entry, in bytes with its header, that fits both its log window and its frames.
     pub entry_bytes_max: u32,
-    /// How many bytes of entries may wait for their commit, so that its window takes them whatever else it holds.
+    /// The bytes of uncommitted entries that its log window is sure to have room for.
     pub uncommitted_bytes_max: u32,
 }
 
-/// The latest version that this build reads.
+/// The latest version that this build can read.
 pub(crate) const VERSION_LATEST: u8 = 2;
 
 impl Capacity {
-    /// What is assumed of a member that has not said anything.
+    /// The capabilities assumed for a member that has not reported any.
     pub(crate) const fn unknown(entry_bytes_max: u32) -> Self {
         Capacity {
             version: 1,
@@ -44,12 +46,12 @@ impl Capacity {
         }
     }
 
-    /// Whether it has said anything.
+    /// Whether the member reported these capabilities.
     pub(crate) const fn is_known(&self) -> bool {
         self.version > 1
     }
 
-    /// What both can do.
+    /// The capabilities that both have.
     pub(crate) fn common(self, other: &Capacity) -> Self {
         Capacity {
             version: self.version.min(other.version),

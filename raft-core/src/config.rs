@@ -1,8 +1,8 @@
-//! What one node is told when it is built: its name, its times, its frame size.
+//! The settings of one node: its id, timeouts and size limits.
 //!
-//! Every relation between the fields is checked by [`ConfigBuilder::build`], so a [`Config`] is
-//! valid once it exists. What must be the same on all members (the stickiness period) is not
-//! here: it is drawn from the founder's `Config` and travels in the replicated configuration.
+//! [`ConfigBuilder::build`] checks all constraints, so every [`Config`] is valid. The stickiness
+//! period must be the same on all members, so it is not a setting. It is taken from the bootstrap
+//! node's election timeout, and replicated in the group's configuration.
 
 use core::fmt;
 use core::num::NonZeroU8;
@@ -25,7 +25,7 @@ pub struct Config {
     pub(crate) heartbeat_interval: Duration,
     pub(crate) persist_timeout: Duration,
     pub(crate) frame_bytes_max: usize,
-    /// How much of a period has passed for sure on any clock once all of it has on another: in parts of 2^32.
+    /// The fraction of a period, in units of 2^-32, that a lease may use under worst-case drift.
     pub(crate) lease_share: Option<u64>,
     pub(crate) in_flight: InFlight,
     pub(crate) uncommitted_bytes_max: u32,
@@ -39,13 +39,14 @@ pub struct Config {
     pub(crate) are_members_alike: bool,
 }
 
-/// The highest priority in elections, and the usual one.
+/// The highest election priority, which is also the default.
 pub const PRIORITY_MAX: u8 = 3;
 
 impl Config {
-    /// Starts from defaults that suit servers on one network: elections after 500 to 1,000 ms,
-    /// heartbeats every 100 ms, a disk given up after 10 s, frames of at most 1 MiB, 4,096 of
-    /// them on their way to one member.
+    /// Starts from defaults that suit servers on one network.
+    ///
+    /// The election timeout is 500 to 1,000 ms, the heartbeat interval 100 ms and the persist
+    /// timeout 10 s. Frames are at most 1 MiB, with at most 4,096 in flight to one member.
     pub const fn builder(id: NodeId) -> ConfigBuilder {
         ConfigBuilder {
             config: Config::usual(id),
@@ -77,8 +78,8 @@ impl Config {
         }
     }
 
-    /// By how much its election timeouts are longer than those of the highest priority: each step
-    /// has a range of its own.
+    /// The delay that this node's priority adds to its election timeout: one whole timeout range
+    /// per level below the highest.
     pub(crate) fn lag(&self) -> Duration {
         let steps = PRIORITY_MAX.saturating_sub(self.priority);
         let range = self
@@ -87,18 +88,19 @@ impl Config {
         range.saturating_mul(u64::from(steps))
     }
 
-    /// The node's name.
+    /// The node's id.
     pub const fn id(&self) -> NodeId {
         self.id
     }
 
-    /// The longest frame that [`wire::encode`] makes of this node's messages, in bytes.
+    /// The maximum size in bytes of a frame that [`wire::encode`] produces from this node's
+    /// messages.
     pub const fn frame_bytes_max(&self) -> usize {
         self.frame_bytes_max
     }
 }
 
-/// Collects the settings of a [`Config`].
+/// A builder for [`Config`].
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use]
@@ -108,84 +110,93 @@ pub struct ConfigBuilder {
 }
 
 impl ConfigBuilder {
-    /// How long a follower hears nothing before it campaigns: drawn anew each time, evenly, from
-    /// `[min, max)`. Choose `min` at least ten times a round trip with its two writes, and the
-    /// range several times the spread of delays and several ticks of a driver that looks at its
-    /// clock only so often. The founder's `min` becomes the stickiness
-    /// period of the group, which [`change_stickiness`](crate::Raft::change_stickiness) changes.
+    /// How long a follower waits for its leader before it campaigns. Each timeout is chosen
+    /// uniformly from `[min, max)`.
+    ///
+    /// Make `min` at least ten round trips, including their two disk writes. Make the range several
+    /// times the network's jitter, and several ticks if the driver reads its clock periodically.
+    /// The bootstrap node's `min` becomes the group's stickiness period, see
+    /// [`change_stickiness`](crate::Raft::change_stickiness).
     pub const fn election_timeout(mut self, min: Duration, max: Duration) -> Self {
         self.config.election_timeout_min = min;
         self.config.election_timeout_max = max;
         self
     }
 
-    /// How often an idle leader makes contact: at most half of the shortest election timeout, and
-    /// at least an eighth of a round trip, because a leader remembers of its latest eight contacts
-    /// when they began; an answer that comes later does not keep it in office. Where half of the group's
-    /// stickiness is shorter, a leader makes contact as often as that.
+    /// How often a leader sends heartbeats. At most half of the shortest election timeout.
+    ///
+    /// It should be at least an eighth of a round trip: a leader remembers the send times of its
+    /// last eight heartbeats, and a later response does not count for check-quorum. If half of the
+    /// group's stickiness period is shorter, a leader uses that instead.
     pub const fn heartbeat_interval(mut self, interval: Duration) -> Self {
         self.config.heartbeat_interval = interval;
         self
     }
 
-    /// How long the slowest honest write takes on this node's medium, erase cycles included. A
-    /// leader whose write takes longer gives way, and a node does not campaign meanwhile.
+    /// The longest time that a healthy write takes on this node's storage, including flash erases.
+    ///
+    /// If a write takes longer, a leader steps down, and the node does not campaign until it
+    /// completes.
     pub const fn persist_timeout(mut self, timeout: Duration) -> Self {
         self.config.persist_timeout = timeout;
         self
     }
 
-    /// The longest frame of the transport, in bytes. An entry that cannot travel in one frame is
-    /// refused when it is proposed.
+    /// The transport's maximum frame size in bytes. A proposal that does not fit in one frame is
+    /// refused.
     pub const fn frame_bytes_max(mut self, bytes: usize) -> Self {
         self.config.frame_bytes_max = bytes;
         self
     }
 
-    /// Lets a leader answer reads without asking anybody, for as long as nobody else can lead.
-    /// `drift_ppm` is by how many millionths the clock of any member may run too fast or too slow,
-    /// as measured over an election timeout: below 1,000,000. Without this call there are no leases.
+    /// Enables lease reads: a leader serves reads locally while no other node can be elected.
     ///
-    /// A promise about every clock of the group: it must count the time for which a machine is
-    /// suspended, and must not be set back; and it is read *after* a frame was received and before
-    /// it is given to [`handle_message`](crate::Raft::handle_message), on followers too: an earlier
-    /// time ends their promise early. If that does not hold a read can return what was overwritten
-    /// before it began; nothing else depends on it.
+    /// `drift_ppm` bounds how fast or slow any member's clock runs over an election timeout, in
+    /// parts per million. It must be below 1,000,000. Leases are off by default.
+    ///
+    /// Every clock in the group, including the followers', must meet these requirements:
+    ///
+    /// - It keeps running while the machine is suspended, and is never set back.
+    /// - It is read *after* a frame is received and before the frame is passed to
+    ///   [`handle_message`](crate::Raft::handle_message). An earlier reading would let a follower
+    ///   vote too soon.
+    ///
+    /// If they are violated, a read can return stale data. Nothing else depends on them.
     pub const fn lease(mut self, drift_ppm: u32) -> Self {
         const MILLION: u64 = 1_000_000;
-        // Nothing is left of it where a clock may stand still, which is refused. Divided here, because where the settings are
-        // constants that costs a board nothing.
+        // A drift of 100% leaves a share of zero, which `build` refuses. Dividing here lets
+        // constant settings be folded at compile time, at no cost to firmware.
         let slow = MILLION.saturating_sub(drift_ppm as u64) << 32;
         self.config.lease_share = Some(slow / (MILLION + drift_ppm as u64));
         self
     }
 
-    /// Flow control: how much may be in flight from this node, as leader, to one member: appends
-    /// with entries, at least 1, and bytes of these entries, at least `frame_bytes_max`. Both bind,
-    /// and beside them the room that the member reports. Without this call there may be 4,096
-    /// appends, and bytes as the windows allow.
+    /// Flow control: limits the appends in flight from this node, as leader, to one member.
     ///
-    /// Something is on its way until it is acknowledged, refused (then everything after it is
-    /// useless too), or the driver says that the member is
-    /// [unreachable](crate::Raft::handle_unreachable). Appends are counted in two halves: never
-    /// more than `messages` are under way, and at times up to half of them are freed one round
-    /// trip late. Heartbeats and commits pass freely; they carry no entries then. Not counted is
-    /// the one entry that tries, with each heartbeat, whether a follower short of room takes it.
-    /// What waits gathers, and leaves in frames that are fuller.
+    /// `messages` limits the appends that carry entries, and must be at least 1. `bytes` limits the
+    /// size of those entries, and must be at least `frame_bytes_max`. The free space that the
+    /// member reports is a third limit. The default is 4,096 appends and no byte limit. Entries
+    /// that have to wait are batched into fuller frames.
+    ///
+    /// An append is in flight until it is acknowledged, it or an earlier one is rejected, or the
+    /// driver reports the member as [unreachable](crate::Raft::handle_unreachable). The count is
+    /// conservative: `messages` is never exceeded, but up to half of it may be freed one round trip
+    /// late. Empty heartbeats and commit updates are not limited. Neither is the single entry that
+    /// each heartbeat tries on a follower that is short of space.
     #[doc(alias("max_inflight_msgs", "backpressure"))]
     pub const fn in_flight(mut self, messages: u16, bytes: u32) -> Self {
         self.config.in_flight = InFlight { messages, bytes };
         self
     }
 
-    /// How many bytes of entries, their headers included, a leader lets wait for their commit
-    /// before it refuses proposals ([`ProposeError::Uncommitted`](crate::error::ProposeError)). A
-    /// proposal is always taken when nothing is uncommitted, whatever its size. Without this call
-    /// the log window is the bound.
+    /// Limits a leader's uncommitted entries, in bytes including headers. Beyond it, proposals fail
+    /// with [`ProposeError::Uncommitted`](crate::error::ProposeError).
     ///
-    /// Nothing is counted beside the log: uncommitted is what stands in it after the commit as the
-    /// leader knows it. So whatever a new leader inherits counts, with the entry by which it learns
-    /// what of that is committed, and configurations count; they are never refused for it.
+    /// A proposal of any size passes this check if nothing is uncommitted. By default the log
+    /// window is the only limit.
+    ///
+    /// All entries after the leader's commit index count, including inherited entries, its no-op
+    /// and configurations. Only commands are refused.
     pub const fn uncommitted_bytes_max(mut self, bytes: u32) -> Self {
         self.config.uncommitted_bytes_max = bytes;
         self
@@ -202,16 +213,16 @@ impl ConfigBuilder {
         self
     }
 
-    /// Makes a leader refuse to [`compact`](crate::Raft::compact) what would outrun a member to
-    /// which it is sending the snapshot, or which got that and has not caught up: for at most
-    /// `longest` after the first piece of that snapshot was sent, to whomever, and only while less
-    /// than `percent` (0 to 100) of the log window is used. Then it is allowed, and the next
-    /// snapshot is held as long.
+    /// Makes a leader refuse to [`compact`](crate::Raft::compact) entries that a member needs while
+    /// it catches up from the current snapshot.
     ///
-    /// Choose for `longest` what the snapshot takes over the slowest link, twice. Proposals need
-    /// some room in the window, so half of it is a good `percent`. Without this call nothing is
-    /// held: a driver has made a snapshot when it compacts, and one that does not ask
-    /// [`held`](crate::Raft::held) first would have made it in vain.
+    /// The hold lasts at most `longest` from when the first chunk of that snapshot was sent to any
+    /// member, and only while less than `percent` (0 to 100) of the log window is used. Each new
+    /// snapshot gets the same time.
+    ///
+    /// Set `longest` to twice the snapshot's transfer time over the slowest link. Proposals need
+    /// room in the window, so 50 is a good `percent`. Holding is off by default, because a driver
+    /// that does not check [`held`](crate::Raft::held) first would create snapshots in vain.
     pub const fn hold_compaction(mut self, longest: Duration, percent: u8) -> Self {
         self.config.hold_longest = longest;
         self.config.hold_percent = percent;
@@ -219,51 +230,57 @@ impl ConfigBuilder {
     }
 
     /// Enables quiescence: a group that has been idle for `idle` agrees to stop its heartbeats.
-    /// `idle` is at least the longest election timeout, at most 255 heartbeats, and rounded up to
-    /// whole ones. While it is quiet no node has a timer
-    /// ([`poll_timeout`](crate::Raft::poll_timeout) is `None`), and none notices if the leader
-    /// dies: the application calls [`wake`](crate::Raft::wake) when it gets no answer. A clock that
-    /// counts in 32 bits ([`Tick32`](clocks::Tick32)) must be read once in each of its rounds all
-    /// the same, so set a timer of your own for that. Proposals, reads, transfers and changes of
-    /// the membership wake the group by themselves.
     ///
-    /// Every member decides for itself whether it may be quiet, its leader when. A member without
-    /// this setting keeps its group awake, as long as the leader hears it. Without this call a node is
-    /// never quiet. Feature `quiet`.
+    /// `idle` is rounded up to whole heartbeats. It must be at least the longest election timeout,
+    /// and at most 255 heartbeats. Proposals, reads, transfers and membership changes wake the
+    /// group.
+    ///
+    /// A quiescent node has no timer ([`poll_timeout`](crate::Raft::poll_timeout) is `None`), so no
+    /// node notices if the leader dies. Call [`wake`](crate::Raft::wake) when the group does not
+    /// respond. A 32-bit clock ([`Tick32`](clocks::Tick32)) must still be read once per wraparound,
+    /// so set your own timer for that.
+    ///
+    /// The leader's setting decides when to quiesce. A reachable member without this setting keeps
+    /// the group awake. Off by default; needs the feature `quiet`.
     #[doc(alias("quiescence", "hibernate"))]
     pub const fn quiet_after(mut self, idle: Duration) -> Self {
         self.quiet_after = Some(idle);
         self
     }
 
-    /// How much this node is preferred as leader: from 0 to [`PRIORITY_MAX`], which is what a node
-    /// has without this call. For each step below that its election timeout is longer by the whole
-    /// range of [`election_timeout`](ConfigBuilder::election_timeout), so at most
-    /// `min + 4 * (max - min)`.
+    /// Sets this node's election priority, from 0 to [`PRIORITY_MAX`] (the default).
     ///
-    /// Of members that heard the last leader at the same time, those of the highest priority among
-    /// the living campaign first, and win if their logs allow it. More is not promised: a member
-    /// with a shorter log, or one that is cut off, does not lead for its priority, a node of
-    /// priority 0 leads if no other can, and no leader gives way to a higher priority by itself: the
-    /// application may [`transfer`](crate::Raft::transfer). Safety, leases and the time after which
-    /// a leader without a quorum gives way do not depend on it.
+    /// Each level below the maximum lengthens the election timeout by the whole range of
+    /// [`election_timeout`](ConfigBuilder::election_timeout), up to `min + 4 * (max - min)`. So
+    /// among the members that lost the leader at the same time, those with the highest priority
+    /// campaign first, and win if their logs allow it.
+    ///
+    /// Priority is only a preference. It does not help a member that is partitioned or has a
+    /// shorter log, and a node of priority 0 leads if no other can. A leader never steps down for a
+    /// higher priority; use [`transfer`](crate::Raft::transfer) for that. Safety, leases and
+    /// check-quorum do not depend on it.
     pub const fn priority(mut self, priority: u8) -> Self {
         self.config.priority = priority;
         self
     }
 
-    /// The latest version of the application's commands that this node reads: 0 without this call. Members tell each other.
-    /// Propose commands of a newer kind only once [`common_capacity`](crate::Raft::common_capacity) says that all members
-    /// read them; then members can be upgraded one after the other, in any order.
+    /// Declares the latest version of the application's commands that this node can read. The
+    /// default is 0.
+    ///
+    /// Members exchange this number. Propose commands of a new version only once
+    /// [`common_capacity`](crate::Raft::common_capacity) shows that all members can read them.
+    /// Members can then be upgraded one at a time, in any order.
     pub const fn commands_version(mut self, version: u8) -> Self {
         self.config.commands_version = version;
         self
     }
 
-    /// Promises that every node of the group holds as many members as this one, and has frames of the same length. Then
-    /// [`change`](crate::Raft::change) does not wait until each voter has said [what it can hold](crate::Capacity): the group
-    /// can grow while a voter is down, and can change at once while a voter is of the first version. What a member does say
-    /// still counts, such as the size of its window.
+    /// Declares that all nodes of the group have the same member limit and frame size as this one.
+    ///
+    /// [`change`](crate::Raft::change) then does not wait for each voter to report its
+    /// [capabilities](crate::Capacity). The group can grow while a voter is down, and can change at
+    /// once while a voter runs the first version. Limits that a member does report, such as its
+    /// window size, still apply.
     pub const fn members_alike(mut self) -> Self {
         self.config.are_members_alike = true;
         self
@@ -274,11 +291,11 @@ impl ConfigBuilder {
         self.config.election_timeout_min
     }
 
-    /// Checks the settings.
+    /// Validates the settings.
     ///
     /// # Errors
     ///
-    /// Each [`ConfigError`] names the setting and the rule it breaks; it is the caller's mistake.
+    /// A [`ConfigError`] that names the invalid setting.
     pub fn build(mut self) -> Result<Config, ConfigError> {
         let c = &self.config;
         if c.heartbeat_interval == Duration::ZERO {
@@ -287,8 +304,8 @@ impl ConfigBuilder {
         if c.heartbeat_interval.saturating_mul(2) > c.election_timeout_min {
             return Err(ConfigError::HeartbeatTooSlow);
         }
-        // Nodes that draw the same timeout split the vote again and again: the range must hold
-        // enough values to tell them apart even where time is coarse.
+        // Nodes with equal timeouts split the vote repeatedly, so the range must be wide enough to
+        // separate them even with a coarse clock.
         let range = c
             .election_timeout_max
             .saturating_sub(c.election_timeout_min);
@@ -336,49 +353,49 @@ impl ConfigBuilder {
     }
 }
 
-/// How many intervals pass in `time`, the last of them whole: from 1 to 255.
+/// `time` in heartbeat intervals, rounded up. `None` unless the result is 1 to 255.
 fn heartbeats(time: Duration, interval: Duration) -> Option<NonZeroU8> {
     let beats = time.as_micros().div_ceil(interval.as_micros().max(1));
     NonZeroU8::new(u8::try_from(beats).ok()?)
 }
 
-/// Why settings were refused.
+/// Why a [`Config`] is invalid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ConfigError {
-    /// The heartbeat interval is zero: a leader would do nothing else.
+    /// The heartbeat interval is zero.
     HeartbeatIntervalZero,
-    /// Two heartbeats do not fit into the shortest election timeout, so that one lost frame
+    /// The heartbeat interval is more than half of the shortest election timeout, so one lost frame
     /// would start an election.
     HeartbeatTooSlow,
-    /// The election timeout's maximum is less than an eighth above its minimum: members would
-    /// campaign at the same time again and again.
+    /// The election timeout's maximum is less than an eighth above its minimum, so votes would be
+    /// split repeatedly.
     ElectionRangeTooNarrow,
-    /// The election timeout is beyond any clock's horizon.
+    /// The election timeout is too long to compute deadlines with.
     ElectionTimeoutTooLong,
-    /// The persist timeout is zero: a leader would give way before its first write.
+    /// The persist timeout is zero, so a leader would step down before its first write.
     PersistTimeoutZero,
-    /// Not even an empty frame of every kind would fit.
+    /// The frame size is too small for some message headers.
     FrameTooSmall {
         /// The smallest frame size that works, in bytes.
         needed: usize,
     },
-    /// A clock that may stand still measures no lease.
+    /// The drift for leases is 1,000,000 ppm or more, which leaves no time for a lease.
     DriftTooLarge,
-    /// Not even one full frame may be on its way to a member.
+    /// The in-flight limits do not allow even one full frame.
     InFlightTooSmall {
-        /// The fewest bytes that work: the longest frame. The fewest messages are one.
+        /// The smallest valid byte limit: one full frame. The message limit must be at least 1.
         needed: u32,
     },
-    /// Compaction is to be held until more than the whole window is used.
+    /// The percentage for holding compaction is above 100.
     HoldPercentTooLarge,
-    /// The idle time before a group goes quiet is below the longest election timeout: it would
-    /// sleep before it knows who is there.
+    /// The idle time before quiescence is below the longest election timeout, so the leader would
+    /// not yet know which members are reachable.
     QuietTooSoon,
-    /// The idle time before a group goes quiet is longer than 255 heartbeats.
+    /// The idle time before quiescence is longer than 255 heartbeats.
     QuietTooLate,
-    /// This build never goes quiet: it lacks the feature `quiet`.
+    /// Quiescence was requested, but this build lacks the feature `quiet`.
     QuietLeftOut,
     /// The priority is above [`PRIORITY_MAX`].
     PriorityTooHigh,

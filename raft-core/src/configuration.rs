@@ -1,18 +1,16 @@
-//! Who belongs to the group: the replicated configuration and its encoding.
+//! The replicated group configuration, and its encoding.
 //!
-//! A configuration names the life ([`Identity`]) of every member and its [`Standing`]. While
-//! voters change, both the old and the new majority must agree, `[Ongaro14 §4.3]` (joint
-//! consensus), so one configuration can hold the two sets at once: a voter may be in the incoming
-//! set, the outgoing one, or both.
+//! A configuration lists each member's [`Identity`] and role ([`Standing`]). While voters change,
+//! both the old and the new majority must agree (joint consensus, `[Ongaro14 §4.3]`). One list
+//! holds both sets: a voter may be in the incoming set, the outgoing set, or both.
 //!
-//! Some voters may be witnesses, which keep of the log what an election needs and no payload. Every
-//! majority must hold a member that keeps the payloads, or a command could be committed and nobody
-//! have it: a set in which witnesses alone are a majority is no configuration.
+//! Some voters may be witnesses, which store no payloads. A configuration is invalid if witnesses
+//! alone are a majority of either set, because a command could then commit without any copy.
 //!
-//! The stickiness period is part of it, so that it is the same for all. A member whose own shortest
-//! election timeout is below it waits as long as the group has agreed.
+//! The configuration also holds the stickiness period, so that all members use the same one. A
+//! member whose own election timeout is shorter waits for the group's period.
 //!
-//! As postcard would encode it:
+//! The encoding is postcard's:
 //!
 //! ```text
 //! version u8 (1) | stickiness in µs, varint | number of seats, varint | seats, ascending by node
@@ -37,31 +35,31 @@ pub(crate) const fn configuration_bytes_max(members: usize) -> usize {
     PROLOGUE_BYTES_MAX + members * SEAT_BYTES_MAX
 }
 
-/// A member's suffrage: whether it votes, and whether it stores payloads.
+/// A member's role in the configuration: whether it votes, and whether it stores payloads.
 #[doc(alias = "suffrage")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Standing {
-    /// Receives the log, has no vote.
+    /// Receives the log but does not vote.
     Learner,
-    /// Votes and counts; outside a joint configuration the only kind of voter.
+    /// A full voter. In a joint configuration it is in both sets.
     Voter,
-    /// Joint only: a voter of the incoming set that was none before.
+    /// Joint only: a new voter, in the incoming set.
     Incoming,
     /// Joint only: a voter of the outgoing set that leaves the group afterwards.
     Outgoing,
     /// Joint only: a voter of the outgoing set that stays as a learner.
     Demoted,
-    /// Votes and counts, and keeps no payload: it never leads, and nobody can learn from it.
+    /// Votes and counts towards quorums, but stores no payloads. It never leads.
     Witness,
-    /// Joint only: a witness of the incoming set that was no member before.
+    /// Joint only: a new witness, in the incoming set.
     IncomingWitness,
     /// Joint only: a witness of the outgoing set that leaves the group afterwards.
     OutgoingWitness,
 }
 
 impl Standing {
-    /// The byte that stands for it.
+    /// The encoded value.
     const fn number(self) -> u8 {
         match self {
             Standing::Learner => 0,
@@ -109,7 +107,7 @@ impl Standing {
         )
     }
 
-    /// Whether it keeps no payload.
+    /// Whether it is a witness, which stores no payloads.
     pub const fn is_witness(self) -> bool {
         matches!(
             self,
@@ -117,7 +115,7 @@ impl Standing {
         )
     }
 
-    /// Whether it appears only while two sets of voters are in force.
+    /// Whether it occurs only in a joint configuration.
     pub const fn is_transitional(self) -> bool {
         matches!(
             self,
@@ -129,7 +127,7 @@ impl Standing {
         )
     }
 
-    /// What becomes of it when the joint configuration is left; `None` is out of the group.
+    /// The role after joint consensus ends. `None` if the member is removed.
     pub(crate) const fn settled(self) -> Option<Standing> {
         match self {
             Standing::Learner | Standing::Demoted => Some(Standing::Learner),
@@ -140,14 +138,14 @@ impl Standing {
     }
 }
 
-/// One member of a configuration, with its suffrage.
+/// One member of a configuration, with its role.
 #[doc(alias = "member")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Seat {
-    /// Which life of which node.
+    /// The member's node id and incarnation.
     pub identity: Identity,
-    /// What it may do.
+    /// Its role.
     pub standing: Standing,
 }
 
@@ -156,21 +154,22 @@ pub struct Seat {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Change {
-    /// Let this node in without a vote, so that it can catch up.
+    /// Adds a node as a learner, so that it can catch up.
     AddLearner(Identity),
-    /// Let this node in with a vote at once. Prefer a learner that is promoted when level: a
-    /// voter that lags counts in the majority and cannot help it.
+    /// Adds a node as a voter at once. Prefer to add a learner and promote it when it has caught
+    /// up: a lagging voter raises the quorum size without helping to reach it.
     AddVoter(Identity),
-    /// Let this node in with a vote and without the payloads: it keeps of each entry index and
-    /// term, and configurations. A life that was let in so can be nothing else: to make the node
-    /// a full member remove it, and let a new life of it join as a learner. Feature `witnesses`.
+    /// Adds a node as a witness, which votes but stores only indexes, terms and configurations.
+    ///
+    /// That incarnation stays a witness. To make the node a full member, remove it and add a new
+    /// incarnation as a learner. Needs the feature `witnesses`.
     AddWitness(Identity),
-    /// Give this learner a vote.
+    /// Makes a learner a voter.
     Promote(NodeId),
-    /// Take this voter's vote; it stays as a learner. A leader may demote itself: it leads until
-    /// the others know, and then follows.
+    /// Makes a voter a learner. A leader may demote itself: it steps down once the others know that
+    /// the change is committed.
     Demote(NodeId),
-    /// Let this member go.
+    /// Removes a member.
     Remove(NodeId),
 }
 
@@ -184,7 +183,7 @@ impl Change {
         }
     }
 
-    /// Whether it lets a node in.
+    /// Whether it adds a member.
     pub(crate) const fn adds(&self) -> bool {
         match self {
             Change::AddLearner(_) | Change::AddVoter(_) | Change::AddWitness(_) => true,
@@ -193,7 +192,7 @@ impl Change {
     }
 }
 
-/// Writes a configuration of `count` seats into lent bytes, as far as it has room there.
+/// Encodes a configuration of `count` members into `bytes`, as far as it fits.
 pub(crate) fn encode<'a>(
     bytes: &'a mut [u8],
     stickiness: Duration,
@@ -203,7 +202,7 @@ pub(crate) fn encode<'a>(
     let mut numbers = Numbers::new(bytes);
     numbers.byte(VERSION);
     numbers.number(stickiness.as_micros());
-    // No table has so many that this cuts anything off, and who reads counts them.
+    // No member table is large enough to saturate this, and the decoder checks the count.
     numbers.number(u64::from(u16::try_from(count).unwrap_or(u16::MAX)));
     for seat in seats {
         numbers.identity(seat.identity);
@@ -212,7 +211,7 @@ pub(crate) fn encode<'a>(
     numbers
 }
 
-/// Whether a majority of the voters that `is_in` picks could consist of witnesses alone.
+/// Whether witnesses alone are a majority of the voters that `is_in` selects.
 pub(crate) fn is_witness_quorum(
     seats: impl Iterator<Item = Seat>,
     is_in: fn(Standing) -> bool,
@@ -225,12 +224,11 @@ pub(crate) fn is_witness_quorum(
         voters = voters.saturating_add(1);
         witnesses = witnesses.saturating_add(usize::from(seat.standing.is_witness()));
     }
-    // A majority is more than half.
     witnesses.saturating_mul(2) > voters
 }
 
-/// An encoded configuration that was checked once: the seats decode, ascend strictly, fit, some
-/// member votes, and witnesses alone are no majority of either set.
+/// A validated, encoded configuration. Its members decode, are strictly ordered and fit the table.
+/// There is a voter, and witnesses alone are not a majority of either set.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Encoded<'a> {
     pub(crate) stickiness: Duration,
@@ -238,7 +236,7 @@ pub(crate) struct Encoded<'a> {
     seats: &'a [u8],
 }
 
-/// Why bytes are not a configuration that this node can hold.
+/// Why an encoded configuration is refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Refused {
     Malformed,
@@ -248,7 +246,7 @@ pub(crate) enum Refused {
 }
 
 impl<'a> Encoded<'a> {
-    /// Reads `bytes`; empty bytes are the empty configuration of a node that has not joined yet.
+    /// Validates `bytes`. Empty input is the empty configuration of a node that has not joined yet.
     pub(crate) fn decode(bytes: &'a [u8], capacity: usize) -> Result<Self, Refused> {
         if bytes.is_empty() {
             return Ok(Encoded {
@@ -274,7 +272,7 @@ impl<'a> Encoded<'a> {
         if count > capacity {
             return Err(Refused::TooLarge);
         }
-        // Numbers can be written in more bytes than they take; such a one might not fit its place.
+        // Overlong varints could make it too large for its buffer.
         if bytes.len() > configuration_bytes_max(count) {
             return Err(Refused::Malformed);
         }

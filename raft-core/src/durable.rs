@@ -1,19 +1,16 @@
-//! What is durable, and the proof of it: the only module that can make a [`Durable`] value or a
-//! [`Ticket`].
+//! Tracks what is durable, and enforces persist-before-send through types.
 //!
-//! A vote or an acknowledgement that is sent before the write it rests on can be forgotten in a
-//! crash and given again to another. Asking the driver for the right order in a document does not
-//! work; so a message that promises something can only be built from a [`Durable`] fact, and a
-//! fact becomes durable only here, when the driver hands back the [`Ticket`] of a write.
+//! A vote or acknowledgement that is sent before its write completes can be lost in a crash and
+//! then contradicted. So these messages can only be built from a [`Durable`] value. Only this
+//! module creates one, when the driver returns the [`Ticket`] of a write.
 //!
-//! One write is outstanding at a time. What changes meanwhile is the next one: group commit falls
-//! out. A truncation lowers what the outstanding ticket can prove, because the entries it wrote
-//! may since have been replaced by others with the same index and term in a later overwrite (the
-//! ABA case).
+//! One write is in flight at a time, and changes made meanwhile go into the next, which gives group
+//! commit. As a consequence, a driver with two disks cannot write to both at once. A truncation
+//! lowers the index that the write in flight can confirm, because its entries may since have been
+//! replaced, even by ones with the same index and term (the ABA problem).
 //!
-//! Price: a driver with two disks cannot write to both at once. There is no storage trait: the
-//! machine owns the log window and lends what is to be written, and the driver feeds it back once,
-//! at the next start.
+//! There is no storage trait. The node owns the log window and hands out borrowed records, which
+//! the driver replays at the next start.
 
 mod canonical;
 mod head;
@@ -30,12 +27,12 @@ use crate::entry::{Entries, EntryIter};
 use crate::parts;
 use crate::types::{GroupId, HardState, Identity, LogIndex, Snapshot, Term};
 
-/// The most bytes that the header of a record takes, see [`Write::record`].
+/// The maximum size of a record header, see [`Write::record`].
 pub const RECORD_HEADER_BYTES_MAX: usize = 128;
 
 pub(crate) const RECORD_VERSION: u8 = 1;
 
-/// A fact that survives a crash now.
+/// A value that is known to survive a crash.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Durable<T>(T);
 
@@ -46,14 +43,15 @@ impl<T: Copy> Durable<T> {
 }
 
 impl Durable<LogIndex> {
-    /// What is durable up to an index is durable up to a lower one.
+    /// The shorter of the two prefixes. A prefix of a durable log is durable.
     pub(crate) fn at_most(self, index: LogIndex) -> Self {
         Durable(self.0.min(index))
     }
 }
 
-/// Proof that the driver took a [`Write`]; handing it back says how the write ended. It is a
-/// fact, so it may be copied; a second use changes nothing. It cannot be made by hand:
+/// Identifies a [`Write`] that the driver has taken. The driver returns it to report the result.
+///
+/// It can be cloned, and a second use has no effect. It cannot be constructed by hand:
 ///
 /// ```compile_fail
 /// let ticket = raft_core::Ticket { node: 1, group: 1, nonce: 1, version: 1 };
@@ -68,8 +66,8 @@ pub struct Ticket {
     pub(crate) version: u64,
 }
 
-/// The ticket belongs to another node, another group or an earlier life of this one: a mistake of
-/// the driver. Nothing changed.
+/// The ticket belongs to another node or group, or is from before a restart. This is a bug in the
+/// driver. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -91,29 +89,29 @@ struct Outstanding {
     covers_beginning: bool,
 }
 
-/// The durable half of a node beside the volatile one.
+/// The hard state in memory, and how much of it and of the log is durable.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Vault {
     pub(crate) identity: Identity,
     pub(crate) group: GroupId,
-    /// This life of the node keeps no payloads, and never will.
+    /// This incarnation is permanently a witness.
     is_witness: bool,
     nonce: u64,
     version: u64,
     hard: HardState,
     hard_durable: Durable<HardState>,
-    /// Whether the two differ.
+    /// `hard` differs from `hard_durable`.
     hard_changed: bool,
     log_durable: Durable<LogIndex>,
-    /// The medium may hold entries beyond the log's end, or others in their place.
+    /// Storage may hold entries that the log has since dropped or replaced.
     truncated: bool,
-    /// Snapshot and configuration at the base are not on the medium yet.
+    /// The snapshot and configuration at the window's base are not durable yet.
     beginning: bool,
     outstanding: Option<Outstanding>,
 }
 
 impl Vault {
-    /// The vault of a node of which nothing is stored yet.
+    /// The state of a node that has stored nothing yet.
     pub(crate) fn fresh(identity: Identity, group: GroupId, nonce: u64) -> Self {
         Vault {
             beginning: true,
@@ -121,7 +119,7 @@ impl Vault {
         }
     }
 
-    /// The vault of a node that was read back: what was read is durable.
+    /// The state of a restarted node. Whatever was replayed is durable.
     pub(crate) fn restored(
         identity: Identity,
         group: GroupId,
@@ -144,10 +142,10 @@ impl Vault {
         }
     }
 
-    /// Restart only: the log up to `index` was read back from the medium.
+    /// At restart: records that the log up to `index` was read from storage.
     pub(crate) fn recovered_log(&mut self, index: LogIndex) {
         self.log_durable = Durable(index);
-        // The medium may hold a torn tail beyond what was read.
+        // Storage may hold a torn tail beyond it.
         self.truncated = true;
     }
 
@@ -155,24 +153,24 @@ impl Vault {
         parts::WITNESSES && self.is_witness
     }
 
-    /// From now on this life keeps no payloads. The next write says so together with the first
-    /// entry that has none: a record that begins anew counts as a whole or not at all.
+    /// Makes this incarnation a witness. The next write is a full record, so the flag and the first
+    /// entry without payload are stored atomically.
     pub(crate) fn become_witness(&mut self) {
         self.is_witness = true;
         self.rebase();
     }
 
-    /// Restart only: what was read back says so.
+    /// At restart: restores the witness flag.
     pub(crate) fn recovered_witness(&mut self, is_witness: bool) {
         self.is_witness = is_witness;
     }
 
-    /// Restart only: the log proves that the term was seen; nobody got a vote in it.
+    /// At restart: raises the term to that of the last entry. No vote was cast in it.
     pub(crate) fn raise_term(&mut self, term: Term) {
         self.enter_term(term);
     }
 
-    /// What tells the starts of a node apart.
+    /// A random value that differs at each start of the node.
     pub(crate) const fn nonce(&self) -> u64 {
         self.nonce
     }
@@ -197,18 +195,18 @@ impl Vault {
         self.log_durable
     }
 
-    /// Whether term and vote are on the medium, so that a message of this term may leave.
+    /// Whether the current term is durable, so that messages of this term may be sent.
     pub(crate) fn is_term_durable(&self) -> bool {
         self.hard_durable.0.term == self.hard.term
     }
 
-    /// Whether the medium says exactly what memory says: hard state and a log that ends at `last`.
+    /// Whether storage matches memory exactly: the hard state, and a log that ends at `last`.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn is_settled(&self, last: LogIndex) -> bool {
         self.log_durable.0 == last && !(self.hard_changed | self.truncated | self.beginning)
     }
 
-    /// Enters a later term, in which nobody has this node's vote yet.
+    /// Advances to a later term and clears the vote.
     pub(crate) fn enter_term(&mut self, term: Term) {
         if term > self.hard.term {
             self.hard = HardState { term, vote: None };
@@ -216,7 +214,7 @@ impl Vault {
         }
     }
 
-    /// Gives the vote of this term. It stays with the first who got it.
+    /// Casts this term's vote, unless it is already cast.
     pub(crate) fn vote_for(&mut self, candidate: Identity) {
         if self.hard.vote.is_none() {
             self.hard.vote = Some(candidate);
@@ -224,7 +222,7 @@ impl Vault {
         }
     }
 
-    /// The log was cut back to `last`.
+    /// Records that the log was truncated after `last`.
     pub(crate) fn truncate(&mut self, last: LogIndex) {
         self.log_durable = self.log_durable.at_most(last);
         self.truncated = true;
@@ -234,7 +232,7 @@ impl Vault {
         }
     }
 
-    /// The window has a new base, made from entries that are durable here.
+    /// Makes the next write a full record, for example after a compaction.
     pub(crate) fn rebase(&mut self) {
         self.beginning = true;
         if let Some(outstanding) = &mut self.outstanding {
@@ -242,7 +240,8 @@ impl Vault {
         }
     }
 
-    /// A snapshot replaced the log; of the old one, only what is up to `kept` says the same.
+    /// Records that a snapshot replaced the log. Only the stored entries up to `kept` agree with
+    /// it.
     pub(crate) fn replace(&mut self, kept: LogIndex) {
         self.truncate(kept);
         self.rebase();
@@ -252,12 +251,12 @@ impl Vault {
         self.outstanding.is_some()
     }
 
-    /// Whether there is something to write, outstanding or not.
+    /// Whether anything is not durable yet, including a write in flight.
     pub(crate) fn is_dirty(&self, last: LogIndex) -> bool {
         !self.is_settled(last)
     }
 
-    /// Whether the next write must hold everything from the base on.
+    /// Whether the next write must be a full record.
     pub(crate) const fn is_beginning(&self) -> bool {
         self.beginning
     }
@@ -278,7 +277,7 @@ impl Vault {
         }
     }
 
-    /// Whether the ticket is that of the outstanding write; an older one of this life is not.
+    /// Whether the ticket is that of the latest write, and not of an older one.
     fn is_outstanding(&self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
         let own = ticket.node == self.identity.node
             && ticket.group == self.group
@@ -290,7 +289,7 @@ impl Vault {
         Ok(ticket.version == self.version)
     }
 
-    /// The write of this ticket is on the medium. Says whether that was news.
+    /// Records that a write is durable. Returns `false` for a stale or repeated ticket.
     #[inline]
     pub(crate) fn persisted(&mut self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
         if !self.is_outstanding(ticket)? {
@@ -310,35 +309,35 @@ impl Vault {
         Ok(true)
     }
 
-    /// The write of this ticket failed: what the medium holds beyond the last success is
-    /// unknown, and everything since is still to be written. Says whether that was news.
+    /// Records that a write failed, so everything since the last success must be written again.
+    /// Returns `false` for a stale or repeated ticket.
     pub(crate) fn persist_failed(&mut self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
         Ok(self.is_outstanding(ticket)? && self.outstanding.take().is_some())
     }
 
-    /// The driver will not say how the outstanding write ended. All of it, a part or nothing may be on the medium, so the
-    /// next write stands for everything.
+    /// Gives up on the write in flight. Any part of it may be in storage, so the next write is a
+    /// full record.
     pub(crate) fn abandon(&mut self) {
         self.beginning |= self.outstanding.take().is_some();
     }
 }
 
-/// The next record of the write-ahead log: everything that is not durable yet, to be stored as a
-/// whole.
+/// The next record of the write-ahead log: everything that is not durable yet.
 ///
-/// Lent by `poll_persist`. Store it, take the ticket, and hand that back when the medium has it.
-/// [`record`](Write::record) gives the bytes of one record: a driver that appends records to a
-/// journal and replays them in order needs nothing else. When
-/// [`begins_anew`](Write::begins_anew) is true the record stands for everything before it, and
-/// older records may be dropped once it is stored (with a snapshot: its data first). A record must
-/// be stored as a whole: protect it with a checksum, so that a torn one is recognised.
+/// It borrows from the node, see `poll_persist`. Store the bytes of [`record`](Write::record), take
+/// the ticket, and return it once they are durable. A driver only has to append records to a
+/// journal and replay them in order. Protect each record with a checksum, so that a torn one is
+/// detected.
 ///
-/// A node can be restored from records alone: [`Recovered`](crate::Recovered) takes nothing else. Term,
-/// vote and entries lack the group, the members and the snapshot that they belong to. The methods that show
-/// them are for drivers that index what they store, or keep entries to lend them.
+/// If [`begins_anew`](Write::begins_anew) is true, this is a *full record*, and older records may
+/// be deleted once it is stored. Store the data of its snapshot first.
 ///
-/// Dropping a `Write` without taking the ticket changes nothing: it is offered again. If the ticket is
-/// dropped, say so with [`handle_persist_abandoned`](crate::Raft::handle_persist_abandoned).
+/// [`Recovered`](crate::Recovered) accepts only records. Term, vote and entries are not enough to
+/// restore a node, because they lack the group, members and snapshot. Their accessors are for
+/// drivers that index their journal or serve old entries.
+///
+/// If a `Write` is dropped without taking the ticket, it is offered again. If the ticket is
+/// dropped, call [`handle_persist_abandoned`](crate::Raft::handle_persist_abandoned).
 #[doc(alias = "WAL")]
 #[must_use = "store it, then call into_ticket"]
 pub struct Write<'a> {
@@ -350,17 +349,17 @@ pub struct Write<'a> {
 }
 
 impl<'a> Write<'a> {
-    /// Term and vote, to look at: what is stored is the [`record`](Write::record).
+    /// The term and vote, for inspection. Store the [`record`](Write::record), not this.
     pub const fn hard_state(&self) -> HardState {
         self.header.hard
     }
 
-    /// What is known to be committed. It rides along, and never is the reason of a write.
+    /// The commit index. It is included in every write, but never causes one.
     pub const fn commit(&self) -> LogIndex {
         self.header.commit
     }
 
-    /// The last index that stays as it is on the medium; whatever it holds beyond is gone.
+    /// The index that this record's entries follow. Stored entries beyond it are replaced.
     pub const fn after(&self) -> LogIndex {
         self.header.after
     }
@@ -370,12 +369,13 @@ impl<'a> Write<'a> {
         self.last
     }
 
-    /// The entries after [`after`](Write::after), one by one, to look at: what is stored is the [`record`](Write::record).
+    /// The entries after [`after`](Write::after), for inspection. Store the
+    /// [`record`](Write::record), not these.
     pub const fn entries(&self) -> EntryIter<'a> {
         self.entries.iter(self.header.after.next())
     }
 
-    /// The same entries as they are encoded.
+    /// The same entries, encoded.
     pub const fn encoded_entries(&self) -> Entries<'a> {
         self.entries
     }
@@ -387,14 +387,15 @@ impl<'a> Write<'a> {
         self.header.beginning.is_some()
     }
 
-    /// The snapshot that stands before the entries, when it changed. A snapshot whose last index
-    /// is zero is the empty beginning of a group or of a new member: no data belongs to it. Nor to
-    /// that of a witness.
+    /// The snapshot that precedes the entries, if this is a full record.
+    ///
+    /// It has no data if its last index is zero, as in a new group or member, or if this node is a
+    /// witness.
     pub fn snapshot(&self) -> Option<Snapshot> {
         self.header.beginning.map(|beginning| beginning.snapshot)
     }
 
-    /// One record: four slices to be stored one after the other. `scratch` receives the header.
+    /// The record's bytes, as four slices to be stored in order. `scratch` receives the header.
     pub fn record<'s>(&self, scratch: &'s mut [u8; RECORD_HEADER_BYTES_MAX]) -> [&'s [u8]; 4]
     where
         'a: 's,
@@ -405,7 +406,7 @@ impl<'a> Write<'a> {
         [header, self.configuration, head, tail]
     }
 
-    /// Says that the driver has the bytes and will report how the write ended.
+    /// Marks the write as in flight. The driver must report its result with the ticket.
     pub fn into_ticket(self) -> Ticket {
         self.vault.take(self.last)
     }

@@ -1,4 +1,4 @@
-//! An entry, encoded once: the same bytes stand in the window, on the wire and on the medium.
+//! The encoding of a log entry. The same bytes are used in memory, on the wire and in storage.
 //!
 //! ```text
 //! 0..4   term, little endian
@@ -6,30 +6,30 @@
 //! 8..    payload
 //! ```
 //!
-//! The index is not stored: it follows from where the entry stands. Bounds: a payload has at most
-//! [`PAYLOAD_BYTES_MAX`] bytes, a header [`ENTRY_HEADER_BYTES`].
+//! The index is not stored, because it follows from the entry's position. A payload has at most
+//! [`PAYLOAD_BYTES_MAX`] bytes, and the header has [`ENTRY_HEADER_BYTES`].
 
 use crate::types::{EntryId, LogIndex, Term, low_half};
 
-/// Bytes before the payload of an encoded entry.
+/// The size of an encoded entry's header.
 pub const ENTRY_HEADER_BYTES: usize = 8;
 /// The longest payload that the format can express: 256 MiB less one byte.
 pub const PAYLOAD_BYTES_MAX: usize = (1 << 28) - 1;
 
 const LENGTH_MASK: u32 = (1 << 28) - 1;
 
-/// What an entry is for.
+/// The type of a log entry.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum EntryKind {
-    /// A command of the application.
+    /// An application command.
     Command,
     /// The empty entry by which a new leader learns what is committed, `[Ongaro14 §6.4]`.
     NoOp,
     /// A configuration; takes effect when it is appended, `[Ongaro14 §4.1]`.
     Configuration,
-    /// An entry without its payload, as a witness stores entries of any other kind.
+    /// An entry without its payload. A witness stores commands and no-ops in this form.
     #[doc(alias = "without_payload")]
     Hollow,
 }
@@ -55,14 +55,14 @@ impl EntryKind {
     }
 }
 
-/// An entry, lent from where it is stored.
+/// A log entry that borrows its payload.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Entry<'a> {
-    /// Where it stands and who made it.
+    /// Its index and term.
     pub id: EntryId,
-    /// What it is for.
+    /// Its type.
     pub kind: EntryKind,
     /// The application's bytes, or the encoded configuration.
     pub payload: &'a [u8],
@@ -99,8 +99,9 @@ impl Header {
     }
 }
 
-/// A run of encoded entries, lent from a window or a frame: at most two slices, because an entry
-/// never wraps around the end of the window.
+/// Consecutive encoded entries, borrowed from a log window or a frame.
+///
+/// They take at most two slices, because no entry wraps around the end of the window.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Entries<'a> {
@@ -115,8 +116,8 @@ impl<'a> Entries<'a> {
         tail: &[],
     };
 
-    /// Entries encoded one after the other in `bytes`. Nothing is checked here: the machine
-    /// checks each entry before it takes it.
+    /// Wraps concatenated encoded entries. They are not checked here: the node validates each entry
+    /// before it accepts it.
     pub const fn from_bytes(bytes: &'a [u8]) -> Self {
         Entries {
             head: bytes,
@@ -128,23 +129,23 @@ impl<'a> Entries<'a> {
         Entries { head, tail }
     }
 
-    /// The encoded bytes: write one slice after the other.
+    /// The encoded bytes, as two slices to be written in order.
     pub const fn slices(&self) -> [&'a [u8]; 2] {
         [self.head, self.tail]
     }
 
-    /// How many bytes they take.
+    /// The encoded size in bytes.
     pub const fn len(&self) -> usize {
         self.head.len() + self.tail.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no entries.
     pub const fn is_empty(&self) -> bool {
         self.head.is_empty() && self.tail.is_empty()
     }
 
-    /// The entries one by one, the first standing at `first`. Stops before bytes that are no
-    /// whole entry.
+    /// Iterates over the entries, numbering them from `first`. Stops at the first incomplete or
+    /// invalid entry.
     pub const fn iter(&self, first: LogIndex) -> EntryIter<'a> {
         EntryIter {
             head: self.head,
@@ -164,7 +165,7 @@ impl<'a> Entries<'a> {
     }
 }
 
-/// Term and size of an entry that is a command or nothing but the beginning of a term.
+/// The term and size of a command or no-op. `None` for other kinds, which the fast path skips.
 pub(crate) fn plain_entry(head: [u8; ENTRY_HEADER_BYTES]) -> Option<(Term, u32)> {
     let both = u64::from_le_bytes(head);
     let word = low_half(both >> 32);
@@ -172,7 +173,7 @@ pub(crate) fn plain_entry(head: [u8; ENTRY_HEADER_BYTES]) -> Option<(Term, u32)>
     (word >> 28 <= EntryKind::NoOp.code()).then_some((Term::new(low_half(both)), size))
 }
 
-/// The entry at the front of `bytes`: its header, all its bytes, and the bytes behind it.
+/// Splits off the first entry. Returns its header, its encoded bytes and the rest.
 pub(crate) fn split_entry(bytes: &[u8]) -> Option<(Header, &[u8], &[u8])> {
     let header = Header::decode(bytes)?;
     let (entry, rest) = bytes.split_at_checked(header.size())?;

@@ -17,15 +17,16 @@ pub use change::ChangeError;
 pub use lend::LendError;
 pub use start::{RecoverError, RestoreError};
 
-/// A broken invariant of this crate, or a broken promise of the embedder: the node sends nothing
-/// any more. No message can cause it. Restart from what is stored, and report it.
+/// A broken internal invariant or a violation of the driver's contract. The node has stopped.
+///
+/// No message can cause this. Restart the node from storage, and report the bug.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Fault {
-    /// The lent memory no longer holds what the node wrote there.
+    /// The log window's memory no longer holds what the node wrote to it.
     WindowDamaged,
-    /// An entry below the commit was about to be overwritten by the node itself.
+    /// The node was about to overwrite a committed entry.
     CommitOverwritten,
 }
 
@@ -45,9 +46,9 @@ impl core::error::Error for Fault {}
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum HandleError {
-    /// The node has stopped for good.
+    /// The node has stopped permanently.
     Faulted(Fault),
-    /// The ticket belongs to another node, group or start: the driver mixed them up.
+    /// The ticket belongs to another node or group, or is from before a restart.
     ForeignTicket,
 }
 
@@ -74,14 +75,14 @@ impl fmt::Display for HandleError {
 
 impl core::error::Error for HandleError {}
 
-/// Why a node does not stand for election.
+/// Why a node cannot campaign.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum CampaignError {
-    /// A witness has no payloads to lead with: ask another member.
+    /// A witness cannot lead. Use another member.
     Witness,
-    /// The node has stopped for good.
+    /// The node has stopped permanently.
     Faulted(Fault),
 }
 
@@ -107,9 +108,9 @@ impl core::error::Error for CampaignError {}
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum FrameError {
-    /// The bytes are no message: count the frame and drop it; nothing changed.
+    /// The frame could not be decoded, and nothing changed. Count it and drop it.
     Malformed(DecodeError),
-    /// The node has stopped for good.
+    /// The node has stopped permanently.
     Faulted(Fault),
 }
 
@@ -136,38 +137,38 @@ impl fmt::Display for FrameError {
 
 impl core::error::Error for FrameError {}
 
-/// Why a command was not taken into the log. The payload stays with the caller.
+/// Why a proposal was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ProposeError {
-    /// Only the leader takes commands: ask the one named here, or wait for an election.
+    /// This node is not the leader. Retry at `leader`, or wait for an election.
     NotLeader {
-        /// The leader as far as known.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// The leader is handing over its office: ask the one named here in a moment, or this one
-    /// again if that fails.
+    /// A leadership transfer is in progress. Retry shortly at `to`, or here if the transfer fails.
     Transferring {
-        /// Who is to lead.
+        /// The target of the transfer.
         to: NodeId,
     },
-    /// The window is full of entries that are not compacted yet: commit, apply and
-    /// [`compact`](crate::Raft::compact), or wait, then try again.
+    /// The log window is full. Retry after entries have been committed, applied and
+    /// [compacted](crate::Raft::compact).
     Full,
-    /// Too much waits for its commit: wait until some of it is committed, then try again. See
-    /// [`uncommitted_bytes_max`](crate::ConfigBuilder::uncommitted_bytes_max); where a voter's window is smaller than the
-    /// leader's, that is a bound too.
+    /// Too many bytes are uncommitted. Retry after some have committed.
+    ///
+    /// The limit is [`uncommitted_bytes_max`](crate::ConfigBuilder::uncommitted_bytes_max), or a
+    /// voter's log window if that is smaller than the leader's.
     Uncommitted {
-        /// How many bytes of entries wait.
+        /// The size of the uncommitted entries.
         bytes: u32,
     },
-    /// The payload can never fit: split it.
+    /// The payload can never fit. Split it.
     TooLarge {
-        /// The longest payload that window and frame allow, in bytes.
+        /// The longest payload that the log window and frame size allow, in bytes.
         payload_bytes_max: usize,
     },
-    /// The node has stopped for good.
+    /// The node has stopped permanently.
     Faulted(Fault),
 }
 
@@ -197,20 +198,20 @@ impl fmt::Display for ProposeError {
 
 impl core::error::Error for ProposeError {}
 
-/// Why a read was not begun.
+/// Why a read was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReadError {
-    /// There is nobody to ask: wait for an election, then try again.
+    /// No leader is known. Retry after an election.
     NoLeader,
     /// A witness has no state to read: ask another member.
     Witness,
-    /// Too many different reads wait: fetch their outcomes, and what is committed, then try again.
+    /// Too many reads are pending. Drain `poll_committed` and `poll_read`, then retry.
     Full,
-    /// This build can only read through the log: it lacks the feature `reads`.
+    /// This build lacks the feature `reads`, so reads must go through the log.
     LeftOut,
-    /// The node has stopped for good.
+    /// The node has stopped permanently.
     Faulted(Fault),
 }
 
@@ -230,28 +231,28 @@ impl fmt::Display for ReadError {
 
 impl core::error::Error for ReadError {}
 
-/// Why the leadership is not handed over.
+/// Why a leadership transfer was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum TransferError {
-    /// Only the leader hands over: ask the one named here.
+    /// This node is not the leader. Retry at `leader`.
     NotLeader {
-        /// The leader as far as known.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// The node leads already.
+    /// The target is the leader itself.
     ToItself,
-    /// The node does not vote in the configuration to come, so it could not lead.
+    /// The target is not a voter in the incoming configuration.
     NotAVoter(NodeId),
-    /// The node is a witness: it never leads.
+    /// The target is a witness, which cannot lead.
     Witness(NodeId),
-    /// Another transfer is under way: wait until it has ended.
+    /// A transfer to this target is already in progress. Wait for it to end.
     UnderWay {
-        /// To whom.
+        /// The target of the transfer.
         to: NodeId,
     },
-    /// The node has stopped for good.
+    /// The node has stopped permanently.
     Faulted(Fault),
 }
 
@@ -279,50 +280,49 @@ impl fmt::Display for TransferError {
 
 impl core::error::Error for TransferError {}
 
-/// Why a change of the membership was refused.
+/// Why a membership change was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReconfigureError {
-    /// Only the leader changes the membership.
+    /// This node is not the leader. Retry at `leader`.
     NotLeader {
-        /// The leader as far as known.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// The leader is handing over its office: ask the one named here in a moment, or this one
-    /// again if that fails.
+    /// A leadership transfer is in progress. Retry shortly at `to`, or here if the transfer fails.
     Transferring {
-        /// Who is to lead.
+        /// The target of the transfer.
         to: NodeId,
     },
-    /// The leader has not committed an entry of its own term yet: wait for the first one.
+    /// The leader has not committed an entry of its own term yet. Retry when it has.
     NotEstablished,
     /// The previous change is not finished: wait until it is committed.
     Pending,
     /// The change is empty, or names a node twice.
     Malformed,
-    /// The node to be added is a member already. A new life of it can be added once the old
-    /// one has been removed.
+    /// The node to be added is already a member. A new incarnation can be added once the old one
+    /// has been removed.
     AlreadyMember(NodeId),
-    /// The node to be promoted, demoted or removed is no member.
+    /// The node to be promoted, demoted or removed is not a member.
     NotAMember(NodeId),
-    /// The node to be promoted votes already.
+    /// The node to be promoted is already a voter.
     AlreadyVoter(NodeId),
-    /// The node to be demoted has no vote.
+    /// The node to be demoted is already a learner.
     AlreadyLearner(NodeId),
-    /// The node to be promoted or demoted is a witness, which lacks the payloads: remove it, and let a new
-    /// life of it join as a learner.
+    /// The node to be promoted or demoted is a witness, which has no payloads. Remove it, and add a
+    /// new incarnation as a learner.
     Witness(NodeId),
-    /// Nobody would be left to vote.
+    /// No voter would be left.
     NoVoters,
-    /// Witnesses alone would be a majority, and could commit what nobody has: of the voters at most
-    /// half can be witnesses.
+    /// Witnesses alone would be a majority, and could commit an entry that no member stores. At
+    /// most half of the voters can be witnesses.
     WitnessQuorum,
-    /// This build takes part in no group with witnesses: it lacks the feature `witnesses`.
+    /// This build, or a voter's, lacks the feature `witnesses`.
     WitnessesLeftOut,
-    /// The old and the new members together are more than the node's table holds.
+    /// The old and new members together exceed this node's or a voter's member limit.
     TooManyMembers {
-        /// How many it holds.
+        /// The limit.
         members_max: usize,
     },
     /// The new configuration does not fit into one frame of the transport.
@@ -330,9 +330,9 @@ pub enum ReconfigureError {
         /// The smallest `frame_bytes_max` that works.
         needed: usize,
     },
-    /// No room in the window: compact it, or wait.
+    /// The log window is full. Compact it, or wait.
     Full,
-    /// The node has stopped for good.
+    /// The node has stopped permanently.
     Faulted(Fault),
 }
 
@@ -397,27 +397,25 @@ impl core::error::Error for ReconfigureError {}
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum CompactError {
-    /// The snapshot would cover entries that were not handed over yet.
+    /// The snapshot would cover entries that `poll_committed` has not returned yet.
     NotDelivered {
-        /// The last entry that was.
+        /// The last delivered index.
         delivered: LogIndex,
     },
-    /// A member is being sent the snapshot at the base, or got it and has not caught up, and would
-    /// need the new one from its start: wait, or compact less. See
-    /// [`hold_compaction`](crate::ConfigBuilder::hold_compaction).
+    /// A member is still catching up from the current snapshot, and would have to start over. Wait,
+    /// or compact less. See [`hold_compaction`](crate::ConfigBuilder::hold_compaction).
     Held {
-        /// Who would be outrun.
+        /// The member that is catching up.
         member: NodeId,
-        /// When it is allowed at the latest; before, when the member has caught up or the window
-        /// has filled.
+        /// When the hold expires. It ends earlier if the member catches up or the window fills.
         until: Instant,
     },
-    /// The log is compacted up to there or further already.
+    /// The log is already compacted up to that index.
     AlreadyCompacted {
-        /// The last entry that is gone.
+        /// The last compacted index.
         base: LogIndex,
     },
-    /// The node has stopped for good.
+    /// The node has stopped permanently.
     Faulted(Fault),
 }
 

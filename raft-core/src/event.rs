@@ -1,8 +1,8 @@
-//! What happened that an application may want to know.
+//! Notifications for the application.
 //!
-//! There is one place for each kind of event. A later one of a kind takes the place of an earlier
-//! that nobody fetched (the newest leader is the one that matters), counts add up, and the lowest
-//! lost index wins. So nothing can overflow, and nothing is owed to a driver that never asks.
+//! There is one slot per kind of event, so nothing can overflow and a driver need not fetch them. A
+//! new event is merged with an unfetched one of the same kind: the newest values win, counts add
+//! up, and the lowest lost index is kept.
 
 use quorum::NodeId;
 
@@ -11,34 +11,36 @@ use crate::parts;
 use crate::slices::move_to_end;
 use crate::types::{LogIndex, RoleName, Term};
 
-/// Something that happened.
+/// A notification from [`poll_event`](crate::Raft::poll_event).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Event {
     /// This node changed its role.
     RoleChanged {
-        /// What it is now.
+        /// The new role.
         role: RoleName,
-        /// In which term.
+        /// The term of the change.
         term: Term,
     },
-    /// Another leader is known, or none any more.
+    /// The known leader changed.
     LeaderChanged {
-        /// The leader.
+        /// The new leader, if one is known.
         leader: Option<NodeId>,
-        /// In which term.
+        /// The term of the change.
         term: Term,
     },
-    /// A configuration took effect, or was taken back with the entry that held it.
+    /// A configuration took effect, or was reverted because its entry was overwritten.
     ConfigurationChanged {
-        /// The entry that holds it.
+        /// The index of the active configuration's entry.
         index: LogIndex,
     },
-    /// Entries of this node were replaced by those of another leader or by a snapshot, or it left the
-    /// group while they were undecided: what becomes of proposals from `from` on that were made before
-    /// `below` cannot be learned from it any more. They may still be committed, if a later leader has
-    /// them; a proposal is known not to be only once another entry is committed at its index.
+    /// The outcome of some proposals can no longer be learned from this node.
+    ///
+    /// Its entries were replaced by another leader's or by a snapshot, or it left the group before
+    /// they committed. This affects proposals at index `from` or later, made in terms before
+    /// `below`. They may still commit if a later leader has them. A proposal has failed only once
+    /// another entry is committed at its index.
     Lost {
         /// The first lost entry.
         from: LogIndex,
@@ -47,80 +49,79 @@ pub enum Event {
     },
     /// Messages were dropped.
     Dropped {
-        /// Who sent the latest.
+        /// The sender of the latest one.
         from: NodeId,
-        /// What was wrong with the latest.
+        /// Why the latest one was dropped.
         reason: DropReason,
         /// How many since this event was last fetched.
         count: u32,
     },
-    /// Entries of the leader did not fit into the window: compact it up to what is applied.
+    /// The leader's entries did not fit in the log window. Compact it up to the applied index.
     WindowFull,
     /// An election was due, but the window has no room for a leader's first entry: compact it.
     NoRoomToCampaign,
     /// An election was due, but the term cannot grow any more.
     TermsExhausted,
-    /// A write took longer than the persist timeout. The node gives way until it completes.
+    /// A write exceeded the persist timeout. The node does not lead or campaign until it completes.
     DiskStalled,
     /// The driver reported that a write failed. Nothing is acknowledged until one succeeds.
     PersistFailed,
-    /// A snapshot cannot be sent: it leaves no room for data in a frame.
+    /// A snapshot cannot be sent, because a chunk's header and configuration fill the whole frame.
     SnapshotFrameTooSmall,
-    /// The successor did not lead in time: this leader goes on, and takes proposals again.
+    /// The transfer target did not take over in time. This leader accepts proposals again.
     TransferFailed {
-        /// Who was to lead.
+        /// The target of the transfer.
         to: NodeId,
     },
-    /// Another member said that this node is removed: it is out of the group, and does not stand for
-    /// election unless it is let in again.
+    /// A member reported that this node was removed. It does not campaign unless it is added again.
     Removed,
     /// The node entered or left quiescence: see [`quiet_after`](crate::ConfigBuilder::quiet_after).
     #[doc(alias = "quiescence")]
     QuietChanged {
-        /// Whether it is quiet now.
+        /// Whether it is quiescent now.
         is_quiet: bool,
     },
-    /// The node has stopped for good.
+    /// The node has stopped permanently.
     Faulted(Fault),
 }
 
-/// What was wrong with a dropped message.
+/// Why a message was dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum DropReason {
     /// It belongs to another group.
     WrongGroup,
-    /// Its sender has this node's own name.
+    /// Its sender has this node's own id.
     OwnName,
     /// The message is a reply from a non-member, or from another incarnation of a member.
     #[doc(alias = "non-member")]
     Stranger,
-    /// Its term lies implausibly far ahead.
+    /// Its term is implausibly far ahead.
     TermTooHigh,
     /// Another node claims to lead in this term too.
     SecondLeader,
     /// It would overwrite a committed entry.
     ConflictBelowCommit,
-    /// It speaks of entries or rounds that do not exist.
+    /// It refers to entries or rounds that do not exist.
     BeyondLog,
-    /// An entry, a term, a configuration or a snapshot in it contradicts itself.
+    /// It contains an invalid entry, term, configuration or snapshot.
     Malformed,
     /// A configuration in it has more members than this node can hold.
     TooManyMembers,
     /// A configuration in it has witnesses, and this build lacks the feature `witnesses`.
     WitnessesLeftOut,
-    /// It is for a member that keeps payloads or can lead, and this life of the node is a witness.
-    /// Whoever let it in as another member made a mistake: remove it, and let a new life join.
+    /// It is meant for a full member, but this incarnation is a witness. The node was added with
+    /// the wrong role: remove it, and add a new incarnation.
     IsWitness,
-    /// It is for a witness, and this life of the node keeps payloads. Whoever let it in as a
-    /// witness made a mistake: remove it, and let a new life join.
+    /// It is meant for a witness, but this incarnation is a full member. The node was added with
+    /// the wrong role: remove it, and add a new incarnation.
     IsNoWitness,
 }
 
 const KINDS: usize = 15;
 
-/// Which event waits.
+/// The kind of an [`Event`], without its fields.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 enum Kind {
     RoleChanged,
@@ -140,11 +141,13 @@ enum Kind {
     Faulted,
 }
 
-/// The events that nobody has fetched yet, one per kind. Their fields stand side by side, because
-/// a list of events would take for each as much as the largest does. What does not wait is empty.
+/// The unfetched events, at most one per kind.
+///
+/// Their fields are stored flat, because a list of `Event` would spend the largest variant's size
+/// on each. Unused fields hold their default.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Events {
-    /// In the order in which they began to wait.
+    /// The pending kinds, oldest first.
     waiting: heapless::Vec<Kind, KINDS, u8>,
     role: Option<RoleName>,
     role_term: Term,
@@ -167,7 +170,7 @@ impl Events {
         }
         let kind = self.keep(event);
         if !self.waiting.contains(&kind) {
-            // One place per kind, so there is always one left.
+            // Cannot fail: there is one slot per kind.
             let _ = self.waiting.push(kind);
         }
     }

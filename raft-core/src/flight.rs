@@ -1,40 +1,36 @@
-//! What is on its way to one member, and how much of it there may be.
+//! Flow control: the appends in flight to one follower, limited in count and bytes.
 //!
-//! A leader that sends entries as they come fills the buffers of a transport that does not say
-//! when it is full, and all of it waits behind a follower that is slow or gone. So the appends on
-//! their way to a member are bounded, in number and in bytes, beside the room that the member
-//! itself reports.
+//! Without a limit, a leader would fill the transport's buffers with entries for a slow or dead
+//! follower. The free space that the follower reports is a separate limit.
 //!
-//! The bytes are exact: those of the entries that were sent and are not acknowledged. To know the
-//! exact number of appends one would have to remember where each of them ended. Here they are
-//! counted in two parts instead, up to a mark and after it: an acknowledgement that reaches the
-//! mark frees the first part, and the second takes its place. So there are never more than the
-//! bound, and at times up to half of it is freed one round trip late.
+//! The byte count is exact. An exact count of appends would need the last index of each, so they
+//! are counted in two groups instead: up to a mark, and after it. An acknowledgement that reaches
+//! the mark frees the first group, and the second takes its place. The limit is never exceeded, but
+//! up to half of it may be freed one round trip late.
 //!
-//! Whatever shows that something was lost ends the counting, because then nothing after it is of
-//! use: a refusal, and a transport that says so. An append without entries is not counted; one
-//! leaves with each heartbeat also when the window is used up, and is refused where an earlier
-//! append did not arrive. So nothing stays counted for ever.
+//! A rejection or an unreachable report resets the counts, because everything after a lost append
+//! is useless. Empty heartbeats are not counted and are always sent. They are rejected if an
+//! earlier append was lost, so nothing stays counted forever.
 //!
-//! Bounds: 16 bytes for each member, in place of what other phases of the flow keep there.
+//! The state takes 16 bytes per member, shared with the other replication states.
 
 use crate::types::LogIndex;
 
-/// Appends with entries, and bytes of these entries, on their way to one member.
+/// The non-empty appends in flight to one member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct InFlight {
-    /// How many appends.
+    /// The number of appends.
     pub messages: u16,
-    /// How many bytes of entries, their headers included.
+    /// The size of their entries in bytes, headers included.
     pub bytes: u32,
 }
 
-/// What is on its way to one member.
+/// Counts the appends in flight to one member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Flight {
-    /// The last entry of the first part.
+    /// The last index of the older group.
     mark: LogIndex,
     bytes: u32,
     /// Appends that end at the mark or before it.
@@ -67,7 +63,7 @@ impl Flight {
         }
     }
 
-    /// An append left whose entries end with `end`.
+    /// Records a sent append whose last entry is `end`.
     pub(crate) const fn on_sent(&mut self, end: LogIndex, bytes: u32) {
         self.bytes = self.bytes.saturating_add(bytes);
         if self.older == 0 {
@@ -77,8 +73,8 @@ impl Flight {
         }
     }
 
-    /// Everything up to `matched` is acknowledged. `bytes` is what the entries after it take that
-    /// were sent, the last of them at `sent`; nothing if that is not known any more.
+    /// Records an acknowledgement up to `matched`. `sent` is the last index sent, and `bytes` the
+    /// size of the entries in between, if it is still known.
     pub(crate) fn on_acked(&mut self, matched: LogIndex, sent: LogIndex, bytes: Option<u32>) {
         if matched >= sent {
             *self = Flight::NONE;
@@ -90,7 +86,7 @@ impl Flight {
         }
     }
 
-    /// What the future still depends on.
+    /// The fields that go into the canonical form.
     pub(crate) const fn parts(&self) -> (LogIndex, u16, u16) {
         (self.mark, self.older, self.newer)
     }
@@ -109,7 +105,7 @@ mod tests {
         LogIndex::new(index)
     }
 
-    /// Appends of one entry of 100 bytes each, up to this entry.
+    /// Sends the entries up to `last`, one per append, with 100 bytes each.
     fn sent(last: u64) -> Flight {
         let mut flight = Flight::NONE;
         for end in 1..=last {
@@ -132,7 +128,7 @@ mod tests {
         assert_eq!(flight.left(MOST), 0);
     }
 
-    /// What is freed at an acknowledgement is never more than what was acknowledged.
+    /// An acknowledgement never frees more than it covers.
     #[test]
     fn never_fewer_are_counted_than_are_under_way() {
         for acked in 0..=4 {

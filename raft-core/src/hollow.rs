@@ -1,10 +1,8 @@
-//! Entries as a witness knows them: index and term of each, and configurations whole.
+//! The encoding of entries for witnesses: indexes and terms without payloads ("hollow" entries).
 //!
-//! A witness votes by index and term and counts towards a commit by index and term; of a payload
-//! it needs nothing. Sending it entries whose payload was cut away, one by one, would cost eight
-//! bytes for each; but their indexes are consecutive and their terms hardly ever change. So
-//! consecutive entries of one term travel as one run, of eight bytes whatever their number, and
-//! only a configuration travels as it is, because it takes effect where it is appended.
+//! Sending each entry's header would cost eight bytes per entry. But indexes are consecutive and
+//! terms rarely change, so the entries of one term are run-length encoded in eight bytes.
+//! Configurations are sent in full, because they take effect when they are appended.
 //!
 //! ```text
 //! 0..4   term, little endian
@@ -13,17 +11,17 @@
 //! 8..    payload of a configuration
 //! ```
 //!
-//! On the sender the entries are lent whole from its window and read as runs; nothing is copied.
+//! The sender borrows full entries from its window and reads them as runs, without copying.
 
 use core::hash::{Hash, Hasher};
 
 use crate::entry::{ENTRY_HEADER_BYTES, Entries, EntryKind, Header, PAYLOAD_BYTES_MAX};
 use crate::types::Term;
 
-/// The most entries that one run stands for.
+/// The maximum number of entries in one run.
 pub(crate) const RUN_ENTRIES_MAX: u32 = (1 << 28) - 1;
 
-// It stands where an entry has the length of its payload.
+// The count uses the bits that hold the payload length in an entry header.
 const _: () = assert!(PAYLOAD_BYTES_MAX == (1 << 28) - 1);
 
 /// Consecutive entries without their payloads, as a witness receives them.
@@ -32,7 +30,7 @@ const _: () = assert!(PAYLOAD_BYTES_MAX == (1 << 28) - 1);
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum HollowRun<'a> {
-    /// So many entries of one term, whatever they hold.
+    /// Consecutive commands or no-ops of one term.
     Entries {
         /// Their term.
         term: Term,
@@ -56,7 +54,7 @@ impl HollowRun<'_> {
         }
     }
 
-    /// How many entries it stands for.
+    /// The number of entries in the run.
     pub const fn count(&self) -> u32 {
         match self {
             HollowRun::Entries { count, .. } => *count,
@@ -64,7 +62,7 @@ impl HollowRun<'_> {
         }
     }
 
-    /// Bytes that it takes in a frame.
+    /// Its encoded size in bytes.
     pub(crate) const fn wire_len(&self) -> usize {
         match self {
             HollowRun::Entries { .. } => ENTRY_HEADER_BYTES,
@@ -111,18 +109,18 @@ impl<'a> HollowEntries<'a> {
     /// No entries.
     pub const EMPTY: HollowEntries<'static> = HollowEntries(Source::Runs(&[]));
 
-    /// Runs encoded one after the other in `bytes`. Nothing is checked here: the machine checks
-    /// each before it takes it.
+    /// Wraps concatenated encoded runs. They are not checked here: the node validates each run
+    /// before it accepts it.
     pub const fn from_bytes(bytes: &'a [u8]) -> Self {
         HollowEntries(Source::Runs(bytes))
     }
 
-    /// Entries as they stand in a window or a frame, without what they hold.
+    /// Views full entries as runs without payloads.
     pub const fn of(entries: Entries<'a>) -> Self {
         HollowEntries(Source::Lent(entries))
     }
 
-    /// Whether there is none.
+    /// Whether there are no entries.
     pub const fn is_empty(&self) -> bool {
         match &self.0 {
             Source::Lent(entries) => entries.is_empty(),
@@ -130,7 +128,7 @@ impl<'a> HollowEntries<'a> {
         }
     }
 
-    /// Bytes that they take in a frame. Work: O(entries) on the sender.
+    /// The encoded size in bytes. Takes O(entries) on the sender.
     pub fn wire_len(&self) -> usize {
         match &self.0 {
             Source::Lent(_) => self.iter().map(|run| run.wire_len()).sum(),
@@ -138,7 +136,7 @@ impl<'a> HollowEntries<'a> {
         }
     }
 
-    /// Their bytes as they were received.
+    /// The encoded runs, if these entries came from a frame.
     pub(crate) const fn received(&self) -> Option<&'a [u8]> {
         match &self.0 {
             Source::Lent(_) => None,
@@ -146,12 +144,12 @@ impl<'a> HollowEntries<'a> {
         }
     }
 
-    /// How many entries they are.
+    /// The number of entries.
     pub fn count(&self) -> u64 {
         self.iter().map(|run| u64::from(run.count())).sum()
     }
 
-    /// The runs one by one. Stops before bytes that are none.
+    /// Iterates over the runs. Stops at the first incomplete or invalid one.
     pub const fn iter(&self) -> HollowIter<'a> {
         HollowIter { rest: self.0 }
     }
@@ -182,7 +180,7 @@ pub struct HollowIter<'a> {
 }
 
 impl<'a> HollowIter<'a> {
-    /// Bytes behind the last whole run: none if the sender is sound.
+    /// The number of bytes not read yet. For valid input it is zero after the last run.
     pub const fn remainder(&self) -> usize {
         match &self.rest {
             Source::Lent(entries) => entries.len(),
@@ -225,7 +223,7 @@ fn next_of_runs<'a>(bytes: &mut &'a [u8]) -> Option<HollowRun<'a>> {
     Some(run)
 }
 
-/// The next configuration, or as many other entries of one term as follow each other.
+/// Takes the next configuration, or the longest run of other entries with the same term.
 fn next_of_entries<'a>(entries: &mut Entries<'a>) -> Option<HollowRun<'a>> {
     let (first, bytes, rest) = entries.split_first()?;
     *entries = rest;

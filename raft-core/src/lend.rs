@@ -1,15 +1,15 @@
-//! Older entries, lent by a driver that keeps them: what is asked for.
+//! The request for compacted entries from the driver's storage.
 
 use quorum::NodeId;
 
 use crate::types::{Identity, LogIndex, Term};
 
-/// A member needs entries that are no longer in the window, see
-/// [`Raft::poll_fetch`](crate::Raft::poll_fetch). Answer with [`lend`](crate::Raft::lend) or
-/// [`decline`](crate::Raft::decline) at any later time, or send a snapshot with
-/// [`lend_chunk`](crate::Raft::lend_chunk).
+/// A request for compacted entries that a member needs, see
+/// [`Raft::poll_fetch`](crate::Raft::poll_fetch).
 ///
-/// Two that are equal ask for the same.
+/// Answer at any later time with [`lend`](crate::Raft::lend) or [`decline`](crate::Raft::decline),
+/// or send a snapshot with [`lend_chunk`](crate::Raft::lend_chunk). Equal values are the same
+/// request.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "answer it with lend or decline; it is asked again with the next heartbeat"]
@@ -27,18 +27,18 @@ impl Fetch {
         self.to.node
     }
 
-    /// The entry before the first that it needs; zero if it needs the first of all.
+    /// The index before the first entry that the member needs.
     pub const fn after(&self) -> LogIndex {
         self.after
     }
 
-    /// The last entry that is not in the window: more need not be lent.
+    /// The last compacted index. Later entries need not be supplied.
     pub const fn last(&self) -> LogIndex {
         self.last
     }
 
-    /// How many bytes of encoded entries may be lent at once. One entry alone may have more, as
-    /// long as it fits a frame and the member can hold it.
+    /// The size limit for the encoded entries. A single entry may exceed it, as long as it fits in
+    /// a frame and the member can hold it.
     pub const fn bytes_max(&self) -> u32 {
         self.bytes_max
     }

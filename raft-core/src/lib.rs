@@ -165,7 +165,7 @@ pub use types::{
     EntryId, GroupId, HardState, Identity, Incarnation, LogIndex, Round, Snapshot, Term,
 };
 
-// A driver names times and nodes in nearly every call. It finds them here, and needs no dependency of its own for them.
+// Nearly every call takes a time or a node id, so these crates are re-exported.
 pub use {clocks, quorum};
 
 /// The examples of the README run as doctests.

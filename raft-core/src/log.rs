@@ -1,4 +1,4 @@
-//! What the large types say of themselves through `defmt`: as much as a line of a log bears.
+//! One-line `defmt` output for the large types.
 
 use defmt::{Format, Formatter, write};
 

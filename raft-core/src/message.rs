@@ -1,11 +1,10 @@
-//! What members say to each other.
+//! The messages between members.
 //!
-//! Every message carries the group, the sender's incarnation and its term. Messages that promise
-//! something, a vote or an acknowledgement, can be made only from a durable fact.
+//! Every message carries the group id and the sender's incarnation and term. The node can build a
+//! vote or an acknowledgement only from durable state.
 //!
-//! The receiver's incarnation is in none. An answer counts only from the very life that the
-//! configuration names; a request to an earlier life does no harm, because its answer carries the
-//! incarnation of the new one and is not counted.
+//! Messages do not name the receiver's incarnation. A request meant for an earlier incarnation is
+//! harmless: the reply carries the new one, and counts only if the configuration lists it.
 
 use crate::durable::Durable;
 use crate::entry::Entries;
@@ -14,18 +13,18 @@ use crate::types::{
     EntryId, GroupId, HardState, Identity, Incarnation, LogIndex, Round, Snapshot, Term,
 };
 
-/// A message, lent from the sender's window or from a received frame.
+/// A Raft message. It borrows from the sender's log window or from a received frame.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Message<'a> {
     /// The group it belongs to.
     pub group: GroupId,
-    /// Which life of the sender speaks.
+    /// The sender's incarnation.
     pub incarnation: Incarnation,
     /// The sender's term.
     pub term: Term,
-    /// What it says.
+    /// The message's type and contents.
     #[cfg_attr(feature = "serde", serde(borrow))]
     pub body: Body<'a>,
 }
@@ -40,7 +39,7 @@ impl Message<'_> {
     }
 }
 
-/// What every message says of its sender.
+/// The header fields common to all messages.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Sender {
     pub(crate) group: GroupId,
@@ -58,7 +57,7 @@ impl Sender {
         }
     }
 
-    /// A message that is made in its place: the caller has to replace its body.
+    /// A placeholder message, whose body the caller replaces.
     pub(crate) const fn blank<'a>(self) -> Message<'a> {
         self.says(Body::TimeoutNow)
     }
@@ -70,59 +69,59 @@ impl Sender {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[repr(u8)]
 pub enum Body<'a> {
-    /// Would you vote for me in the term after mine? `[Ongaro14 §9.6]`
+    /// A pre-vote request for the term after the sender's, `[Ongaro14 §9.6]`.
     PreVote(PreVote),
-    /// The answer to a pre-vote; promises nothing.
+    /// The response to a pre-vote request. It is not binding.
     PreVoteReply(PreVoteReply),
-    /// Vote for me in my term, `[Ongaro14 §3.4]`.
+    /// `RequestVote`, `[Ongaro14 §3.4]`.
     Vote(Vote),
-    /// The answer to a vote request.
+    /// The response to `RequestVote`.
     VoteReply(VoteReply),
-    /// Entries of the leader, or its heartbeat, `[Ongaro14 §3.5]`.
+    /// `AppendEntries`, also used as the heartbeat, `[Ongaro14 §3.5]`.
     #[cfg_attr(feature = "serde", serde(borrow))]
     Append(Append<'a>),
-    /// What a follower has and what it lacks.
+    /// The response to `AppendEntries` and `InstallSnapshot`.
     Ack(Ack),
-    /// A piece of the leader's snapshot, `[Ongaro14 §5.3]`.
+    /// `InstallSnapshot`: one chunk of the leader's snapshot, `[Ongaro14 §5.3]`.
     #[cfg_attr(feature = "serde", serde(borrow))]
     Chunk(Chunk<'a>),
-    /// At which index may I read? `[Ongaro14 §6.4]`
+    /// A ReadIndex request, `[Ongaro14 §6.4]`.
     ReadRequest(ReadRequest),
-    /// The leader's answer to that.
+    /// The response to a ReadIndex request.
     ReadReply(ReadReply),
-    /// What a witness gets instead of an append.
+    /// `AppendEntries` without payloads, for a witness.
     #[cfg_attr(feature = "serde", serde(borrow))]
     Hollow(Hollow<'a>),
-    /// Stand for election at once: the leader hands over its office, `[Ongaro14 §3.10]`.
+    /// Tells the target of a leadership transfer to campaign at once, `[Ongaro14 §3.10]`.
     TimeoutNow,
-    /// Let us be silent: nothing is to be done, and you have everything.
+    /// The leader's request to quiesce.
     Quiet(Quiet),
-    /// The answer to that; also what a node says that is awake while others may not be.
+    /// The response to a request to quiesce, or a notice that the sender is awake.
     QuietReply(QuietReply),
 }
 
-/// Asks whether a campaign would succeed, without changing anything.
+/// The pre-vote request: asks whether a campaign would succeed, without changing any term.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct PreVote {
     /// The end of the sender's log.
     pub last: EntryId,
-    /// Names this attempt: an answer to an earlier one does not count.
+    /// Identifies this attempt, so that replies to earlier ones are ignored.
     pub attempt: u32,
 }
 
-/// Answers a pre-vote; the term of the message teaches a sender that is behind.
+/// The response to a pre-vote request. Its term updates a requester that is behind.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct PreVoteReply {
     /// The attempt it answers.
     pub attempt: u32,
-    /// Whether the sender would vote so.
+    /// Whether the sender would grant its vote.
     pub is_granted: bool,
-    /// With a refusal only: what is committed up to this entry does not name the asker. Who lacks
-    /// that entry has been removed and was not told.
+    /// Only in a refusal: the log is committed up to this entry, and the requester is not a member
+    /// there. A requester that lacks the entry has been removed.
     pub removed_at: Option<EntryId>,
 }
 
@@ -134,8 +133,8 @@ pub struct PreVoteReply {
 pub struct Vote {
     /// The end of the candidate's log.
     pub last: EntryId,
-    /// The leader of the term before told the candidate to stand: nobody withholds its vote for
-    /// having heard from a leader, `[Ongaro14 §4.2.3]`.
+    /// The election began with a leadership transfer, so leader stickiness does not apply,
+    /// `[Ongaro14 §4.2.3]`.
     pub is_transfer: bool,
 }
 
@@ -145,7 +144,7 @@ pub struct Vote {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct VoteReply {
-    /// Whether the receiver has the sender's vote of this term.
+    /// Whether the sender voted for the receiver in this term.
     pub is_granted: bool,
 }
 
@@ -155,9 +154,9 @@ pub struct VoteReply {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Append<'a> {
-    /// The entry that the first of these follows.
+    /// The entry before the first one in this message (`prevLogIndex` and `prevLogTerm`).
     pub prev: EntryId,
-    /// What the leader knows to be committed, at most the last entry in this message.
+    /// The leader's commit index, capped at the last entry in this message.
     pub commit: LogIndex,
     /// The leader's latest round.
     pub round: Round,
@@ -173,9 +172,9 @@ pub struct Append<'a> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Hollow<'a> {
-    /// The entry that the first of these follows.
+    /// The entry before the first one in this message (`prevLogIndex` and `prevLogTerm`).
     pub prev: EntryId,
-    /// What the leader knows to be committed, at most the last entry in this message.
+    /// The leader's commit index, capped at the last entry in this message.
     pub commit: LogIndex,
     /// The leader's latest round.
     pub round: Round,
@@ -184,33 +183,33 @@ pub struct Hollow<'a> {
     pub entries: HollowEntries<'a>,
 }
 
-/// The response to AppendEntries, which says what a follower has. One message carries both progress
-/// and refusal, so that neither can replace the other.
+/// The response to AppendEntries. It carries both progress and a rejection, so that neither can
+/// displace the other.
 #[doc(alias = "AppendEntriesResponse")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Ack {
-    /// Up to here the follower's durable log is the leader's.
+    /// The follower's durable log matches the leader's up to this index.
     pub verified: LogIndex,
-    /// The latest round seen; does not wait for the disk.
+    /// The latest round that the follower has seen. It is reported without waiting for the disk.
     pub round: Round,
     /// The largest entry, in encoded bytes, that the follower's window could take now.
     pub room: u32,
-    /// An append that did not fit onto the log.
+    /// Set if an append failed the consistency check.
     pub reject: Option<Reject>,
     /// How much of a snapshot has been stored.
     pub chunk: Option<ChunkAck>,
 }
 
-/// Why an append was refused, and where to go on: skips whole terms, `[Ongaro14 §3.5]`.
+/// A rejected append, with a hint that lets the leader skip whole terms, `[Ongaro14 §3.5]`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Reject {
     /// The `prev` index of the refused append.
     pub prev: LogIndex,
-    /// The follower's last entry that may still agree.
+    /// The follower's last entry that may still match.
     pub hint: EntryId,
 }
 
@@ -233,57 +232,56 @@ pub struct ChunkAck {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Chunk<'a> {
-    /// Which snapshot.
+    /// The snapshot's metadata.
     pub snapshot: Snapshot,
-    /// The configuration in force at its end, encoded.
+    /// The encoded configuration as of the snapshot's last entry.
     pub configuration: &'a [u8],
     /// The leader's latest round.
     pub round: Round,
-    /// Where in the snapshot this piece starts.
+    /// The chunk's byte offset in the snapshot.
     pub offset: u64,
-    /// The bytes of this piece.
+    /// The chunk's data.
     #[cfg_attr(feature = "serde", serde(borrow))]
     pub data: ChunkData<'a>,
 }
 
-/// The bytes of a piece, or how many the driver is to supply.
+/// The data of a snapshot chunk, or how many bytes the driver must supply.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ChunkData<'a> {
-    /// A received piece.
+    /// The data of a received chunk.
     Received(&'a [u8]),
-    /// A piece to be sent: the driver supplies this many bytes, from the chunk's offset on, to
+    /// In a chunk to be sent: the driver passes this many bytes, from the chunk's offset on, to
     /// [`wire::encode_chunk`](crate::wire::encode_chunk).
     Wanted(u32),
-    /// None at all: the receiver is a witness, for which the end of the snapshot and the
-    /// configuration are all there is.
+    /// No data. The receiver is a witness, which needs only the last entry and the configuration.
     Hollow,
 }
 
-/// The ReadIndex request: asks the leader for an index to read at, for all reads that a node has
-/// gathered.
+/// The ReadIndex request: asks the leader for an index to read at, for a batch of reads.
 #[doc(alias = "ReadIndex")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct ReadRequest {
-    /// Drawn by the sender at its start: answers to an earlier life do not count.
+    /// Chosen at random when the sender starts, so that replies from before a restart are ignored.
     pub nonce: u64,
-    /// Names the question within that life; later ones have higher numbers.
+    /// Identifies the request under that nonce. Later requests have higher numbers.
     pub number: u64,
 }
 
-/// Answers a [`ReadRequest`]: its sender led after the question came.
+/// The response to a [`ReadRequest`]. The sender confirmed its leadership after the request
+/// arrived.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct ReadReply {
-    /// The question's nonce.
+    /// The request's nonce.
     pub nonce: u64,
-    /// The question's number.
+    /// The request's number.
     pub number: u64,
-    /// A state that contains this entry's effect is recent enough.
+    /// The read index: serve the reads once this entry is applied.
     pub index: LogIndex,
 }
 
@@ -293,9 +291,9 @@ pub struct ReadReply {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Quiet {
-    /// What is committed, and all that there is.
+    /// The leader's commit index, which is also its last index.
     pub commit: LogIndex,
-    /// Names the attempt: a round of the leader, which no append has before the group wakes.
+    /// Identifies the attempt. No append uses this round until the group wakes.
     pub round: Round,
 }
 
@@ -307,11 +305,11 @@ pub struct Quiet {
 pub struct QuietReply {
     /// The attempt; zero from a node that has not been asked.
     pub round: Round,
-    /// Whether the sender is quiet now; otherwise it wants the leader to be awake too.
+    /// Whether the sender is quiescent. `false` asks the leader to wake too.
     pub is_quiet: bool,
 }
 
-/// A message and where it goes.
+/// A message and its receiver.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -324,22 +322,22 @@ pub struct Transmit<'a> {
     pub message: Message<'a>,
 }
 
-/// An append for several members at once, for a medium on which one frame reaches everybody.
+/// An append for several members at once, for a shared channel such as radio or multicast.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "a message that is not sent is lost, as in the network"]
 pub struct Broadcast<'a> {
-    /// For whom it is: places in the configuration in force at the append's `prev`, whose members
-    /// ascend by node.
+    /// The recipients, by position in the configuration that is active at the append's `prev`.
+    /// Members are ordered by node id.
     pub members: quorum::MemberSet,
-    /// What it says; its body is an append.
+    /// The message. Its body is an append.
     #[cfg_attr(feature = "serde", serde(borrow))]
     pub message: Message<'a>,
 }
 
 impl VoteReply {
-    /// The answer to `candidate`, which the durable vote alone decides.
+    /// The reply to `candidate`, decided by the durable vote alone.
     pub(crate) fn from_durable(hard: &Durable<HardState>, candidate: Identity) -> Self {
         VoteReply {
             is_granted: hard.get().vote == Some(candidate),

@@ -1,12 +1,18 @@
-//! The protocol's state, and the questions one may ask it. No protocol logic stands here:
+//! The state of a Raft node. The protocol logic is in the submodules:
 //!
-//! - by phase of a call: [`handle`], [`timeout`], [`poll`], [`command`], [`restore`], [`recover`];
-//! - for frames: [`due`] says what waits, [`outlet`] writes it, and [`lane`] is the straight way of the usual ones;
-//! - by concern: [`broadcast`], [`change`], [`election`], [`flow`], [`follow`], [`greeting`], [`hold`], [`lead`], [`lend`],
-//!   [`membership`], [`quiet`], [`read`], [`setback`], [`snapshot`], [`transfer`], [`witness`].
+//! - Entry points: [`handle`] (messages and completed writes), [`timeout`], [`command`]
+//!   (proposals), [`poll`] (output), [`restore`] (startup) and [`recover`] (after quorum loss).
+//! - The core algorithm: [`election`], [`leader`], [`follower`], [`membership`], [`snapshot`],
+//!   [`read`] and [`transfer`].
+//! - Sending: [`pending`], [`outbox`], [`flow`], and the steady-state [`fast_path`].
+//! - Extensions: [`broadcast`], [`capabilities`], [`change`], [`clock_correction`],
+//!   [`compaction_hold`], [`lend`], [`quiescence`] and [`witness`].
 //!
-//! The member table is the last field and may be of any capacity behind a reference, so one
-//! instance of the code serves groups of every size.
+//! A *round* is a counter that the leader increments for each heartbeat or batch of reads.
+//! Followers echo it, which tells the leader how recent a response is.
+//!
+//! The member table is the last field of [`Node`] and is unsized behind a reference, so the code is
+//! compiled once for all group sizes.
 
 mod broadcast;
 mod canonical;
@@ -56,9 +62,8 @@ use crate::window::Window;
 use rounds::Rounds;
 use transfer::Transfer;
 
-/// The role with what belongs to it alone, so that nothing of one role can be used in another.
-// With a tag of its own: one packed into a field's spare values takes ten instructions to read,
-// and every call reads it.
+/// The node's role, with the state that exists only in that role.
+// An explicit tag, because every call reads it and decoding a niche takes ten instructions.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[repr(u8)]
 pub(crate) enum Role {
@@ -68,59 +73,61 @@ pub(crate) enum Role {
     Leader(Office),
 }
 
-/// Answers so far.
+/// The votes or pre-votes received so far.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Ballots {
     pub(crate) granted: MemberSet,
     pub(crate) refused: MemberSet,
-    /// The leader of the term before told this candidate to stand.
+    /// The election began with a leadership transfer (`TimeoutNow`).
     pub(crate) is_transfer: bool,
 }
 
-/// What a follower owes to the leader of its term: kept here until it is sent, so that no later
-/// message can push it out. The leader may be a stranger to this node's configuration.
+/// A follower's state towards the leader of its term, including the pending response.
+///
+/// The response is kept here so that no other message can displace it. The leader may be missing
+/// from this node's configuration.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Owed {
     pub(crate) leader: Identity,
-    /// Up to here this log is the leader's, durable or not.
+    /// The log matches the leader's up to this index, though it may not be durable yet.
     pub(crate) verified: LogIndex,
     pub(crate) verified_sent: LogIndex,
     pub(crate) round: Round,
     pub(crate) round_sent: Round,
     pub(crate) reject: Option<Reject>,
     pub(crate) chunk: Option<ChunkAck>,
-    /// An acknowledgement is due although it says nothing new: its predecessor may be lost.
+    /// Resend the acknowledgement even if nothing changed, because the last one may be lost.
     pub(crate) repeat: bool,
-    /// The room that the leader was told of.
+    /// The free log space last reported to the leader, in bytes.
     pub(crate) room_sent: u32,
-    /// The latest round in which the leader asked for silence.
+    /// The latest round in which the leader asked to quiesce.
     pub(crate) quiet_round: Round,
 }
 
-/// What belongs to a term of office.
+/// State that a leader keeps for the length of its term.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Office {
-    /// The first entry of this leader: nothing before it is committed by counting alone,
-    /// `[Ongaro14 §3.6.2]`.
+    /// The index of this leader's first entry. Earlier entries are never committed by counting
+    /// replicas, `[Ongaro14 §3.6.2]`.
     pub(crate) first: LogIndex,
     pub(crate) round: Round,
-    /// The latest round that was handed to anybody.
+    /// The latest round that was sent to any member.
     pub(crate) handed: Round,
-    /// When the latest noted rounds were opened.
+    /// The start times of recent rounds.
     opened: Rounds,
-    /// This node is out of the configuration and leaves when a majority knows the commit; its
-    /// members know it once they acknowledge this round.
+    /// Set once this leader is no longer a voter. It steps down when a majority has acknowledged
+    /// this round, and so knows that the change is committed.
     pub(crate) leaving: Option<Round>,
     pub(crate) transfer: Option<Transfer>,
-    /// Somebody may stand for election at any time: no lease holds any more in this term.
+    /// The transfer target may campaign at any time, so leases are off for the rest of the term.
     pub(crate) has_sent_timeout_now: bool,
-    /// When the first piece of the snapshot before the window was sent, see [`hold`].
+    /// When the first chunk of the current snapshot was sent, see [`compaction_hold`].
     pub(crate) sending_since: Option<Instant>,
-    /// What had happened at the latest heartbeat, see [`Node::activity`].
+    /// The value of [`Node::activity`] at the latest heartbeat.
     pub(crate) seen: u32,
-    /// So many heartbeats in a row nothing has happened.
+    /// The number of consecutive heartbeats without activity.
     pub(crate) idle_beats: u8,
-    /// The latest round asks whether the group may be quiet.
+    /// The current round is a request to quiesce.
     pub(crate) is_asking: bool,
 }
 
@@ -143,14 +150,14 @@ impl Office {
         office
     }
 
-    /// Opens the next round and notes when.
+    /// Starts the next round and records its start time.
     fn open_round(&mut self, now: Instant) {
         self.round = self.round.next();
         self.opened.note(self.round, now);
     }
 }
 
-/// A stranger that is owed an answer.
+/// A non-member with a pending reply.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Guest {
     pub(crate) identity: Identity,
@@ -159,21 +166,21 @@ pub(crate) struct Guest {
 
 pub(crate) type Guests = Vec<Guest, 2>;
 
-/// The configuration in force.
+/// The active configuration: the latest in the log, committed or not.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Current {
-    /// The entry that holds it; at or before the base if the snapshot does.
+    /// The index of its entry; at or before the window's base if it comes from the snapshot.
     pub(crate) index: LogIndex,
     pub(crate) voters: Joint,
-    /// How long after hearing from a leader nobody helps to replace it.
+    /// How long a node refuses to vote after hearing from a leader.
     pub(crate) stickiness: Duration,
     pub(crate) me: Option<Member>,
-    /// Members that keep no payloads.
+    /// Members that store no payloads.
     pub(crate) witnesses: MemberSet,
-    /// This node votes in the configuration before this one.
+    /// This node was a voter in the previous configuration.
     pub(crate) was_voter: bool,
-    /// A member says that this is committed and that this node is not named there; zero if nobody
-    /// says so.
+    /// An entry that a member reported as committed under a configuration without this node. Zero
+    /// if there was no such report.
     pub(crate) removed_below: EntryId,
 }
 
@@ -183,24 +190,23 @@ pub(crate) struct Incoming {
     pub(crate) leader: Identity,
     pub(crate) snapshot: Snapshot,
     pub(crate) stored: u64,
-    /// Since when the driver has a piece of it that it has not reported stored.
+    /// When the driver was given a chunk that it has not yet reported as stored.
     pub(crate) offered: Option<Instant>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Timer {
-    /// Time to campaign.
+    /// Start an election.
     Election,
-    /// Time for a leader to make contact, for a candidate to ask again.
+    /// A leader sends heartbeats; a candidate resends its vote requests.
     Heartbeat,
-    /// Time for a leader to see whether a quorum still answers.
+    /// Check-quorum: a leader steps down unless a quorum has responded.
     Quorum,
-    /// Time at which a write has taken too long.
+    /// The pending write has timed out.
     Disk,
-    /// Time at which a read has waited too long or is asked for again, or a suspect clock is read
-    /// again.
+    /// Expire reads, resend a ReadIndex request, or recheck a clock that went back.
     Read,
-    /// Time for a leader to give up handing over its office.
+    /// Abort the leadership transfer.
     Transfer,
 }
 
@@ -233,7 +239,7 @@ impl TimerKey for Timer {
     }
 }
 
-/// Something known that only saves time. It is no part of the state: nodes are equal whatever their hints are.
+/// A cached flag that only saves work. It is ignored when nodes are compared or hashed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Hint(pub(crate) bool);
 
@@ -253,33 +259,34 @@ impl core::hash::Hash for Hint {
 #[repr(C)]
 pub(crate) struct Node<S: ?Sized = Slots> {
     pub(crate) fault: Option<Fault>,
-    /// Silent by agreement: no timer runs.
+    /// The group has agreed to quiesce, and no timer runs.
     pub(crate) is_quiet: bool,
-    /// The write in progress takes too long.
+    /// The pending write has exceeded `persist_timeout`.
     pub(crate) is_stalled: bool,
-    /// That time is the last one seen when a command came, which is not told the time.
+    /// `dirty_since` is provisional: it was set by a call without a `now` argument, such as
+    /// `propose`. The next call with a time corrects it.
     pub(crate) is_dirty_untimed: bool,
-    /// Set where that is certain, so that `poll_draft` returns at once. Every call that may make a message due clears it.
+    /// Lets `poll_draft` return at once. Every call that may produce a message clears it.
     pub(crate) nothing_to_send: Hint,
-    /// The driver sends greetings.
+    /// The driver uses an API that can send capability handshakes.
     pub(crate) greets: bool,
-    /// Where the next round of sends starts, so that no member is starved.
+    /// The member to serve first. Sends go round-robin, so that no member is starved.
     pub(crate) cursor: u8,
-    /// Names the pre-votes of one attempt.
+    /// Identifies the current pre-vote attempt.
     pub(crate) attempt: u32,
-    /// The longest entry, header included, that all can send who may lead.
+    /// The longest entry, header included, that every possible leader can send.
     pub(crate) entry_bytes_max: u32,
-    /// How many bytes of entries may wait for their commit: as configured, or less where a voter's window is smaller.
+    /// The limit on uncommitted bytes: as configured, or less if a voter's window is smaller.
     pub(crate) uncommitted_bytes_max: u32,
-    /// Members to which an append or a chunk may be due.
+    /// Members that may need an append or a snapshot chunk.
     pub(crate) append_due: MemberSet,
-    /// Voters that are to be asked for their vote or pre-vote.
+    /// Voters that still have to be sent a vote or pre-vote request.
     pub(crate) ask_due: MemberSet,
-    /// Members that are owed a reply.
+    /// Members with a pending reply.
     pub(crate) reply_due: MemberSet,
     pub(crate) now: Instant,
     pub(crate) commit: LogIndex,
-    /// Handed to the application.
+    /// The last index handed to the application.
     pub(crate) delivered: LogIndex,
     pub(crate) window: Window,
     pub(crate) role: Role,
@@ -287,23 +294,23 @@ pub(crate) struct Node<S: ?Sized = Slots> {
     pub(crate) current: Current,
     pub(crate) timers: TimerTable<Timer, TIMERS>,
     pub(crate) leader: Option<NodeId>,
-    /// Until then no other leader is helped into office.
+    /// Leader stickiness: this node refuses votes and pre-votes until then.
     pub(crate) sticky_until: Instant,
-    /// When the wait for a leader began, and how long it lasts. The timer may be due earlier:
-    /// hearing from a leader then costs no more than noting when.
+    /// The start of the election timeout. A message from the leader only updates this field; the
+    /// timer then fires early and is re-armed.
     pub(crate) election_base: Instant,
     pub(crate) election_timeout: Duration,
-    /// Since when something waits to be durable. Without it no write is offered.
+    /// Since when there is unpersisted state. No write is offered while this is `None`.
     pub(crate) dirty_since: Option<Instant>,
-    /// Remembers a reading far before `now`, see [`setback`]. It is void once `now` has moved on.
+    /// A clock reading far before `now`, see [`clock_correction`]. Stale once `now` advances.
     pub(crate) setback: Latest,
-    /// What `sticky_until` could be at most before the clock was last corrected.
+    /// An upper bound on `sticky_until` before the last clock correction.
     pub(crate) sticky_until_before: Instant,
     pub(crate) jitter: Jitter,
     pub(crate) incoming: Option<Incoming>,
     pub(crate) guests: Guests,
     pub(crate) config: Config,
-    /// What stands before the window.
+    /// The snapshot that precedes the log window.
     pub(crate) snapshot: Snapshot,
     pub(crate) reads: Reads,
     pub(crate) events: Events,
@@ -335,10 +342,12 @@ impl Node {
             .is_some_and(|me| self.current.voters.members().contains(me))
     }
 
-    /// Whether this node may stand for election: a voter of the latest configuration or, while
-    /// that is uncommitted here, of the one before. Otherwise a node that appended its own
-    /// removal and lost its office could be the only one with the log to win, and not stand. Whoever
-    /// was told that it is out cannot win, and is silent until a configuration reaches it.
+    /// Whether this node may campaign.
+    ///
+    /// It must be a voter in the latest configuration or, while that is uncommitted here, in the
+    /// previous one. Otherwise a leader that appended its own removal and then stepped down could
+    /// have the only log that can win, and never campaign. A node that was told of its removal
+    /// cannot win, and stays passive until it receives a new configuration.
     pub(crate) fn is_electable(&self) -> bool {
         let votes = self.is_voter() || (self.current.was_voter && self.current.index > self.commit);
         let is_out = !self
@@ -366,12 +375,13 @@ impl Node {
         self.slots.get_mut(member.index())
     }
 
-    /// What of the log is committed and durable here.
+    /// The last index that is both committed and durable on this node.
     pub(crate) fn deliverable(&self) -> LogIndex {
         self.commit.min(self.vault.log_durable().get())
     }
 
-    /// For what is called most: drivers read the clock once for several calls, and then it says nothing new.
+    /// `observe` for hot paths. Drivers pass one clock reading to several calls, so it often
+    /// repeats.
     #[inline(always)]
     fn observe_again(&mut self, now: Instant) {
         if now != self.now || self.is_dirty_untimed {
@@ -381,7 +391,7 @@ impl Node {
 
     #[inline(never)]
     fn observe(&mut self, now: Instant) {
-        // A clock that runs back counts as standing still.
+        // A clock that goes back is treated as stopped.
         if now < self.now {
             self.on_earlier_time(now);
         } else {
@@ -392,14 +402,14 @@ impl Node {
         }
     }
 
-    /// The clock on the medium starts now for what a command left to write, and so does the office
-    /// of a leader that it woke.
+    /// Completes a call that had no `now` argument: starts the timeout of its write, and resumes
+    /// leadership if the call woke a quiescent leader.
     fn time_dirty(&mut self) {
         self.is_dirty_untimed = false;
         if let Some(since) = &mut self.dirty_since {
             *since = self.now;
         }
-        // A leader that was awake already has this timer.
+        // A leader that was not quiescent already has this timer.
         if !self.timers.is_set(Timer::Quorum) {
             self.rouse(quiet::Waking::Time);
         }
@@ -421,8 +431,8 @@ impl Node {
         }
     }
 
-    /// Stops for good. Only our own broken invariants and the embedder's broken promises come
-    /// here, never what a peer sent.
+    /// Stops the node permanently. Only a broken internal invariant or a violation of the driver's
+    /// contract leads here, never input from a peer.
     pub(crate) fn fail(&mut self, fault: Fault) -> Fault {
         let fault = *self.fault.get_or_insert(fault);
         self.mark_awake();
@@ -442,8 +452,8 @@ impl Node {
         }
     }
 
-    /// Starts the clock on the medium, if there is something to write and it does not run yet. Whoever
-    /// is quiet waits for nothing: its timer is set when it wakes.
+    /// Records that there is state to persist, and starts the write timeout unless it is running. A
+    /// quiescent node arms the timer when it wakes.
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(crate) fn mark_dirty(&mut self) {
         if self.dirty_since.is_none() {
@@ -454,8 +464,8 @@ impl Node {
         }
     }
 
-    /// The same after a command. The last time seen may be long ago, and the medium must not be
-    /// blamed for that: its clock starts with the next call that is told the time.
+    /// `mark_dirty` for calls without a `now` argument. `self.now` may be old and would make the
+    /// write look late, so the timeout starts at the next call with a time.
     pub(crate) fn mark_dirty_untimed(&mut self) {
         if self.dirty_since.is_none() {
             self.mark_dirty();

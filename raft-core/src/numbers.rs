@@ -1,14 +1,14 @@
-//! Numbers as postcard writes and reads them.
+//! Varints in postcard's format, for record headers and configurations.
 //!
-//! Every write of a node begins with a head, and every change of members is an entry. Both are put down and read here by hand: it
-//! takes a tenth of the instructions and half of the code, and the compiler sees that nothing in it can panic. Numbers of more than
-//! one byte stand in groups of seven bits, the low ones first.
+//! This is written by hand because it takes a tenth of postcard's instructions and half of its
+//! code, and the compiler can see that it never panics. A varint holds seven bits per byte, low
+//! bits first.
 
 use quorum::NodeId;
 
 use crate::types::{EntryId, Identity, Incarnation, LogIndex, Term};
 
-/// Bytes that are filled from the front. What has no place in them is counted all the same.
+/// Writes into a buffer. Bytes that do not fit are still counted.
 pub(crate) struct Numbers<'s> {
     bytes: &'s mut [u8],
     len: usize,
@@ -19,12 +19,12 @@ impl<'s> Numbers<'s> {
         Numbers { bytes, len: 0 }
     }
 
-    /// How many it takes, whether there was room for them or not.
+    /// The total length, including bytes that did not fit.
     pub(crate) const fn needed(&self) -> usize {
         self.len
     }
 
-    /// All that was written; `None` if there was no room for it.
+    /// The bytes written, or `None` if they did not all fit.
     pub(crate) fn into_bytes(self) -> Option<&'s [u8]> {
         self.bytes.get(..self.len)
     }
@@ -65,7 +65,8 @@ impl<'s> Numbers<'s> {
     }
 }
 
-/// The same bytes, read from the front. What ends too early, or does not fit its type, is `None`.
+/// Reads from a buffer. Methods return `None` if the input ends early or a value overflows its
+/// type.
 pub(crate) struct NumberReader<'s>(pub(crate) &'s [u8]);
 
 impl<'s> NumberReader<'s> {

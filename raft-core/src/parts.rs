@@ -1,30 +1,31 @@
-//! What a small device can leave out of the machine: parts of the protocol. Three are features of Cargo, on by default.
+//! Which optional parts of the protocol this build includes. Firmware can leave them out to save
+//! flash.
 //!
-//! The code of a part stays where it belongs and is compiled in every build, so that none can rot. At the few places where
-//! one begins it asks these constants, and the compiler drops whatever only stood behind them.
+//! Each part is guarded by a constant, not by `#[cfg]`, and the optimiser drops the unused code. So
+//! all code is compiled in every build, the public API is always the same, and two test runs cover
+//! both extremes. The cost is some error variants that only reduced builds return. `docs/sizing.md`
+//! lists the savings.
 //!
-//! A member without a part is one that never uses it. What its own application asks is refused with an error that says so;
-//! what another member asks is not answered, as by one that is away. The one thing that it cannot pass over is a
-//! configuration with witnesses: it refuses to take that, and every entry after it.
+//! A node without a part refuses local calls that need it, with an error that says so, and ignores
+//! such requests from peers as if it were down. It cannot ignore a configuration with witnesses, so
+//! it refuses that entry and all after it.
 //!
-//! The other parts are no features, because the first release has them without any. The owner of the program leaves one out with a
-//! flag of the compiler, such as `--cfg raft_core_no_lanes`, and no other crate in the build can decide that.
-//!
-//! Constants, not conditional compilation, make the public functions the same in every build, and two runs of the tests
-//! cover both ends. Price: errors that only a build without the part returns. What each saves stands in `docs/sizing.md`.
-//! The rest (elections, replication, membership, snapshots) no group can do without.
+//! Three parts are default Cargo features. The others were unconditional in the first release, so
+//! they are left out by compiler flags such as `--cfg raft_core_no_lanes`. Only the final program
+//! can set those, not a dependency.
 
-/// Reads without a log entry, under a lease or not, for this node and for others that ask it.
+/// ReadIndex and lease reads, for this node and on behalf of others.
 pub(crate) const READS: bool = cfg!(feature = "reads");
-/// Falling silent with an idle group.
+/// Quiescence of an idle group.
 pub(crate) const QUIET: bool = cfg!(feature = "quiet");
 /// Being a witness, or having one in the group.
 pub(crate) const WITNESSES: bool = cfg!(feature = "witnesses");
-/// The straight way of the frequent frames (`node/lane.rs`).
+/// The fast path for steady-state replication (`node/fast_path.rs`).
 pub(crate) const LANES: bool = !cfg!(raft_core_no_lanes);
-/// Events. Without them `poll_event` has none, so the application does not hear of proposals that were lost.
+/// Events. Without them `poll_event` returns `None`, so lost proposals are not reported.
 pub(crate) const EVENTS: bool = !cfg!(raft_core_no_events);
-/// Handing over the office, and taking it over. Without it a transfer fails at once.
+/// Leadership transfer, as leader and as target. Without it a transfer fails at once.
 pub(crate) const TRANSFER: bool = !cfg!(raft_core_no_transfer);
-/// Lent entries, and compaction that waits. Without them both settings are ignored, and a member that lags gets the snapshot.
+/// Catch-up from storage, and holding compaction. Without them both settings are ignored, and a
+/// lagging member gets the snapshot.
 pub(crate) const LENDING: bool = !cfg!(raft_core_no_lending);

@@ -1,21 +1,21 @@
-//! What a leader knows of another member: for status tables and metrics, and for choosing a successor.
+//! A leader's view of a member, for status pages, metrics and choosing a transfer target.
 
 use clocks::Instant;
 
 use crate::types::LogIndex;
 
-/// How far a member is, as its leader sees it, `[Ongaro14 §3.5]`.
+/// A member's replication progress, as its leader sees it, `[Ongaro14 §3.5]`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct MemberProgress {
-    /// Its durable log is the leader's up to here (matchIndex). Never moves back in a term.
+    /// The last index known to be durable on the member (`matchIndex`). Never decreases in a term.
     pub matched: LogIndex,
-    /// The entry that is sent to it next (nextIndex).
+    /// The next index to send (`nextIndex`).
     pub next: LogIndex,
-    /// Bytes of entries that it can take before it says more.
+    /// The bytes of entries that may be sent before the member reports more free space.
     pub room: u32,
-    /// How it is brought level.
+    /// Its replication state.
     pub catching_up: CatchingUp,
     /// When the latest heartbeat round that it acknowledged began; before its first answer, when
     /// the leader was elected.
@@ -23,23 +23,23 @@ pub struct MemberProgress {
     pub contact: Instant,
 }
 
-/// How a member catches up with its leader.
+/// A member's replication state on the leader.
 #[doc(alias = "ProgressState")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum CatchingUp {
-    /// It is not known yet where the logs agree: one append at a time.
+    /// The leader is looking for the index where the logs match, one append at a time.
     Probing,
-    /// Entries leave as they come.
+    /// Entries are pipelined as they are proposed.
     Replicating,
-    /// The entries that it needs are compacted; the driver lends them.
+    /// The member needs compacted entries, which the driver serves from storage.
     Lending,
-    /// The entries that it needs are compacted.
+    /// The member needs compacted entries, and is being sent the snapshot.
     Snapshot {
         /// The last entry that the snapshot covers.
         index: LogIndex,
-        /// Bytes of it that it has stored.
+        /// The bytes of the snapshot that the member has stored.
         stored: u64,
     },
 }

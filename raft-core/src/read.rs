@@ -1,16 +1,13 @@
-//! Reads that wait for their outcome: tickets, and the few records that many tickets share.
+//! Bookkeeping for pending reads, in constant memory.
 //!
-//! A read without a log entry has two parts, `[Ongaro14 §6.4]`: somebody makes sure that this
-//! leader is still the leader, and the state machine gets as far as the commit was. Whoever asks
-//! holds a [`ReadTicket`] meanwhile.
+//! A read without a log entry has two steps, `[Ongaro14 §6.4]`: the leader confirms its leadership,
+//! and the state machine applies the log up to the read index. The caller holds a [`ReadTicket`]
+//! meanwhile.
 //!
-//! A record per read would be a queue, which overflows. But reads that come while the same
-//! question is open get the same answer, so they share a record: the numbers of its tickets, one
-//! after the other, and what they wait for. The last record takes in whoever comes until its
-//! question has left this node; then the next begins. Three records serve any number of tickets.
-//!
-//! Bounds: [`BATCHES`] records. `Full` is possible only if outcomes are not fetched, or the
-//! state machine lags behind.
+//! A queue with one item per read could overflow. Instead, reads that wait for the same
+//! confirmation share a [`Batch`]: a range of ticket numbers and a stage. The last batch collects
+//! new reads until its request is sent, and then a new batch starts. So [`BATCHES`] batches serve
+//! any number of reads. `Full` occurs only if outcomes are not fetched, or the state machine lags.
 
 mod outcome;
 
@@ -24,59 +21,59 @@ use crate::types::{LogIndex, Round};
 
 pub use outcome::{ReadFailure, ReadOutcome, ReadTicket};
 
-/// How many records there are: two questions under way and a third that takes in reads.
+/// The number of batches: two in flight, and one that collects new reads.
 pub(crate) const BATCHES: usize = if parts::READS { 3 } else { 0 };
 
-/// What the tickets of a record wait for.
+/// What a batch of reads is waiting for.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[repr(u8)]
 pub(crate) enum Stage {
-    /// Nothing has left this node for them: more can join.
+    /// Nothing has been sent for the batch yet, so more reads can join it.
     Gathering,
-    /// On a leader: that a quorum acknowledges this round. Its commit was `index` before the round
-    /// left.
+    /// On a leader: waiting for a quorum to acknowledge `round`. `index` was the commit index
+    /// before that round was sent.
     Round { round: Round, index: LogIndex },
-    /// On a follower: the leader's answer.
+    /// On a follower: waiting for the leader's ReadIndex reply.
     Asked,
-    /// That this index is delivered.
+    /// Waiting for `index` to be delivered.
     Confirmed {
         index: LogIndex,
         valid_until: Option<Instant>,
     },
-    /// That somebody fetches this.
+    /// Waiting for the driver to fetch the failure.
     Failed(ReadFailure),
 }
 
-/// Tickets with consecutive numbers that wait for the same.
+/// Reads with consecutive ticket numbers that are in the same stage.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Batch {
     pub(crate) first: u64,
     pub(crate) count: u32,
-    /// When they have waited long enough.
+    /// When the reads time out.
     pub(crate) deadline: Instant,
     pub(crate) stage: Stage,
 }
 
-/// All reads of a node that were not fetched yet.
+/// All reads whose outcome has not been fetched yet.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Reads {
     batches: Vec<Batch, BATCHES, u8>,
     next: u64,
-    /// On a leader: something waits for a round, of this node or of a member.
+    /// On a leader: a local read or a member's request is waiting for a round.
     pub(crate) is_waiting: bool,
-    /// On a follower: the leader is to be asked.
+    /// On a follower: a ReadIndex request has to be sent.
     pub(crate) ask_due: bool,
-    /// A contact counts for a lease only if it was later: until then the clock ran back.
+    /// Only rounds started after this time count for a lease, because the clock went back.
     pub(crate) lease_after: Instant,
 }
 
 impl Batch {
-    /// The number after its last ticket's.
+    /// One past the last ticket number.
     pub(crate) fn end(&self) -> u64 {
         self.first.saturating_add(u64::from(self.count))
     }
 
-    /// Whether it waits for somebody else than the driver.
+    /// Whether the batch has no outcome yet.
     fn is_open(&self, delivered: LogIndex) -> bool {
         match self.stage {
             Stage::Gathering | Stage::Round { .. } | Stage::Asked => true,
@@ -85,7 +82,8 @@ impl Batch {
         }
     }
 
-    /// Takes the tickets after its own, if that delays nobody's outcome beyond its end.
+    /// Merges the following batch into this one, if both are confirmed or both failed in the same
+    /// way. The earlier deadline applies.
     fn absorb(&mut self, later: &Batch) -> bool {
         let is_next = self.end() == later.first;
         let (true, Some(count)) = (is_next, self.count.checked_add(later.count)) else {
@@ -143,12 +141,13 @@ impl Reads {
         }
     }
 
-    /// Whether another read can come: there is a place, or can be made, or it joins what gathers.
+    /// Makes room for another read, by merging batches if needed. Returns whether there is room.
     pub(crate) fn reserve(&mut self) -> bool {
         if !self.is_full() || self.is_gathering() {
             return true;
         }
-        // The last two that can: what the first waits for is never put off, so that it comes.
+        // Merge from the back, so that a stream of new reads does not keep delaying the first
+        // batch.
         for place in (1..self.batches.len()).rev() {
             let later = self.batches.get(place).copied();
             let earlier = place.checked_sub(1).and_then(|at| self.batches.get_mut(at));
@@ -166,15 +165,15 @@ impl Reads {
         self.last_waits_for(Stage::Gathering)
     }
 
-    /// Whether the next ticket may join the last record: it waits for this, and its numbers end
-    /// where the next one begins. They do not if a later record was fetched before it.
+    /// Whether the next ticket can join the last batch: it is in `stage`, and the numbers are
+    /// consecutive. They are not if a later batch has already completed.
     fn last_waits_for(&self, stage: Stage) -> bool {
         self.batches.last().is_some_and(|last| {
             last.stage == stage && last.end() == self.next && last.count < u32::MAX
         })
     }
 
-    /// Nobody has been asked about this round yet: more can join what waits for it.
+    /// Reopens the last batch for new reads, if its round has not been sent yet.
     pub(crate) fn regather(&mut self, unhanded: Round) {
         if let Some(last) = self.batches.last_mut()
             && let Stage::Round { round, .. } = last.stage
@@ -185,7 +184,7 @@ impl Reads {
         }
     }
 
-    /// The next ticket: of the last record if that waits for the same, else of a new one.
+    /// Issues the next ticket, in the last batch if it can join, or else in a new one.
     pub(crate) fn add(
         &mut self,
         nonce: u64,
@@ -197,7 +196,7 @@ impl Reads {
         match self.batches.last_mut() {
             Some(last) if can_join => {
                 last.count = last.count.saturating_add(1);
-                // A configuration that came since may wait for a shorter time.
+                // A newer configuration may have a shorter timeout.
                 last.deadline = last.deadline.min(deadline);
             }
             Some(_) | None => {
@@ -218,13 +217,13 @@ impl Reads {
         self.batches.is_full()
     }
 
-    /// Whether there is a place besides, or will be when outcomes are fetched. Otherwise what
-    /// gathers in the last place goes on gathering, so that whoever comes finds a record to join.
+    /// Whether a slot is free, or will be once outcomes are fetched. If not, the last batch stays
+    /// open, so that new reads always have one to join.
     pub(crate) fn has_place(&self, delivered: LogIndex) -> bool {
         !self.is_full() || self.batches().iter().any(|batch| !batch.is_open(delivered))
     }
 
-    /// Ends what waits for a leader; what is confirmed stays so.
+    /// Fails all reads that the leader has not confirmed yet.
     pub(crate) fn fail_unconfirmed(&mut self, reason: ReadFailure) {
         for batch in self.batches_mut() {
             match batch.stage {
@@ -237,7 +236,7 @@ impl Reads {
         (self.is_waiting, self.ask_due) = (false, false);
     }
 
-    /// Ends everything.
+    /// Fails all reads.
     #[inline(never)]
     pub(crate) fn fail_all(&mut self, reason: ReadFailure) {
         for batch in self.batches_mut() {
@@ -246,7 +245,7 @@ impl Reads {
         (self.is_waiting, self.ask_due) = (false, false);
     }
 
-    /// Ends what has waited long enough.
+    /// Fails the reads that have timed out.
     pub(crate) fn expire(&mut self, now: Instant, delivered: LogIndex) {
         for batch in self.batches_mut() {
             if batch.is_open(delivered) && batch.deadline <= now {
@@ -255,7 +254,7 @@ impl Reads {
         }
     }
 
-    /// When the next one has waited long enough.
+    /// When the next pending read times out.
     pub(crate) fn next_deadline(&self, delivered: LogIndex) -> Option<Instant> {
         let open = self
             .batches()
@@ -293,19 +292,19 @@ impl Reads {
         self.batches.pop();
     }
 
-    /// How many tickets were given.
+    /// The number of tickets issued.
     pub(crate) const fn issued(&self) -> u64 {
         self.next
     }
 
-    /// How many tickets have no outcome yet, or one that was not fetched.
+    /// The number of reads that are pending, or whose outcome has not been fetched.
     pub(crate) fn count(&self) -> u64 {
         let counts = self.batches().iter().map(|batch| u64::from(batch.count));
         counts.fold(0, u64::saturating_add)
     }
 
-    /// What can still be noticed of it. Tickets are numbered anew, but it shows where numbers go on,
-    /// and what an answer is compared with. Times are before or after, or durations if it `is_timed`.
+    /// Writes the canonical form. Ticket numbers are omitted, except for whether they are
+    /// consecutive and what replies are compared with. Deadlines are durations only if `is_timed`.
     pub(crate) fn canonical(&self, now: Instant, nonce: u64, is_timed: bool, form: &mut Form<'_>) {
         form.flag(self.is_waiting);
         form.flag(self.ask_due);
@@ -388,8 +387,7 @@ mod tests {
         assert_eq!((reads.pop(7, LogIndex::new(3)), reads.count()), (None, 0));
     }
 
-    /// Found by hostile input: a configuration of long timeouts gave way to one of short ones
-    /// between the two.
+    /// Found by hostile input: the configuration changed to shorter timeouts between two reads.
     #[test]
     fn read_joined_a_record_that_waits_longer_than_it_may() {
         let mut reads = Reads::new();
@@ -406,8 +404,8 @@ mod tests {
         }
     }
 
-    /// Found by simulation: what came later had ended before, and the numbers of the record that
-    /// was joined did not go on where they had stopped.
+    /// Found by simulation: a later batch completed first, so a read that joined the earlier batch
+    /// got a number that was not consecutive with it.
     #[test]
     fn record_from_before_one_that_ended_took_in_a_read() {
         let mut reads = Reads::new();
@@ -443,8 +441,8 @@ mod tests {
         assert!(!reads.reserve(), "nothing alike stands side by side");
     }
 
-    /// Found by reading: as long as more came, the first record's index was put off, beyond what is
-    /// delivered, until all of it had waited too long.
+    /// Found by review: each new read raised the first batch's index beyond the delivered one,
+    /// until the whole batch timed out.
     #[test]
     fn first_record_was_put_off_for_as_long_as_reads_came() {
         let mut reads = Reads::new();

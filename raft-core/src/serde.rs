@@ -1,4 +1,4 @@
-//! `serde` for the types that a derive does not fit.
+//! Hand-written `serde` implementations.
 
 use core::num::NonZeroU8;
 
@@ -10,8 +10,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{Config, ConfigBuilder, Entries, InFlight};
 
-/// What [`ConfigBuilder::lease`] makes of clocks that do not drift. With more, a lease would
-/// outlast the period in which the followers refuse to vote.
+/// The lease share for zero drift, see [`ConfigBuilder::lease`]. With more, a lease would outlast
+/// the period in which the followers refuse to vote.
 const LEASE_SHARE_MAX: u64 = 1 << 32;
 
 /// Reads the fields of a [`Config`], in the order in which its derive writes them.

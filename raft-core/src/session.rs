@@ -1,47 +1,48 @@
 //! Client sessions: commands take effect exactly once, however often a client retries them.
 //!
-//! Raft commits what a leader was given. A client that hears nothing, because the answer was lost
-//! or the leader fell, gives its command to the next leader, and then the log holds it twice: a
-//! counter counts twice, a lock that was given back is taken again. A set of the numbers of all
-//! commands ever executed would help and grow for ever; forgetting old numbers by a clock makes
-//! replicas differ, because each forgets at another time.
+//! A client that gets no reply, because it was lost or the leader failed, retries its command, and
+//! the log then holds it twice. Remembering every executed command would take unbounded memory.
+//! Forgetting them by the local clock would make replicas diverge.
 //!
-//! So the state machine keeps a table of sessions, changed by nothing but committed commands. A
-//! client registers, and the index of that entry names its session. It numbers its commands, and
-//! says with each the first number whose answer it lacks; answers below are dropped, answers from
-//! there on are kept and given again. A full table evicts the session whose last use has the lowest
-//! log index, so that every replica evicts the same one. Whoever was evicted gets
-//! [`Outcome::Expired`], never a second execution.
+//! So the state machine keeps a table of sessions that only committed commands change. A client
+//! registers, and the index of that entry becomes its session id. It numbers its commands, and
+//! sends with each the lowest number that it has no reply for. Earlier replies are dropped; later
+//! ones are kept for retries. A full table evicts the session whose last use has the lowest log
+//! index, so all replicas evict the same one. An evicted client gets [`Outcome::Expired`], never a
+//! second execution.
 //!
 //! # Capacities
 //!
-//! **The three capacities are part of the state machine's version.** They decide who is evicted and
-//! what is ahead, so members with different ones execute different commands. A group changes them
-//! only when all its members do, between the same two entries of the log: at a committed command
-//! that says so, or while every member stands still with the same entries applied. Up to there each
-//! member applies with the old table, also after a restart, and restores older snapshots into the
-//! old table; there it enlarges it by [`Sessions::restore_enlarged`]. No table is made smaller.
+//! **The three capacities are part of the state machine's version.** They decide which sessions are
+//! evicted and which commands are too far ahead, so members with different capacities diverge.
 //!
-//! # Duties of the state machine
+//! All members must change them at the same log index: at a committed command that says so, or
+//! while all are stopped with the same entries applied. Up to that index, each member uses the old
+//! table, including after a restart and for older snapshots. At that index it calls
+//! [`Sessions::restore_enlarged`]. A table cannot shrink.
 //!
-//! - Every committed command passes through [`Sessions::begin`], also on followers.
-//! - The table is part of every snapshot ([`Sessions::encode`], [`Sessions::restore`]).
-//! - Each entry is applied once. Whoever stores state and applied index apart, so that after a crash
-//!   the state is ahead of its index, and applies the entries between them again, makes a replica
-//!   that differs: what was ahead may be executed now, and a session that was closed opens again.
-//!   The table cannot see it; [`OutOfOrder`] says which part of it is caught.
+//! # Requirements on the state machine
 //!
-//! # Duties of the client
+//! - Pass every committed command through [`Sessions::begin`], on followers too.
+//! - Include the table in every snapshot ([`Sessions::encode`], [`Sessions::restore`]).
+//! - Apply each entry once. If the state and the applied index are stored separately, a crash can
+//!   cause entries to be applied again, and the replica diverges: a command that was too far ahead
+//!   may now execute, and a closed session reopens. The table detects only some such cases, see
+//!   [`OutOfOrder`].
 //!
-//! - A nonce is drawn at random for each session. Who is told of a session that is not new, and did
-//!   not send this registration before, draws another nonce and registers again
-//!   ([`Registered::is_new`]).
-//! - A command that was sent once keeps its session and its number for ever, whatever it is answered
-//!   and whether it is sent again or given up: a copy of it may be on its way still.
-//! - At most `OUTSTANDING` numbers, counted from the first unanswered one, are under way.
-//! - A nonce whose session is gone can open a second one. What was sent under the first is expired,
-//!   and whether it was executed is unknown; it does not become a command of the second.
-//! - After [`Outcome::Expired`] it looks, and decides, before it registers anew.
+//! # Requirements on the client
+//!
+//! - Pick a random nonce for each session. If a first registration returns a session that is not
+//!   new, pick another nonce and register again ([`Registered::is_new`]).
+//! - Never change or reuse the session and number of a command that was sent, even after giving up
+//!   on it. A copy may still be in flight.
+//! - Keep at most `OUTSTANDING` numbers in flight, counted from the first unanswered one.
+//! - The nonce of a session that is gone can open a new one. Commands sent under the old session
+//!   are expired, with unknown outcome, and do not carry over.
+//! - After [`Outcome::Expired`], check the state and decide what to repeat before registering
+//!   again.
+//!
+//! # Example
 //!
 //! ```
 //! use raft_core::session::{Outcome, Registered, Request, SessionId, Sessions};
@@ -54,7 +55,7 @@
 //!     Add { request: Request, amount: u32 },
 //! }
 //!
-//! /// Eight clients with four commands under way each; an answer is a sum of four bytes.
+//! /// Eight clients with four commands in flight each. A reply is a four-byte sum.
 //! #[derive(Default)]
 //! struct Counter {
 //!     sum: u32,
@@ -65,18 +66,18 @@
 //! enum Answer {
 //!     Registered { session: SessionId, is_new: bool },
 //!     Sum(u32),
-//!     /// You had this answer. Nothing is left to do.
+//!     /// The client has already acknowledged this reply.
 //!     Forgotten,
-//!     /// Too far ahead: send the same again when you have older answers.
+//!     /// Too far ahead. Retry after receiving the older replies.
 //!     Ahead,
-//!     /// Whether it was executed is unknown: look, and register anew.
+//!     /// The outcome is unknown. Check the state, and register again.
 //!     Expired,
-//!     /// No command, or one that contradicts itself.
+//!     /// The command is invalid.
 //!     Refused,
 //! }
 //!
 //! impl Counter {
-//!     /// Called with each entry that `poll_committed` lends, on every member.
+//!     /// Called on every member with each entry from `poll_committed`.
 //!     fn apply(&mut self, entry: Entry<'_>) -> Answer {
 //!         let index = entry.id.index;
 //!         match postcard::from_bytes(entry.payload) {
@@ -128,20 +129,25 @@
 //!
 //! # Deviations
 //!
-//! `[Ongaro14 §6.3]` lets sessions expire by the leader's clock, agreed on through the log, and has
-//! clients keep theirs alive. Here only room expires sessions, so no clock enters the log and
-//! silent clients cost nothing until others need their place. A registration that is committed
-//! twice gives two sessions there; here the nonce gives the first one again, because in a small
-//! table orphans would evict the living. A request says the nonce too, so that it is not taken for
-//! that of a client to whom another group gave the same name.
+//! The design follows `[Ongaro14 §6.3]`, with three differences:
 //!
-//! Bounds: an answer takes `4 + ANSWER_BYTES` bytes, rounded up to two, a session
-//! `32 + OUTSTANDING` answers, rounded up to eight, and the table eight bytes more
-//! (`cargo test -p raft-core --test all session -- --nocapture`);
-//! [`Sessions::begin`] is a binary search and looks at `OUTSTANDING` answers at most;
-//! [`Sessions::register`] looks at every session and may move all of them by one place;
-//! [`Sessions::restore`] compares the nonces of every two sessions.
-//! Source: `[Ongaro14 §6.3]`.
+//! - There, sessions expire by the leader's clock, replicated through the log, and clients send
+//!   keep-alives. Here only a full table expires sessions. No time enters the log, and an idle
+//!   client costs nothing until its slot is needed.
+//! - There, a registration that commits twice opens two sessions. Here the nonce finds the first
+//!   one again, because in a small table orphaned sessions would evict live ones.
+//! - Requests carry the nonce too, so that they are not mistaken for those of a client that got the
+//!   same id from another group.
+//!
+//! # Size and cost
+//!
+//! A reply takes `4 + ANSWER_BYTES` bytes, rounded up to a multiple of two. A session takes 32
+//! bytes plus `OUTSTANDING` replies, rounded up to a multiple of eight, and the table adds eight
+//! bytes (`cargo test -p raft-core --test all session -- --nocapture`).
+//!
+//! [`Sessions::begin`] does a binary search and visits at most `OUTSTANDING` replies.
+//! [`Sessions::register`] is linear in the number of sessions, and [`Sessions::restore`] is
+//! quadratic.
 
 mod bytes;
 mod one;
@@ -157,10 +163,10 @@ pub use one::{AnswerTooLong, Place};
 use crate::types::LogIndex;
 use one::Session;
 
-/// Names a session for all time: the log index of the entry that registered it.
+/// A session's id: the log index of the entry that registered it.
 ///
-/// Another group, or the same one set up anew, gives the same names to others. Beside the nonce, as
-/// in a [`Request`], a name is good there too.
+/// It is unique only within one group. Together with the nonce, as in a [`Request`], it is also
+/// safe against another group or a recreated one.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
 )]
@@ -185,76 +191,77 @@ impl fmt::Display for SessionId {
     }
 }
 
-/// What a client sends beside each command: the same for ever, but for the acknowledgement, which
-/// may have grown when it sends the command again.
+/// The session header that a client sends with each command. In a retry, only
+/// `first_unacknowledged` may have grown.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Request {
-    /// The session, as its registration was answered.
+    /// The session id that the registration returned.
     pub session: SessionId,
-    /// What the session was registered with. The name alone may be another client's, in another
-    /// group: with another nonce there is no such session.
+    /// The nonce that the session was registered with. Another group may have given the same id to
+    /// another client, so both must match.
     pub nonce: u64,
-    /// Which command of the session this is, counted from 0. A repetition has the same number.
+    /// The command's sequence number in the session, from 0. A retry has the same number.
     pub number: u64,
-    /// The lowest number whose answer the client has not seen yet, at most `number`. The answers
-    /// below are dropped, also if this command is forgotten, or ahead.
+    /// The lowest number that the client has no reply for, at most `number`. Earlier replies are
+    /// dropped, even if this command's outcome is `Forgotten` or `Ahead`.
     pub first_unacknowledged: u64,
 }
 
-/// What is to be done with a committed command.
+/// What the state machine must do with a committed command.
 #[derive(PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "only `Fresh` may be executed"]
 pub enum Outcome<'a, const ANSWER_BYTES: usize> {
-    /// Execute it, now, and record its answer. From here on the number counts as executed, also
-    /// if nothing is recorded.
+    /// Execute the command now, and record its reply. It counts as executed even if no reply is
+    /// recorded.
     Fresh(Place<'a, ANSWER_BYTES>),
-    /// It was executed before: this was the answer. Empty if none was recorded.
+    /// The command was already executed, with this reply. Empty if none was recorded.
     Repeated(&'a [u8]),
-    /// The client has said that it has seen this answer, so it is gone. Do not execute; whoever
-    /// asks is a late copy of the client's own frame, or a client that breaks its duty.
+    /// Do not execute. The client has acknowledged the reply, so it was dropped. This is a delayed
+    /// duplicate, or a bug in the client.
     Forgotten,
-    /// The number lies `OUTSTANDING` or more beyond the first unacknowledged one. Do not execute
-    /// this copy. Nothing is remembered, so the client may send the command again when it has seen
-    /// older answers; and if it does not, a late copy of its own may still be executed, as soon as
-    /// there is room. So the number stays taken.
+    /// Do not execute. The number is `OUTSTANDING` or more beyond the first unacknowledged one.
+    ///
+    /// Nothing is recorded, so the client can retry after it has received older replies. Even
+    /// without a retry, a delayed duplicate may execute once there is room, so the number must not
+    /// be reused.
     Ahead,
-    /// `first_unacknowledged` lies beyond `number`: the client says that it has the answer for
-    /// which it asks. Its fault: it has to set the acknowledgement right. Do not execute. No answer
-    /// was dropped; only the use of the session counts.
+    /// Do not execute. `first_unacknowledged` is above `number`, which is a bug in the client. No
+    /// reply was dropped, but the session counts as used.
     Contradictory,
-    /// There is no session of this name with this nonce: it was evicted, or closed, or never was,
-    /// or another client's has the name here. Do not execute. Nothing changed. Whether a command
-    /// sent under it was executed cannot be known.
+    /// Do not execute. No session has this id and nonce: it was evicted or closed, never existed,
+    /// or the id belongs to another client. Whether earlier commands were executed is unknown.
+    /// Nothing changed.
     Expired,
 }
 
-/// What a registration came to.
+/// The result of a registration.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Registered {
     /// The client's session.
     pub session: SessionId,
-    /// Whether this entry opened it. Otherwise an earlier registration with the same nonce did:
-    /// an earlier copy of this one, or another client that drew the same nonce, or this client in a
-    /// life before. A client that has not sent the registration before takes the session for
-    /// another's, draws another nonce and registers again. One that has sent it before cannot tell
-    /// the cases apart; unless its nonces are random beyond doubt, also after a restart, it draws
-    /// another nonce for each attempt.
+    /// Whether this entry opened the session.
+    ///
+    /// If not, an earlier registration had the same nonce: a duplicate of this one, another
+    /// client's, or this client's before a restart. A client on its first attempt must pick another
+    /// nonce and register again. A client that has retried cannot tell these cases apart, so it
+    /// should use a new nonce for each attempt unless its nonces are truly random, even across
+    /// restarts.
     pub is_new: bool,
-    /// Whose place it took, when the table was full.
+    /// The session that was evicted because the table was full.
     pub evicted: Option<SessionId>,
 }
 
-/// A registration does not stand beyond all that are in the table: the embedder's fault, who
-/// applies entries out of their order, or again, or registers twice in one. Nothing changed.
+/// A new registration's index is not above all sessions in the table. Nothing changed.
 ///
-/// It catches this alone: a nonce that no session of the table has, registered at or before the
-/// index that names the newest session of the table. It does not catch a registration that is
-/// applied again while its session is in the table, or after the newest sessions were closed; nor
-/// any other command that is applied again or out of its order.
+/// The state machine applied entries out of order or twice, or registered twice in one entry.
+///
+/// Only that case is detected. A registration that is applied again goes unnoticed while its
+/// session is in the table, or after the newest sessions were closed. So does any other command
+/// that is applied again or out of order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -278,21 +285,21 @@ impl core::error::Error for OutOfOrder {}
 /// The client sessions of a state machine: at most `SESSIONS`, each with at most `OUTSTANDING`
 /// commands in flight, whose answers have at most `ANSWER_BYTES` bytes.
 ///
-/// A value, not a machine: what it holds follows from the committed commands alone, so equal
-/// histories make equal tables with equal bytes. [The module](self) shows one at work.
+/// The contents depend only on the committed commands, so equal histories give equal tables with
+/// equal encodings. [The module](self) has an example.
 #[doc(alias("exactly-once", "deduplication"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Sessions<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize> {
-    /// In ascending order of their names, which is the order of their registration.
+    /// Sorted by id, which is the order of registration.
     sessions: Vec<Session<OUTSTANDING, ANSWER_BYTES>, SESSIONS>,
 }
 
 impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
     Sessions<SESSIONS, OUTSTANDING, ANSWER_BYTES>
 {
-    /// A table without sessions. A capacity of zero, or one that does not fit 16 bits, does not
-    /// compile; neither do answers of 65,535 bytes or more.
+    /// An empty table. It fails to compile unless `SESSIONS` and `OUTSTANDING` are 1 to 65,535, and
+    /// `ANSWER_BYTES` is below 65,535.
     pub const fn new() -> Self {
         const {
             assert!(SESSIONS > 0 && SESSIONS <= 0xffff);
@@ -309,7 +316,7 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
     ///
     /// # Errors
     ///
-    /// [`OutOfOrder`] unless `index` lies beyond every session of the table; nothing changed.
+    /// [`OutOfOrder`] unless `index` is above every session id in the table; nothing changed.
     pub fn register(&mut self, index: LogIndex, nonce: u64) -> Result<Registered, OutOfOrder> {
         if let Some(found) = self.sessions.iter_mut().find(|held| held.nonce == nonce) {
             found.mark_used(index);
@@ -326,7 +333,7 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
             return Err(OutOfOrder { newest });
         }
         let evicted = self.sessions.is_full().then(|| self.evict()).flatten();
-        // There is room: the table was not full, or is not any more.
+        // Cannot fail: a full table has just evicted a session.
         let _ = self.sessions.push(Session::new(session, nonce));
         Ok(Registered {
             session,
@@ -335,8 +342,8 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         })
     }
 
-    /// Closes a session at its client's wish, which is a committed command too. `false` if there
-    /// is none of that name with that nonce.
+    /// Closes a session, for a committed command from its client. Returns `false` if no session has
+    /// that id and nonce.
     pub fn unregister(&mut self, session: SessionId, nonce: u64) -> bool {
         let is_here = self.find(session, nonce).is_some();
         if is_here {
@@ -345,8 +352,7 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         is_here
     }
 
-    /// Says what is to be done with the command committed at `index` to which `request` belongs,
-    /// and counts as a use of its session.
+    /// Decides whether to execute the command committed at `index`, and marks its session as used.
     pub fn begin(&mut self, index: LogIndex, request: Request) -> Outcome<'_, ANSWER_BYTES> {
         let Some(session) = self.find(request.session, request.nonce) else {
             return Outcome::Expired;
@@ -359,17 +365,17 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         session.begin(request.number)
     }
 
-    /// Whether there is a session of this name.
+    /// Whether a session with this id exists.
     pub fn contains(&self, session: SessionId) -> bool {
         self.position(session).is_some()
     }
 
-    /// How many sessions there are.
+    /// The number of sessions.
     pub fn len(&self) -> usize {
         self.sessions.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no sessions.
     pub fn is_empty(&self) -> bool {
         self.sessions.is_empty()
     }
@@ -389,7 +395,7 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         (held.nonce == nonce).then_some(held)
     }
 
-    /// Removes the session whose last use lies furthest back in the log.
+    /// Removes the least recently used session, by log index.
     fn evict(&mut self) -> Option<SessionId> {
         let oldest = self.sessions.iter();
         let oldest = oldest.min_by_key(|held| (held.used, held.id))?.id;

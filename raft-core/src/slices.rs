@@ -1,9 +1,9 @@
-//! Copying and moving that cannot panic.
+//! Slice operations that cannot panic.
 //!
-//! The functions of the standard library panic where lengths or places do not fit. That they fit here a compiler sees only if it
-//! inlines everything, which it does not do where it is told to keep code small.
+//! The standard ones panic on a bad length or index. The compiler removes those checks only if it
+//! inlines everything, which it does not do when optimising for size.
 
-/// Copies where both are equally long, else nothing.
+/// Copies `from` to `to`. Returns `None`, and copies nothing, if the lengths differ.
 pub(crate) fn copy(to: &mut [u8], from: &[u8]) -> Option<()> {
     if to.len() != from.len() {
         return None;
@@ -14,7 +14,7 @@ pub(crate) fn copy(to: &mut [u8], from: &[u8]) -> Option<()> {
     Some(())
 }
 
-/// Moves an element behind all others, which keep their order: the lists here have a few.
+/// Moves an element to the end, and keeps the order of the others. Meant for short lists.
 pub(crate) fn move_to_end<T>(slice: &mut [T], mut place: usize) {
     while let Some([here, next]) = slice.get_mut(place..).and_then(<[T]>::first_chunk_mut) {
         core::mem::swap(here, next);

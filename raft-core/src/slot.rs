@@ -1,6 +1,6 @@
-//! The member table: who is in the configuration, and how far each one is.
+//! The member table: one slot per member, with its replication progress and pending replies.
 //!
-//! There are 64 at most, because a set of them is one word.
+//! There are at most 64 members, so that a set of them fits in a `u64`.
 
 use core::num::NonZeroU32;
 
@@ -13,43 +13,43 @@ use crate::flight::Flight;
 use crate::parts;
 use crate::types::{Identity, LogIndex, Round, low_half};
 
-/// What is owed to someone who asked for a vote or who is behind.
+/// The replies pending for one node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Replies {
-    /// The durable vote, which also teaches the term.
+    /// A vote reply. It is also used to tell a stale node the current term.
     pub(crate) vote: bool,
-    /// The verdict on a pre-vote, if one is owed: whether it is granted.
+    /// A pre-vote reply, and whether it is a grant.
     pub(crate) pre_vote: Option<bool>,
-    /// The attempt that this is about.
+    /// The attempt that the pre-vote reply answers.
     pub(crate) attempt: u32,
-    /// A word about silence: to members only.
+    /// A quiescence message. For members only.
     pub(crate) quiet: Option<QuietWord>,
-    /// A greeting, and whether that asks for one: to members only.
+    /// A capability handshake. For members only.
     pub(crate) greeting: Option<Asks>,
 }
 
-/// Whether a greeting wants an answer.
+/// Whether a handshake requests one in return.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Asks {
     No,
     Yes,
 }
 
-/// What is to be said about silence.
+/// The state of the quiescence exchange with one member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum QuietWord {
-    /// By a leader: let us be silent.
+    /// The leader has to send a request to quiesce.
     Ask,
-    /// To the leader: so we are.
+    /// A follower has to send its agreement.
     Agree,
-    /// By whoever follows: I am awake.
+    /// A follower has to send notice that it is awake.
     Awake,
-    /// Nothing any more: it has agreed to the attempt under way.
+    /// On the leader: the member has agreed to the current attempt. Nothing is pending.
     Agreed,
 }
 
 impl Replies {
-    /// To whoever is removed: a refusal that it did not ask for.
+    /// The notice to a removed member: an unsolicited pre-vote refusal.
     pub(crate) const FAREWELL: Replies = Replies {
         vote: false,
         pre_vote: Some(false),
@@ -62,7 +62,7 @@ impl Replies {
         self.vote || self.pre_vote.is_some()
     }
 
-    /// Whether something is to be said about silence.
+    /// Whether a quiescence message is pending.
     pub(crate) const fn has_quiet_word(&self) -> bool {
         matches!(
             self.quiet,
@@ -71,20 +71,22 @@ impl Replies {
     }
 }
 
-/// How entries flow to a follower. What is `overdue` left before this round, given by its low half,
-/// and is sent again when an answer to that round or a later one shows that it was lost.
+/// A follower's replication state (`ProgressState` in etcd).
+///
+/// `overdue` holds the low 32 bits of the first round after an unacknowledged send. A response to
+/// that round or a later one shows that the data was lost, and it is sent again.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Flow {
-    /// Looking for the place where the logs agree: one append at a time, `next` stays.
+    /// Looking for the index where the logs match, one append at a time, without advancing `next`.
     Probe { sent: bool },
-    /// Entries leave as they come; `next` runs ahead of what is acknowledged.
+    /// Pipelining: `next` runs ahead of the acknowledgements.
     Replicate(Flight),
-    /// What the follower needs is compacted: the driver lends it, one append at a time.
+    /// The driver serves compacted entries from storage, one append at a time.
     Lend {
         asked: bool,
         overdue: Option<NonZeroU32>,
     },
-    /// What the follower needs is compacted: it gets the snapshot, one piece at a time.
+    /// The follower needs compacted entries, and gets the snapshot one chunk at a time.
     Snapshot {
         index: LogIndex,
         offset: u64,
@@ -94,14 +96,14 @@ pub(crate) enum Flow {
 }
 
 impl Flow {
-    /// The driver is to be asked for entries.
+    /// Entries have yet to be requested from the driver.
     pub(crate) const LEND: Flow = Flow::Lend {
         asked: false,
         overdue: None,
     };
 }
 
-/// A member's question for an index to read at.
+/// A member's ReadIndex request, as the leader tracks it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Asked {
     pub(crate) nonce: u64,
@@ -109,7 +111,7 @@ pub(crate) struct Asked {
     pub(crate) stage: Asking,
 }
 
-/// The place for a member's latest question. Where reads are left out it takes no memory.
+/// Holds a member's latest ReadIndex request. It is zero-sized without the feature `reads`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Question([Option<Asked>; parts::READS as usize]);
 
@@ -127,47 +129,46 @@ impl Question {
     }
 }
 
-/// What a member's question waits for.
+/// What a member's ReadIndex request is waiting for.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[repr(u8)]
 pub(crate) enum Asking {
-    /// A round that was not handed to anybody when it came.
+    /// Waiting for a round that had not been sent when the request arrived.
     Gathering,
-    /// That a quorum acknowledges this round.
+    /// Waiting for a quorum to acknowledge this round.
     Round(Round),
-    /// Its answer.
+    /// Waiting for the reply to be sent.
     Confirmed,
 }
 
 /// What the leader knows about a member, `[Ongaro14 §3.5]` (nextIndex, matchIndex).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Progress {
-    /// Durable there and the same as here, up to this index. Never moves back.
+    /// The member's durable log matches this one up to here. Never decreases.
     pub(crate) matched: LogIndex,
     /// The entry to send next.
     pub(crate) next: LogIndex,
     pub(crate) flow: Flow,
-    /// Bytes of entries that may still be sent before the follower says more.
+    /// The bytes of entries that may be sent before the follower reports more free space.
     pub(crate) room: u32,
-    /// What the follower was told about the commit.
+    /// The highest commit index sent.
     pub(crate) commit_sent: LogIndex,
     pub(crate) round_sent: Round,
     pub(crate) round_acked: Round,
-    /// When the latest acknowledged round was opened.
+    /// The start time of the latest acknowledged round.
     pub(crate) contact: Instant,
-    /// The latest question for an index to read at.
+    /// The member's latest ReadIndex request.
     pub(crate) asked: Question,
-    /// It was sent pieces of the snapshot that stands before the window now; noted only where
-    /// compaction waits for that.
+    /// It was sent chunks of the current snapshot. Tracked only if compaction can be held.
     pub(crate) got_pieces: bool,
-    /// It has answered since the last heartbeat.
+    /// It has acknowledged a new round since the last heartbeat.
     pub(crate) has_answered: bool,
-    /// Heartbeats between which it has answered, since it was last greeted as a matter of course.
+    /// Counts acknowledged heartbeats, to schedule capability handshakes.
     pub(crate) beats: u8,
 }
 
 impl Progress {
-    /// Nothing is known yet: start looking at the end of a log whose next entry is `next`.
+    /// The progress of a member that nothing is known about. Probing starts at `next`.
     pub(crate) fn unknown(next: LogIndex, now: Instant) -> Self {
         Progress {
             matched: LogIndex::ZERO,
@@ -187,13 +188,13 @@ impl Progress {
 }
 
 impl Progress {
-    /// Where what it needs next is compacted, it has to get that in another way.
+    /// Switches to catch-up from storage or a snapshot, if the next entry is compacted.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn fall_behind(&mut self, base: LogIndex, lends: bool) {
         if self.next > base || matches!(self.flow, Flow::Lend { .. } | Flow::Snapshot { .. }) {
             return;
         }
-        // A member without room may be gone: it answers the latest contact first.
+        // A member with no room may be down, so wait for it to answer the latest heartbeat.
         let is_silent = self.room == 0;
         let latest = NonZeroU32::new(low_half(self.round_sent.value()));
         self.flow = if lends {
@@ -209,33 +210,33 @@ impl Progress {
     }
 }
 
-/// One member of the configuration in force.
+/// One member of the active configuration.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Slot {
     pub(crate) identity: Identity,
     pub(crate) standing: Standing,
     pub(crate) replies: Replies,
     pub(crate) progress: Progress,
-    /// What it can read and hold, as far as it said so. No entry for it is longer than this node's frames carry.
+    /// Its reported capabilities. `entry_bytes_max` is capped at what this node's frames carry.
     pub(crate) capacity: Capacity,
 }
 
 impl Slot {
-    /// Whether it keeps no payloads.
+    /// Whether it is a witness.
     pub(crate) const fn is_witness(&self) -> bool {
         parts::WITNESSES && self.standing.is_witness()
     }
 }
 
-/// The table as the protocol sees it: any capacity, ascending by node.
+/// The member table, sorted by node id, with its capacity erased from the type.
 pub(crate) type Slots = heapless::vec::VecView<Slot>;
 
-/// Where `node` stands in the table.
+/// The position of `node` in the table.
 pub(crate) fn find(slots: &[Slot], node: NodeId) -> Option<Member> {
     Member::new(slots.iter().position(|slot| slot.identity.node == node)?)
 }
 
-/// Where this very life of a node stands in the table.
+/// The position of this exact incarnation in the table.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 pub(crate) fn find_identity(slots: &[Slot], identity: Identity) -> Option<Member> {
     Member::new(slots.iter().position(|slot| slot.identity == identity)?)

@@ -1,4 +1,4 @@
-//! Pieces of a snapshot on their way to the receiver's storage.
+//! Received snapshot chunks, and the receipts for storing them.
 
 use core::fmt;
 
@@ -6,10 +6,13 @@ use crate::types::{Identity, Snapshot};
 
 /// A received snapshot chunk that the driver must store.
 ///
-/// Returned by [`handle_message`](crate::Raft::handle_message) and [`handle_frame`](crate::Raft::handle_frame). Store `data` at `offset` of a new
-/// snapshot file or region (a piece at offset zero starts one anew), make it durable, and report
-/// with [`handle_stored`](crate::Raft::handle_stored). A piece that is dropped is sent again; if what was
-/// stored before it is damaged, [`handle_store_failed`](crate::Raft::handle_store_failed) asks for all of it.
+/// Returned by [`handle_message`](crate::Raft::handle_message) and
+/// [`handle_frame`](crate::Raft::handle_frame). Write `data` at `offset` in a new snapshot file or
+/// region; offset zero starts a new one. Once it is durable, call
+/// [`handle_stored`](crate::Raft::handle_stored).
+///
+/// A chunk that you drop is sent again. If earlier chunks turn out to be corrupt,
+/// [`handle_store_failed`](crate::Raft::handle_store_failed) restarts the transfer.
 #[doc(alias = "chunk")]
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -27,7 +30,7 @@ impl<'m> Piece<'m> {
         self.snapshot
     }
 
-    /// Where in the snapshot it starts, in bytes.
+    /// Its byte offset in the snapshot.
     pub const fn offset(&self) -> u64 {
         self.offset
     }
@@ -37,14 +40,14 @@ impl<'m> Piece<'m> {
         self.data
     }
 
-    /// Whether the snapshot is complete with this piece: check it against
-    /// [`Snapshot::checksum`] before reporting it stored. If it does not fit, report
-    /// [`handle_store_failed`](crate::Raft::handle_store_failed) instead.
+    /// Whether this chunk completes the snapshot. If so, verify [`Snapshot::checksum`] before
+    /// reporting it as stored, and call [`handle_store_failed`](crate::Raft::handle_store_failed)
+    /// on a mismatch.
     pub const fn is_last(&self) -> bool {
         self.offset.saturating_add(self.data.len() as u64) >= self.snapshot.size
     }
 
-    /// Says that the bytes are taken; the receipt says how the storing ended.
+    /// Releases the chunk's data, and returns the receipt for reporting the result.
     pub const fn into_receipt(self) -> Receipt {
         Receipt {
             from: self.from,
@@ -55,7 +58,7 @@ impl<'m> Piece<'m> {
     }
 }
 
-/// Proof that the driver took a [`Piece`].
+/// Identifies a [`Piece`] when the driver reports whether it was stored.
 #[derive(Clone, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "hand it back with handle_stored"]

@@ -1,23 +1,21 @@
 //! A lock-free view of role, term, leader and commit index, for threads and interrupt handlers.
 //!
-//! The machine has one owner. A thread that answers "who leads?", or an interrupt handler that drives a lamp, cannot
-//! borrow it, and a lock around it would let a reader stop the machine, or wait in an interrupt for ever.
+//! A node has one owner, so other threads and interrupt handlers cannot borrow it. A lock would let
+//! a reader stall the node, or deadlock in an interrupt. One atomic per field would give torn
+//! reads, and a Cortex-M0 has no 64-bit atomics. With a plain seqlock, a handler that interrupts
+//! the writer would spin forever.
 //!
-//! One atomic word per field fails: a reader sees the term of one moment with the leader of another, and on a Cortex-M0
-//! there is no 64-bit atomic to hold an index. A sequence lock, a counter that is odd while the fields change, is not
-//! enough either: an interrupt handler that interrupts the writer would find it odd as long as it looks.
+//! So this is a seqlock with two copies (`seqcount_latch_t` in Linux). The writer fills the spare
+//! copy, and then increments a counter to make it current. A reader loads the current copy, and
+//! checks that the counter has not changed. A reader that interrupts the writer succeeds at once.
+//! One on another core retries if a status was published during its loads.
 //!
-//! So there are two copies (Linux calls it `seqcount_latch_t`): the writer fills the one that is not current, then makes
-//! it current by counting up. A reader takes the current copy, and knows by the counter whether that was replaced
-//! meanwhile. A reader that interrupts the writer succeeds at the first attempt; one on another core tries again if
-//! something was published during its few loads.
+//! The orderings follow H.-J. Boehm, *Can Seqlocks Get Along With Programming Language Memory
+//! Models?*, MSPC 2012. `tests/loom_status.rs` checks them.
 //!
-//! The orderings are those of H.-J. Boehm, *Can Seqlocks Get Along With Programming Language Memory Models?*, MSPC 2012;
-//! `tests/loom_status.rs` explores them.
-//!
-//! Bounds: 52 bytes; a write is 7 stores, an attempt to read 8 loads, and a reader makes at most
-//! [`ATTEMPTS`] of them. Only 32-bit loads and stores and fences: no compare-and-swap, no 64-bit atomics. The counter
-//! comes round after 2^32 writes: a reader would have to sleep that long, to the very write, to be deceived.
+//! A cell takes 52 bytes. A write is 7 stores, and a read is at most [`ATTEMPTS`] attempts of 8
+//! loads. Only fences and 32-bit loads and stores are used, no compare-and-swap. The counter wraps,
+//! so a reader that stalls for an exact multiple of 2^32 writes could see a torn value.
 
 #[cfg(loom)]
 use loom::sync::atomic::{AtomicU32, Ordering, fence};
@@ -30,20 +28,20 @@ use quorum::NodeId;
 use crate::raft::Status;
 use crate::types::{LogIndex, RoleName, Term};
 
-/// How often a reader tries.
+/// The maximum number of attempts per read.
 #[cfg(not(loom))]
 pub const ATTEMPTS: usize = 16;
-/// How often a reader tries: every attempt multiplies the interleavings to be explored.
+/// The maximum number of attempts per read. Low, because each one multiplies loom's interleavings.
 #[cfg(loom)]
 pub const ATTEMPTS: usize = 2;
 
 const WORDS: usize = 6;
 type Words = [u32; WORDS];
 
-/// A place for a [`Status`] that one writer keeps current and anyone can read.
+/// A shared [`Status`] with one writer and any number of readers.
 ///
-/// [`split`](StatusCell::split) gives the only writer there can be, and readers that may be copied. Until the first
-/// [`publish`](StatusWriter::publish) readers see the status of a node that has seen nothing: [`Status::default`].
+/// [`split`](StatusCell::split) returns the only writer, and a reader that can be copied. Until the
+/// first [`publish`](StatusWriter::publish), readers see [`Status::default`].
 ///
 /// ```
 /// use raft_core::status::StatusCell;
@@ -60,10 +58,11 @@ type Words = [u32; WORDS];
 /// assert_eq!(reader.read().map(|status| status.role), Some(Role::Leader));
 /// ```
 ///
-/// The constructor is `const`, so a cell can be a static wherever a static is lent exclusively once: in a
-/// `static_cell::ConstStaticCell`, among RTIC's `local` resources; on a server `Box::leak` does as well.
+/// The constructor is `const`, so a cell can be a static that is borrowed mutably once: in a
+/// `static_cell::ConstStaticCell`, or as one of RTIC's `local` resources. On a server, use
+/// `Box::leak`.
 ///
-/// There is no second writer while the first one lives:
+/// There cannot be two writers at once:
 ///
 /// ```compile_fail
 /// let mut cell = raft_core::status::StatusCell::new();
@@ -74,13 +73,13 @@ type Words = [u32; WORDS];
 /// ```
 #[derive(Debug)]
 pub struct StatusCell {
-    /// How many were published; the copy of number n is the one at n modulo 2.
+    /// The number of publications. Its lowest bit selects the current copy.
     published: AtomicU32,
     copies: [[AtomicU32; WORDS]; 2],
 }
 
 impl StatusCell {
-    /// Holds the status of a node that has seen nothing.
+    /// A cell that holds [`Status::default`].
     #[cfg(not(loom))]
     pub const fn new() -> Self {
         StatusCell {
@@ -89,7 +88,7 @@ impl StatusCell {
         }
     }
 
-    /// Holds the status of a node that has seen nothing.
+    /// A cell that holds [`Status::default`].
     #[cfg(loom)]
     pub fn new() -> Self {
         let copy = || core::array::from_fn(|_| AtomicU32::new(0));
@@ -99,10 +98,10 @@ impl StatusCell {
         }
     }
 
-    /// The writer, and a reader to be copied. Splitting again, once both are gone, keeps what was published last.
+    /// Returns the writer and a reader. A later split keeps the last published status.
     pub fn split(&mut self) -> (StatusWriter<'_>, StatusReader<'_>) {
         let cell = &*self;
-        // Nobody else writes, so the writer may keep the number to itself.
+        // There is only one writer, so it can cache the counter.
         let published = cell.published.load(Ordering::Relaxed);
         (StatusWriter { cell, published }, StatusReader { cell })
     }
@@ -119,7 +118,7 @@ impl Default for StatusCell {
     }
 }
 
-/// The one who publishes. Not `Clone`: two would overwrite each other.
+/// The writing half of a [`StatusCell`]. It is not `Clone`, because there must be only one.
 #[derive(Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct StatusWriter<'c> {
@@ -128,22 +127,23 @@ pub struct StatusWriter<'c> {
 }
 
 impl StatusWriter<'_> {
-    /// Makes `status` what readers see. Never waits. Call it after every input of the machine, or when something changed.
+    /// Publishes `status` without waiting. Call it after every input to the node, or after a
+    /// change.
     pub fn publish(&mut self, status: &Status) {
         self.published = self.published.wrapping_add(1);
-        // Whoever sees one of the words below also sees that the number before this one was published, so a reader of the
-        // copy that is overwritten here finds that it is not current any more.
+        // A reader that sees any word stored below also sees the previous counter value, and so
+        // detects that the copy it is reading is no longer current.
         fence(Ordering::Release);
         for (place, word) in self.cell.copy(self.published).iter().zip(to_words(status)) {
             place.store(word, Ordering::Relaxed);
         }
-        // Whoever sees this number sees all words of its copy.
+        // A reader that sees this counter value also sees all words of its copy.
         let number = self.published;
         self.cell.published.store(number, Ordering::Release);
     }
 }
 
-/// One of those who read: copy it to wherever the status is wanted.
+/// The reading half of a [`StatusCell`]. Copy it freely.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct StatusReader<'c> {
@@ -151,10 +151,10 @@ pub struct StatusReader<'c> {
 }
 
 impl StatusReader<'_> {
-    /// The status as it was published at one moment, all of it. Never older than what this thread has seen before.
+    /// A consistent copy of the status, never older than one that this thread has seen.
     ///
-    /// `None` if something was published during each of [`ATTEMPTS`] attempts: keep what was read last. It cannot happen
-    /// to a reader that the writer's own core runs in an interrupt.
+    /// Returns `None` if a new status was published during each of the [`ATTEMPTS`] attempts; keep
+    /// the previous value then. That cannot happen in an interrupt handler on the writer's core.
     pub fn read(&self) -> Option<Status> {
         (0..ATTEMPTS).find_map(|_| self.attempt())
     }
@@ -165,7 +165,7 @@ impl StatusReader<'_> {
         for (word, place) in words.iter_mut().zip(self.cell.copy(number)) {
             *word = place.load(Ordering::Relaxed);
         }
-        // With the writer's fence: if a word is of a later copy, the number below is later too.
+        // Pairs with the writer's fence: if any word is from a later write, so is the counter.
         fence(Ordering::Acquire);
         let is_current = self.cell.published.load(Ordering::Relaxed) == number;
         is_current.then(|| from_words(words))
@@ -278,7 +278,7 @@ mod tests {
         }
     }
 
-    /// It can be made at compile time, for a static.
+    /// The constructor must be usable for a static.
     const _: StatusCell = StatusCell::new();
 
     #[test]

@@ -1,19 +1,19 @@
-//! The numbers of the protocol, each its own type so that none can stand in for another.
+//! Newtypes for the protocol's numbers: indexes, terms, incarnations and rounds.
 //!
-//! An index counts entries, a term counts elections, an incarnation tells two lives of one
-//! [`NodeId`] apart, a round numbers the leader's contacts within its term.
+//! Terms have 32 bits, which lasts 136 years at one election per second. Compared with 64 bits,
+//! that saves 4 bytes per entry and 8 more per append, so the smallest frame carries 24 bytes of
+//! payload instead of 12. A group that runs out of terms keeps its leader, elects no other, and
+//! emits an event.
 //!
-//! Terms have 32 bits, indexes 64. With one election a second terms last for 136 years, and an entry is 4 bytes
-//! shorter, an append 8 more: the shortest frame that a node may have carries 24 bytes of payload instead of 12. A
-//! group whose terms are used up keeps its leader, elects no other, and says so with an event. Indexes and rounds of 32
-//! bits would save a board 3 KB of flash and 264 bytes of RAM, and end a busy server's log after half a day.
+//! Indexes have 64 bits. 32-bit indexes and rounds would save 3 KB of flash and 264 bytes of RAM,
+//! but a busy server would exhaust them in half a day.
 
 use core::fmt;
 
 use quorum::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// The low half of a number.
+/// The low 32 bits.
 #[expect(
     clippy::cast_possible_truncation,
     reason = "the high half is cut off on purpose"
@@ -27,7 +27,7 @@ pub(crate) const fn low_half(number: u64) -> u32 {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct LogIndex(u64);
 
-/// As derived, but where flash is scarce the smaller and the larger of two are found in one place.
+/// The derived order, but with one shared copy of `min` and `max` on 32-bit targets, to save flash.
 #[expect(clippy::derive_ord_xor_partial_ord, reason = "the order is the same")]
 impl Ord for LogIndex {
     fn cmp(&self, other: &Self) -> core::cmp::Ordering {
@@ -59,23 +59,23 @@ impl LogIndex {
         self.0
     }
 
-    /// The position after this one; the last index has itself as successor.
+    /// The next index. Saturates at the maximum.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub const fn next(self) -> Self {
         LogIndex(self.0.saturating_add(1))
     }
 
-    /// The position before this one; zero stays zero.
+    /// The previous index. Saturates at zero.
     pub const fn previous(self) -> Self {
         LogIndex(self.0.saturating_sub(1))
     }
 
-    /// `count` positions further.
+    /// This index plus `count`. Saturates at the maximum.
     pub const fn plus(self, count: u64) -> Self {
         LogIndex(self.0.saturating_add(count))
     }
 
-    /// How many positions `self` is beyond `earlier`; zero if it is not.
+    /// `self - earlier`. Saturates at zero.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub const fn since(self, earlier: LogIndex) -> u64 {
         self.0.saturating_sub(earlier.0)
@@ -90,9 +90,9 @@ impl fmt::Display for LogIndex {
 
 /// A Raft term, `[Ongaro14 §3.3]`: each has at most one leader.
 ///
-/// Thirty-two bits hold one election a second for 136 years, halve the header of every stored
-/// entry and spare a Cortex-M0 its two-word arithmetic. A node whose term has reached
-/// [`Term::MAX`] does not campaign any more and says so with an event.
+/// 32 bits last for 136 years at one election per second. They keep entry headers short, and spare
+/// a Cortex-M0 two-word arithmetic. A node that runs out of terms stops campaigning and emits an
+/// event.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
 )]
@@ -102,7 +102,7 @@ pub struct Term(u32);
 impl Term {
     /// Before the first election.
     pub const ZERO: Term = Term(0);
-    /// The last term in which a group can have a leader.
+    /// The highest value. No election is held in this term.
     pub const MAX: Term = Term(u32::MAX);
 
     /// The term with this number.
@@ -130,25 +130,25 @@ impl fmt::Display for Term {
     }
 }
 
-/// What identifies an entry: two logs that hold the same identity at one place hold the same
-/// entries up to it, `[Ongaro14 §3.5]` (log matching).
+/// An entry's index and term. Two logs that share one are identical up to it (Log Matching,
+/// `[Ongaro14 §3.5]`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct EntryId {
-    /// Where the entry stands.
+    /// The entry's position in the log.
     pub index: LogIndex,
-    /// The term of the leader that made it.
+    /// The term of the leader that created it.
     pub term: Term,
 }
 
 impl EntryId {
-    /// The identity of the place before the first entry.
+    /// The position before the first entry.
     pub const ZERO: EntryId = EntryId {
         index: LogIndex::ZERO,
         term: Term::ZERO,
     };
 
-    /// The entry at `index` made in `term`.
+    /// The entry at `index`, created in `term`.
     pub const fn new(index: LogIndex, term: Term) -> Self {
         EntryId { index, term }
     }
@@ -218,22 +218,23 @@ impl fmt::Display for Incarnation {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Identity {
-    /// The name that the application gave the node.
+    /// The id that the application gave the node.
     pub node: NodeId,
-    /// Which of its lives.
+    /// The node's incarnation.
     pub incarnation: Incarnation,
 }
 
 impl Identity {
-    /// This life of this node.
+    /// The given incarnation of `node`.
     pub const fn new(node: NodeId, incarnation: Incarnation) -> Self {
         Identity { node, incarnation }
     }
 }
 
-/// Numbers the contacts that a leader opens within its term: heartbeats now, reads later. An
-/// acknowledgement names the latest round that its sender has seen, so it proves that the sender
-/// still followed when that round was opened. Frames carry 48 bits.
+/// A counter that a leader increments within its term, for each heartbeat and each batch of reads.
+///
+/// An acknowledgement carries the latest round that its sender has seen, which proves that the
+/// sender still followed when that round started. Frames carry 48 bits.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
 )]
@@ -246,7 +247,7 @@ impl Round {
     /// The last round that a frame can carry.
     pub const MAX: Round = Round((1 << 48) - 1);
 
-    /// The round with this number, cut to 48 bits.
+    /// The round with this number, truncated to 48 bits.
     pub const fn new(round: u64) -> Self {
         Round(round & Round::MAX.0)
     }
@@ -256,7 +257,7 @@ impl Round {
         self.0
     }
 
-    /// The round after this one; the last one stays.
+    /// The next round. Saturates at [`Round::MAX`].
     pub const fn next(self) -> Self {
         if self.0 < Round::MAX.0 {
             Round(self.0 + 1)
@@ -266,32 +267,33 @@ impl Round {
     }
 }
 
-/// What a node is at the moment, `[Ongaro14 §3.3]`, with the pre-vote of `[Ongaro14 §9.6]`.
+/// A node's role, `[Ongaro14 §3.3]`, including the pre-vote phase of `[Ongaro14 §9.6]`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RoleName {
     /// Follows a leader, or waits for one.
     Follower,
-    /// Asks whether a campaign would succeed.
+    /// Is running a pre-vote.
     PreCandidate,
-    /// Asks for votes.
+    /// Is running an election.
     Candidate,
-    /// Leads.
+    /// Is the leader of its term.
     Leader,
 }
 
-/// Term and vote: what a node must never forget, `[Ongaro14 §3.8]`. Always one unit.
+/// The current term and vote, which must be persisted together, `[Ongaro14 §3.8]`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct HardState {
     /// The latest term the node has seen.
     pub term: Term,
-    /// Whom it voted for in that term.
+    /// The candidate that it voted for in that term.
     pub vote: Option<Identity>,
 }
 
-/// What stands for the log up to and including `last`. The bytes themselves stay with the driver.
+/// The metadata of a snapshot that replaces the log up to and including `last`. The driver keeps
+/// the data.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Snapshot {
@@ -299,6 +301,6 @@ pub struct Snapshot {
     pub last: EntryId,
     /// Its length in bytes.
     pub size: u64,
-    /// A checksum of its bytes, of the driver's choice: it tells two snapshots apart.
+    /// A checksum of the data, chosen by the driver. It tells two snapshots apart.
     pub checksum: u32,
 }

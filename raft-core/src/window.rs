@@ -1,35 +1,29 @@
-//! The log window: encoded entries in a ring of lent memory.
+//! The log window: the uncompacted entries, encoded in a ring buffer that the caller provides.
 //!
-//! A log that is cut at its front and grows and is overwritten at its back is a ring. Entries of
-//! any length in a ring of bytes would wrap around its end and have to be copied together again
-//! before anyone could borrow them; so here an entry that does not fit before the end starts at
-//! the front instead, and the few bytes behind it stay unused until the ring comes round. Any run
-//! of entries is then at most two slices.
+//! An entry never wraps around the end of the ring, so that it can be borrowed without copying. One
+//! that does not fit starts at the front instead, and leaves a gap at the end. Any range of entries
+//! is then at most two slices.
 //!
 //! ```text
 //! | offsets, u32 each | entries ...             | base configuration | staged configuration |
 //!              data: [head, tail) or [head, high) and [0, tail)
 //! ```
 //!
-//! The offsets are a second ring, indexed by the low bits of the entry's index, so that any entry
-//! is found in one step. `base` is the last entry that is no longer here: the end of the snapshot
-//! that stands for everything before, whose configuration is kept with it. The staged configuration
-//! is that of a snapshot that is being received.
+//! The offsets are a second ring, indexed by the low bits of the log index, so that lookup, append
+//! and truncation are O(1). Their number is a power of two derived from the buffer's size, which
+//! needs no setting and no division on a Cortex-M0. A window has at most 4 GiB, and at most one
+//! entry per 32 bytes.
 //!
-//! Bounds: memory up to 4 GiB; at most one entry for every 32 bytes of it; finding, adding and
-//! cutting cost the same at any fill.
+//! `base` is the last compacted entry, and the base configuration is the one active there. The
+//! staged configuration belongs to a snapshot that is being received.
 //!
-//! Terms are read from the entries. The number of offsets is a power of two that follows from the
-//! memory: no setting, and no division on a Cortex-M0.
+//! An entry that the leader accepts must fit on every follower, whatever the position of its ring.
+//! So a proposal is checked against the used bytes plus the largest possible gap, not against the
+//! leader's own free space. Otherwise a majority could fill up before the leader, and the group
+//! could then neither commit nor compact, ever. This limits an entry to half a window, and assumes
+//! that all windows have the same size. A follower that runs out of room emits an event.
 //!
-//! What a leader accepts has to fit everywhere. So a proposal is measured by the bytes of all
-//! entries and the largest gap that a ring can have at its end, not by what is free in the leader's
-//! own ring. Otherwise followers whose rings stand elsewhere are full before the leader is; when
-//! that is a majority nothing is committed any more, so nothing can be compacted, and the group
-//! stands still for good. Price: the longest entry is half a window. All this presumes windows of
-//! one size; a follower without room says so with an event.
-//!
-//! The methods take the memory as an argument, because the window's owner lends it.
+//! Methods take the buffer as an argument, because [`Raft`](crate::Raft) owns it.
 
 mod configuration;
 mod run;
@@ -40,13 +34,14 @@ use crate::entry::{ENTRY_HEADER_BYTES, Entries, Entry, EntryKind, Header};
 use crate::slices::copy;
 use crate::types::{EntryId, LogIndex, Term, low_half};
 
-/// Entries without payload for which a proposal leaves room: each election may add one.
+/// Proposals leave room for this many no-op entries, since each election may add one.
 const RESERVED_ENTRIES: usize = 16;
-/// A joint configuration and the one that ends it.
+/// Proposals also leave room for a joint configuration and its final form.
 const RESERVED_CONFIGURATIONS: usize = 2;
-/// The memory per entry that the offset ring is made for.
+/// The buffer gets at most one offset per this many bytes.
 const BYTES_PER_OFFSET: usize = 32;
-/// There are as many offsets as a power of two says: at least one for so much memory.
+/// The offset count is rounded down to a power of two, so there is at least one per this many
+/// bytes.
 pub(crate) const BYTES_PER_PLACE_MAX: u64 = 2 * BYTES_PER_OFFSET as u64;
 
 #[derive(Clone, Debug)]
@@ -58,26 +53,26 @@ pub(crate) struct Window {
     head: u32,
     /// Where the next entry may start.
     tail: u32,
-    /// End of the entries above `head` when the ring has come round; zero when it has not.
+    /// Once the ring has wrapped, the end of the entries after `head`. Otherwise zero.
     high: u32,
     /// The largest entry since the window was last empty.
     largest: u32,
-    /// Bytes of the configuration that is in force at `base`.
+    /// The length of the configuration that is active at `base`.
     base_configuration_len: u16,
     staged_configuration_len: u16,
-    /// Bytes that each of the two configurations may take.
+    /// The space for each of the two configurations.
     configuration_bytes: u32,
-    /// How many offsets there are (a power of two), and how many bytes the entries have.
+    /// The number of offsets, a power of two. `data_len` is the space for entries in bytes.
     offsets: u32,
     data_len: u32,
-    /// What a proposal leaves free.
+    /// The bytes that proposals must leave free.
     reserve: u32,
-    /// The longest entry of the reserve: it too may have to start at the front of the ring.
+    /// The longest reserved entry, which may also leave a gap at the end of the ring.
     gap_min: u32,
 }
 
-/// Equal when base and end are: where in the ring the entries stand does not matter. The owner
-/// compares the entries themselves, see [`Window::logical`].
+/// Compares only the base and the last entry, not positions in the ring. The owner compares the
+/// entries themselves, see [`Window::logical`].
 impl PartialEq for Window {
     fn eq(&self, other: &Self) -> bool {
         (self.base, self.last) == (other.base, other.last)
@@ -92,13 +87,12 @@ impl core::hash::Hash for Window {
     }
 }
 
-/// What does not fit.
+/// The data does not fit in the window.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct NoRoom;
 
 impl Window {
-    /// The smallest memory with which a node of up to `members` members can work: its reserve
-    /// and as much again.
+    /// The smallest buffer for a node with up to `members` members. It holds twice the reserve.
     pub(crate) const fn bytes_min(members: usize) -> usize {
         let fixed = 2 * configuration_bytes_max(members);
         let data = 2 * Self::reserve_bytes(members);
@@ -111,7 +105,7 @@ impl Window {
             + RESERVED_CONFIGURATIONS * (ENTRY_HEADER_BYTES + configuration_bytes_max(members))
     }
 
-    /// A window without a place for anything.
+    /// A window with no capacity.
     pub(crate) const NONE: Window = Window {
         base: EntryId::ZERO,
         last: EntryId::ZERO,
@@ -128,7 +122,7 @@ impl Window {
         gap_min: 0,
     };
 
-    /// An empty window over memory of this length, or the length that is needed.
+    /// An empty window over a buffer of this length. The error is the minimum length.
     pub(crate) fn new(memory_len: usize, members: usize) -> Result<Self, usize> {
         let needed = Self::bytes_min(members);
         if memory_len < needed {
@@ -139,7 +133,7 @@ impl Window {
         let offsets_min = (RESERVED_ENTRIES + RESERVED_CONFIGURATIONS + 1).next_power_of_two();
         let wanted = (memory_len / BYTES_PER_OFFSET).max(1);
         let mut offsets = (1_usize << wanted.ilog2()).max(offsets_min);
-        // Small windows of large groups need the bytes more than the places.
+        // In a small window for a large group, give up offsets to keep enough space for entries.
         let data_min = 2 * Self::reserve_bytes(members);
         while offsets > offsets_min && memory_len < configurations + offsets * 4 + data_min {
             offsets /= 2;
@@ -164,9 +158,9 @@ impl Window {
         self.last
     }
 
-    /// Entries in the window.
+    /// The number of entries in the window.
     pub(crate) const fn len(&self) -> u32 {
-        // There are never more than offsets, so the low halves tell.
+        // The count is at most `offsets`, so 32-bit arithmetic is enough.
         low_half(self.last.index.value()).wrapping_sub(low_half(self.base.index.value()))
     }
 
@@ -184,14 +178,14 @@ impl Window {
         }
     }
 
-    /// The largest entry, header included, that an empty window takes from a proposal.
+    /// The largest proposal, header included, that an empty window accepts.
     pub(crate) fn entry_bytes_max(&self) -> usize {
-        // Half, because as much may be lost at the end of the ring. As the smallest window has
-        // the reserve twice, that is more than the gap that is counted for any entry.
+        // Half, because the gap at the end of the ring can be as large. The smallest window holds
+        // twice the reserve, so this is never below `gap_min`.
         (self.data_len.saturating_sub(self.reserve) / 2) as usize
     }
 
-    /// Bytes that the entries take.
+    /// The size of the entries in bytes.
     pub(crate) const fn used(&self) -> u32 {
         if self.high != 0 {
             self.high
@@ -202,19 +196,18 @@ impl Window {
         }
     }
 
-    /// How many entries it can hold at most.
+    /// The maximum number of entries.
     pub(crate) const fn places(&self) -> u32 {
         self.offsets
     }
 
-    /// Bytes that there are for entries.
+    /// The space for entries in bytes.
     pub(crate) const fn capacity(&self) -> u32 {
         self.data_len
     }
 
-    /// Whether an entry of `size` bytes can be added and leave the reserve, wherever in its ring
-    /// a window of this size may stand: what one leader accepts must fit on every member. So the
-    /// bytes count, and the largest gap that there can be at the end of a ring.
+    /// Whether an entry of `size` bytes fits and leaves the reserve, in any window of this size. It
+    /// assumes the largest possible gap, because followers' rings are at other positions.
     pub(crate) fn has_room_for_proposal(&self, size: usize) -> bool {
         let places = self.offsets.saturating_sub(self.len());
         if places as usize <= RESERVED_ENTRIES + RESERVED_CONFIGURATIONS {
@@ -228,8 +221,8 @@ impl Window {
         needed + u64::from(self.reserve) <= u64::from(self.data_len)
     }
 
-    /// Whether at least this part of it is used, in bytes or in places, or another entry as long as
-    /// the longest finds no room.
+    /// Whether at least `percent` of the bytes or offsets are used, or the longest entry would not
+    /// fit again.
     pub(crate) fn is_filled(&self, percent: u8) -> bool {
         let reaches = |used: u64, all: u32| {
             used.saturating_mul(100) >= u64::from(all).saturating_mul(u64::from(percent))
@@ -239,8 +232,7 @@ impl Window {
             || !self.has_room_for_proposal(self.largest as usize)
     }
 
-    /// Where an entry of `size` bytes would start, where it would end, and whether the ring has
-    /// then come round.
+    /// The start and end of a new entry of `size` bytes, and whether the ring has wrapped by then.
     fn place(&self, size: u32) -> Option<(u32, u32, bool)> {
         if self.high != 0 {
             let free = self.head.checked_sub(self.tail)?;
@@ -255,7 +247,7 @@ impl Window {
         }
     }
 
-    /// Where in the memory the byte at this offset stands.
+    /// Converts an offset in the entry ring to an offset in the buffer.
     fn data_at(&self, offset: usize) -> usize {
         self.offsets as usize * 4 + offset
     }
@@ -275,7 +267,7 @@ impl Window {
         index > self.base.index && index <= self.last.index
     }
 
-    /// Reserves the place of the next entry and records it; the caller fills the bytes.
+    /// Allocates the next entry, and returns its bytes for the caller to fill.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     fn push<'m>(
@@ -306,7 +298,7 @@ impl Window {
         Ok(place)
     }
 
-    /// Adds an entry made of its parts.
+    /// Encodes and appends an entry.
     #[inline]
     pub(crate) fn append(
         &mut self,
@@ -316,12 +308,12 @@ impl Window {
         payload: &[u8],
     ) -> Result<(), NoRoom> {
         self.append_with(memory, term, kind, payload.len(), |body| {
-            // They are equally long.
+            // Cannot fail: the lengths are equal.
             let _ = copy(body, payload);
         })
     }
 
-    /// Adds an entry whose payload of `payload_len` bytes `fill` writes.
+    /// Appends an entry whose `payload_len` bytes of payload are written by `fill`.
     #[inline]
     pub(crate) fn append_with(
         &mut self,
@@ -345,7 +337,7 @@ impl Window {
         Ok(())
     }
 
-    /// Adds one entry that is already encoded and was checked: whole, and of this term.
+    /// Appends an encoded entry. The caller has checked that it is complete and has this term.
     pub(crate) fn append_one(
         &mut self,
         memory: &mut [u8],
@@ -371,7 +363,7 @@ impl Window {
         if index == self.base.index {
             self.empty();
         } else {
-            // Cutting back over the end of the ring undoes its coming round.
+            // Truncating back across the end of the ring undoes the wrap.
             if self.high != 0 && start >= self.head {
                 self.high = 0;
             }
@@ -404,7 +396,7 @@ impl Window {
         (self.head, self.tail, self.high, self.largest) = (0, 0, 0, 0);
     }
 
-    /// Forgets every entry and starts behind `base`.
+    /// Drops all entries, and restarts the log after `base`.
     pub(crate) fn reset(&mut self, base: EntryId) {
         (self.base, self.last) = (base, base);
         self.empty();

@@ -1,14 +1,13 @@
 //! The wire format of AppendEntries, RequestVote, InstallSnapshot and the other messages: a fixed
 //! little-endian layout, specified in `docs/WIRE.md`.
 //!
-//! Hot headers are written by hand within a budget, because a general encoder costs ten times
-//! as much: an append header is 40 bytes, an acknowledgement 36 when all is well. Integers are
-//! little endian and have a fixed place; entries follow as they are stored. Decoding borrows and
-//! never copies; every byte sequence either decodes or gives a [`DecodeError`].
+//! The codec is written by hand, because a general one costs ten times as much. An append header
+//! takes 40 bytes, and a plain acknowledgement 36. Entries follow in their stored encoding.
+//! Decoding borrows and never copies, and any input either decodes or gives a [`DecodeError`].
 //!
-//! An append says its commit as a distance from the entry before its first, in four bytes; a longer distance
-//! is left unsaid, which is safe. It has no count of entries: they delimit themselves, and a frame cut at the
-//! end of an entry is a shorter append.
+//! An append encodes its commit index as a four-byte distance from `prev`. A larger distance is
+//! omitted, which is safe. There is no entry count: entries carry their own lengths, so a frame cut
+//! at an entry boundary is a valid, shorter append.
 //!
 //! ```text
 //! 0      version (high 4 bits: 1) and kind (low 4 bits)
@@ -36,19 +35,19 @@ pub(crate) use fields::{decode_into, encode_open};
 pub(crate) use greeting::{Greeting, decode_greeting, encode_greeting, is_greeting};
 pub(crate) use plain::{PlainAck, PlainAppend};
 
-/// The version that the first byte of a frame names.
+/// The format version in the first byte of a frame.
 pub const VERSION: u8 = 1;
-/// The latest [`version`] that this build reads. Only greetings have it.
+/// The latest [`version`] that this build reads. Only capability handshakes use it.
 pub const VERSION_MAX: u8 = crate::capacity::VERSION_LATEST;
-/// Bytes that every frame has.
+/// The size of the header common to all frames.
 pub const HEADER_BYTES: usize = 20;
-/// Bytes of an append without entries.
+/// The size of an append without entries.
 pub const APPEND_HEADER_BYTES: usize = 40;
-/// Bytes of a chunk before configuration and data.
+/// The size of a snapshot chunk without its configuration and data.
 pub const CHUNK_HEADER_BYTES: usize = 60;
-/// Bytes of an acknowledgement when all is well.
+/// The size of an acknowledgement without a rejection or snapshot progress.
 const ACK_BYTES_MIN: usize = 36;
-/// The longest acknowledgement: with a refusal and a snapshot's progress.
+/// The size of an acknowledgement with both a rejection and snapshot progress.
 pub const ACK_BYTES_MAX: usize = 72;
 /// The smallest frame size that a transport may have.
 pub const FRAME_BYTES_MIN: usize = ACK_BYTES_MAX;
@@ -76,17 +75,18 @@ const FLAG_REJECT: u8 = 1;
 const FLAG_CHUNK: u8 = 2;
 const FLAG_HOLLOW: u8 = 1;
 
-/// The append says nothing about the commit: it lies too far from `prev` to be expressed.
+/// The commit index is omitted, because it is too far from `prev` to encode.
 const COMMIT_UNSTATED: i32 = i32::MIN;
 
-/// The version that a frame names; none for no bytes. A transport that knows what its peer reads can hold back the newer ones.
+/// A frame's format version, or `None` if it is empty. A transport can use it to withhold frames
+/// that its peer cannot read.
 #[must_use]
 pub fn version(frame: &[u8]) -> Option<u8> {
     frame.first().map(|first| first >> 4)
 }
 
-/// Whether a frame is a vote, an acknowledgement, or a question or answer about a read. Raft is safe
-/// with frames in any order, but only these cause no repetition when they overtake entries.
+/// Whether a frame is a vote or ReadIndex message, or an acknowledgement. Raft is safe under any
+/// reordering, but only these can overtake entries without causing a resend.
 #[must_use]
 #[inline]
 pub fn may_overtake(frame: &[u8]) -> bool {
@@ -97,7 +97,7 @@ pub fn may_overtake(frame: &[u8]) -> bool {
     )
 }
 
-/// Whether a frame says that it is an acknowledgement which refuses an append.
+/// Whether a frame's header marks it as the rejection of an append.
 pub(crate) const fn is_refusal(frame: &[u8]) -> bool {
     matches!(frame, [first, flags, ..] if *first == (VERSION << 4) | KIND_ACK && *flags & FLAG_REJECT != 0)
 }
@@ -109,15 +109,14 @@ pub(crate) const fn is_refusal(frame: &[u8]) -> bool {
 pub enum EncodeError {
     /// The buffer is too small. A buffer of the configured `frame_bytes_max` never is.
     BufferTooSmall {
-        /// Bytes that the message takes; from `poll_draft`, bytes that are enough for any message that is due.
+        /// The message's size in bytes. From `poll_draft`, a size that fits every pending message.
         needed: usize,
     },
-    /// A broadcast that names nobody, or carries something else than an append.
+    /// A broadcast has no recipients, or its message is not an append.
     NoBroadcast,
-    /// The chunk's data is not as long as the chunk says, or was not supplied: use
-    /// [`encode_chunk`] for a chunk that is sent.
+    /// A chunk's data is missing or has the wrong length. Use [`encode_chunk`] for outgoing chunks.
     ChunkData {
-        /// Bytes that the chunk wants.
+        /// The length that the chunk needs, in bytes.
         wanted: usize,
     },
 }
@@ -143,16 +142,16 @@ impl fmt::Display for EncodeError {
 
 impl core::error::Error for EncodeError {}
 
-/// Why bytes are not a message: drop the frame and count it.
+/// Why a frame could not be decoded. Drop it and count it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum DecodeError {
-    /// Fewer bytes than the message must have.
+    /// The frame is too short for its message.
     Truncated,
-    /// More bytes than the message can have.
+    /// The frame continues after its message.
     TrailingBytes,
-    /// Another version of the format.
+    /// The frame has an unknown format version.
     UnknownVersion(u8),
     /// A kind or a flag that this version does not have.
     UnknownKind(u8),

@@ -1,10 +1,10 @@
-//! What of the durable half the protocol can still notice, see [`crate::canonical`].
+//! The canonical form of the storage state, see [`crate::canonical`].
 
 use super::Vault;
 use crate::canonical::Form;
 
 impl Vault {
-    /// Everything but what tells two lives and two writes apart.
+    /// Writes everything except the nonce and the write version.
     pub(crate) fn canonical(&self, form: &mut Form<'_>) {
         form.identity(self.identity);
         form.group(self.group);

@@ -1,18 +1,18 @@
-//! The head of a record as bytes.
+//! The encoding of a record header.
 //!
-//! The format is postcard's: fields in their order, [`Numbers`], an option as a byte that says whether
-//! it is there.
+//! The format is postcard's: fields in order, integers as [varints](VarintWriter), and a presence
+//! byte before each option.
 //!
-//! A record that begins anew holds everything: snapshot, configuration and all entries above. The
-//! next write after a snapshot, a founding or a joining is such a one. So a driver's journal is
-//! simple: append records; when one begins anew, older ones may go; replay in order. Price: after a
-//! compaction the entries that stay are written a second time, at most one window.
+//! A *full record* holds the snapshot's metadata, its configuration and all entries after it. The
+//! first write after a snapshot, bootstrap or join is one. This keeps a driver's journal simple:
+//! append records, delete those before a full record, and replay in order. The cost is that each
+//! compaction rewrites the remaining entries, at most one window.
 
 use super::RECORD_HEADER_BYTES_MAX;
 use crate::numbers::{NumberReader, Numbers};
 use crate::types::{EntryId, GroupId, HardState, Identity, LogIndex, Snapshot};
 
-/// The head of a record, as postcard encodes it.
+/// The header of a stored record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(test, derive(serde::Serialize))]
 pub(crate) struct RecordHeader {
@@ -21,27 +21,27 @@ pub(crate) struct RecordHeader {
     pub(crate) identity: Identity,
     pub(crate) hard: HardState,
     pub(crate) commit: LogIndex,
-    /// Present when the record begins anew.
+    /// Present in a full record.
     pub(crate) beginning: Option<Beginning>,
-    /// The entries in this record follow this index; whatever was stored beyond it is gone.
+    /// The index that this record's entries follow. Stored entries beyond it are replaced.
     pub(crate) after: LogIndex,
     pub(crate) entries_len: u32,
 }
 
-/// What a record says that begins anew.
+/// The extra fields of a full record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(test, derive(serde::Serialize))]
 pub(crate) struct Beginning {
-    /// What stands before the entries.
+    /// The snapshot that precedes the entries.
     pub(crate) snapshot: Snapshot,
     /// How many bytes of configuration follow the header.
     pub(crate) configuration_len: u16,
-    /// This life of the node keeps no payloads.
+    /// This incarnation is a witness.
     pub(crate) is_witness: bool,
 }
 
 impl RecordHeader {
-    /// Its bytes, in `scratch`, which holds the longest.
+    /// Encodes the header into `scratch`, which is always large enough.
     pub(crate) fn encode<'s>(&self, scratch: &'s mut [u8; RECORD_HEADER_BYTES_MAX]) -> &'s [u8] {
         let mut head = Numbers::new(scratch);
         head.byte(self.version);
@@ -66,7 +66,7 @@ impl RecordHeader {
         head.into_bytes().unwrap_or_default()
     }
 
-    /// Reads it from the front of a record; lends what stands behind it.
+    /// Decodes the header at the start of a record, and returns it with the remaining bytes.
     pub(crate) fn decode(record: &[u8]) -> Option<(Self, &[u8])> {
         let mut head = NumberReader(record);
         let header = RecordHeader {
@@ -109,7 +109,7 @@ mod tests {
     use crate::durable::{Beginning, RECORD_VERSION};
     use crate::types::{EntryId, GroupId, Incarnation, LogIndex, Term};
 
-    /// Numbers of all lengths.
+    /// A random number, with all bit lengths equally likely.
     fn long(jitter: &mut Jitter) -> u64 {
         jitter.next_u64() >> jitter.below(64)
     }

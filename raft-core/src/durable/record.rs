@@ -6,8 +6,8 @@ use super::{Beginning, RECORD_HEADER_BYTES_MAX, RECORD_VERSION, RecordHeader};
 use crate::entry::{Entries, EntryIter, split_entry};
 use crate::types::{LogIndex, Snapshot};
 
-/// A read-only view of one stored record: the bytes that [`Write::record`](crate::Write::record)
-/// gave. A driver uses it to index its journal, and to [lend](crate::Raft::lend) entries from it.
+/// A read-only view of one stored record, as produced by [`Write::record`](crate::Write::record). A
+/// driver uses it to index its journal, and to [serve old entries](crate::Raft::lend).
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Record<'a> {
     header: RecordHeader,
@@ -16,9 +16,11 @@ pub struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    /// Returns `None` unless `bytes` are exactly one record of this version, with whole entries.
-    /// Only [`Recovered::replay`](crate::Recovered::replay) checks that the contents fit together.
-    /// Work: O(entries).
+    /// Decodes a record in O(entries). Returns `None` unless `bytes` is exactly one record of this
+    /// version, with complete entries.
+    ///
+    /// Only [`Recovered::replay`](crate::Recovered::replay) checks that the contents are
+    /// consistent.
     pub fn decode(bytes: &'a [u8]) -> Option<Self> {
         let (header, rest) = RecordHeader::decode(bytes)?;
         let configuration_len = header.beginning.map_or(0, |full| full.configuration_len);
@@ -54,7 +56,7 @@ impl<'a> Record<'a> {
         self.configuration
     }
 
-    /// The entries, one by one.
+    /// Iterates over the entries.
     pub const fn entries(&self) -> EntryIter<'a> {
         Entries::from_bytes(self.entries).iter(self.header.after.next())
     }
@@ -64,11 +66,11 @@ impl<'a> Record<'a> {
         self.entries
     }
 
-    /// Encodes a full record again, as three slices to be joined. `scratch` receives the header.
+    /// Re-encodes a full record, as three slices to be concatenated. `scratch` receives the header.
     ///
-    /// With `Some`, the record names that snapshot, which must end with the same entry as its own:
-    /// otherwise the result is refused as damaged when it is replayed. With `None` it becomes an
-    /// ordinary record, which needs the records before it. An ordinary record stays as it is.
+    /// With `Some`, the record refers to that snapshot, which must end at the same entry as its
+    /// own. Otherwise replay refuses the result as damaged. With `None` it becomes an ordinary
+    /// record, which needs the records before it. An ordinary record is unchanged.
     pub fn with_snapshot<'s>(
         &self,
         snapshot: Option<Snapshot>,
@@ -80,7 +82,7 @@ impl<'a> Record<'a> {
         let mut header = self.header;
         let renamed = header.beginning.zip(snapshot);
         if renamed.is_some_and(|(full, snapshot)| full.snapshot.last != snapshot.last) {
-            // Replay compares this length with the entries, and none are that long.
+            // Make replay refuse the record: no entries have this length.
             header.entries_len = u32::MAX;
         }
         header.beginning = renamed.map(|(full, snapshot)| Beginning { snapshot, ..full });

@@ -1,4 +1,4 @@
-//! Why a change of the group was not begun.
+//! The error of a checked membership change.
 
 use core::fmt;
 
@@ -7,35 +7,40 @@ use quorum::NodeId;
 
 use super::ReconfigureError;
 
-/// Why [`change`](crate::Raft::change) and its relatives refused. Nothing changed. Later versions may have more reasons.
+/// Why [`change`](crate::Raft::change) or a related call was refused. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum ChangeError {
-    /// The change is wrong in itself or for this group, or it is not the time for it.
+    /// The change is invalid, or cannot be made now.
     Refused(ReconfigureError),
-    /// Too few of those who would vote after the change have answered this leader lately, so the group could stand still.
-    /// Bring a voter back, remove one that is gone instead, or add a node as a learner and promote it once it answers.
-    /// [`force_change`](crate::Raft::force_change) does not ask.
+    /// Too few of the resulting voters have responded recently, so the group could lose its quorum.
+    ///
+    /// Bring a voter back, remove a dead one instead, or add a learner and promote it once it
+    /// responds. [`force_change`](crate::Raft::force_change) skips this check.
     Unheard {
-        /// How many of them have answered, this leader included if it stays.
+        /// How many have responded, including this leader if it remains a voter.
         heard: usize,
-        /// How many are a majority.
+        /// The size of a majority.
         needed: usize,
     },
-    /// This node would vote and has not answered this leader yet, or not said what it can hold. Add a new node as a learner first,
-    /// and promote it in a moment. If it votes already, the group cannot grow before it is back or removed: it may hold fewer
-    /// members. [`force_change`](crate::Raft::force_change) does not ask.
+    /// A resulting voter has not responded to this leader yet, or has not reported its
+    /// capabilities.
+    ///
+    /// Add a new node as a learner first, and promote it shortly after. If the node is already a
+    /// voter, its member limit is unknown, so the group cannot grow until it is back or removed.
+    /// [`force_change`](crate::Raft::force_change) skips this check.
     Stranger(NodeId),
-    /// A member could not send the snapshot that such a configuration may need: give its transport longer frames.
+    /// A member's frames are too small for a snapshot chunk with this configuration. Raise its
+    /// frame size.
     SnapshotFrameTooSmall {
         /// The smallest `frame_bytes_max` that works.
         needed: usize,
     },
-    /// Two heartbeats of this leader would not fit into so short a stickiness.
+    /// The stickiness period is shorter than two of this leader's heartbeat intervals.
     StickinessTooShort {
-        /// The shortest that works here.
+        /// The shortest period that this leader accepts.
         needed: Duration,
     },
 }

@@ -1,4 +1,4 @@
-//! Why a loan is refused.
+//! The error for entries served from storage.
 
 use core::fmt;
 
@@ -12,36 +12,35 @@ use crate::types::LogIndex;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum LendError {
-    /// The member does not need this any more, or this node does not lead any more: drop the loan.
-    /// Nobody's fault.
+    /// The member no longer needs these entries, or this node no longer leads. This is normal: drop
+    /// the fetch.
     NotWanted,
-    /// The entry before the loan is not the one that the fetch names, or has a term that no entry
-    /// there can have: the driver's mistake.
+    /// `prev` is not at the index that the fetch asked for, or has an impossible term. This is a
+    /// bug in the driver.
     WrongPlace {
         /// The index that was asked for.
         after: LogIndex,
     },
-    /// Nothing was lent: [`decline`](crate::Raft::decline) instead.
+    /// No entries were supplied. Call [`decline`](crate::Raft::decline) instead.
     Empty,
-    /// There is more than was asked for, or one entry that does not fit a frame or that the member
-    /// cannot hold: lend less, or decline.
+    /// The entries exceed the requested size, or one entry is too long for a frame or for the
+    /// member. Supply less, or decline.
     TooLong {
-        /// How many bytes may be lent.
+        /// The size limit in bytes.
         bytes_max: u32,
     },
-    /// No whole entry stands at this index: the driver's store is damaged.
+    /// An entry cannot be decoded. The driver's storage is corrupt.
     Malformed {
         /// The first entry that cannot be read.
         index: LogIndex,
     },
-    /// The entry at this index cannot be the group's: its term is lower than that of the one
-    /// before, higher than that of the base, or another than the one in the window. The driver's
-    /// store is damaged, or belongs to another group.
+    /// An entry's term is below its predecessor's, above the base's, or different from the
+    /// window's. The driver's storage is corrupt, or belongs to another group.
     Contradiction {
-        /// The first entry that does not fit.
+        /// The first inconsistent entry.
         index: LogIndex,
     },
-    /// The node has stopped for good.
+    /// The node has stopped permanently.
     Faulted(Fault),
 }
 

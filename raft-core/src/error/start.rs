@@ -1,29 +1,29 @@
-//! Why a node does not start.
+//! Errors at startup.
 
 use core::fmt;
 
 use crate::types::LogIndex;
 
-/// Why a node could not be built from what it was given or from what was stored.
+/// Why a node could not be created, or restored from its records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RestoreError {
-    /// The lent memory is too small for the members, or for the log that was stored.
+    /// The log window is too small for the number of members, or for the stored log.
     WindowTooSmall {
-        /// Bytes that are needed, as far as known yet.
+        /// The size needed in bytes, as far as it is known so far.
         needed: usize,
     },
     /// `N` is zero or above 64.
     MembersOutOfRange,
-    /// The bytes are no record, or not all of one: the driver must detect torn and damaged
-    /// records (a checksum) and leave out the last, torn one.
+    /// The record is corrupt or incomplete. The driver must detect this with a checksum, and leave
+    /// out a torn last record.
     DamagedRecord,
-    /// A record of another version of the format.
+    /// The record has an unknown format version.
     UnknownVersion(u8),
-    /// The records do not start with one that begins anew: the oldest are missing.
+    /// The first record is not a full record, so older ones are missing.
     NoBeginning,
-    /// A record follows entries that were not replayed: one between is missing.
+    /// A record follows entries that were not replayed, so one before it is missing.
     Gap {
         /// The last entry that was replayed.
         last: LogIndex,
@@ -82,19 +82,18 @@ impl fmt::Display for RestoreError {
 
 impl core::error::Error for RestoreError {}
 
-/// Why a node cannot go on without its group, see [`Raft::recover`](crate::Raft::recover). Nothing
-/// was changed.
+/// Why [`Raft::recover`](crate::Raft::recover) failed. Nothing was changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RecoverError {
-    /// What was stored cannot be restored at all. For a window that is too small: give a larger one.
+    /// The stored state cannot be restored. If the window is too small, provide a larger one.
     Restore(RestoreError),
-    /// The node holds neither an entry nor a snapshot: found a group instead.
+    /// The node has neither entries nor a snapshot. Bootstrap a new group instead.
     NothingToKeep,
-    /// The node's own log says that it is no member, or never was one: choose another survivor.
+    /// By its own log, the node was removed or never was a member. Choose another survivor.
     NotAMember,
-    /// The node is a witness, which kept no payloads: choose another survivor.
+    /// The node is a witness, which has no payloads. Choose another survivor.
     Witness,
     /// The term cannot grow any more.
     TermsExhausted,

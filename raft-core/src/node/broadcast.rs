@@ -1,25 +1,21 @@
-//! One frame for all who are level, where the medium is shared: radio, CAN, multicast.
+//! One append for all caught-up followers, on a shared channel such as radio, CAN or multicast.
 //!
-//! A leader sends each follower the same entries, on a bus once for each. Sending an append to
-//! everybody without more would not do: whoever is behind refuses it, each frame of a pipeline
-//! again, all at once on one medium; and whoever has another configuration answers for a member
-//! that it is not.
+//! Broadcasting an ordinary append would not work. Lagging followers would all reject every frame
+//! of a pipeline, at once and on the same channel, and a node with a different configuration could
+//! respond as the wrong member.
 //!
-//! So a frame names the members it is for, all of which expect the same next entry, and counts as
-//! sent to each of them. They are named by their places in the configuration in force at the entry
-//! before its first: whoever holds that entry has the same log up to it, and so the same
-//! configuration and the same places (Log Matching, `[Ongaro14 §3.5]`). Whoever is not named, or
-//! does not hold that entry, is silent. The answers go one to one.
+//! So a broadcast lists its recipients, which all expect the same next entry, and counts as sent to
+//! each of them. It identifies them by position in the configuration that is active at `prev`. A
+//! node that has `prev` has the same log up to it, and therefore the same positions (Log Matching,
+//! `[Ongaro14 §3.5]`). A node that is not listed, or lacks `prev`, does not respond. Responses are
+//! unicast.
 //!
-//! Silence has to be noticed. A frame is for those only that have acknowledged the contact before
-//! the latest, or the latest that they were sent: whoever missed a frame is left out from the next heartbeat on, gets that one alone,
-//! refuses it, and is brought level like any other. A lost frame costs a heartbeat; nothing is
-//! lost by it that was not sent as well.
+//! To detect loss, a follower is listed only if it has acknowledged the previous round, or the
+//! latest round sent to it. A follower that missed a frame therefore gets the next heartbeat by
+//! unicast, rejects it, and catches up as usual. A lost frame costs one heartbeat interval.
 //!
-//! In the machine a broadcast is an append with a set of members and no message of its own, so nothing else has to know
-//! of it.
-//!
-//! Bounds: O(members) and one frame; no state beside that of the members.
+//! Internally a broadcast is an append plus a member set, so no other module handles it. It takes
+//! O(members) work, one frame and no extra state.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, NodeId};
@@ -44,14 +40,14 @@ impl Node {
         ready: Ready<'_>,
     ) -> Option<Broadcast<'m>> {
         self.observe(now);
-        // A leader's term is on the medium, and nothing is due from a node that has stopped.
+        // No further checks: a leader's term is durable, and a stopped node has nothing pending.
         let Role::Leader(office) = &self.role else {
             return None;
         };
         let (round, first) = (office.round, office.first);
         let (next, level) = self.level(round, ready)?;
         let (prev, last) = (next.previous(), self.window.last().index);
-        // Whoever holds `prev` knows the members by the places that they have here.
+        // Positions identify members only if the active configuration is at or before `prev`.
         if prev < self.window.base().index || prev < self.current.index {
             return None;
         }
@@ -63,7 +59,7 @@ impl Node {
         let (end, entries) = if prev < last {
             let (end, entries) = self.fit_all(memory, prev, level)?;
             if end == prev {
-                // Somebody has no room: that is between the two.
+                // A follower has no room. Leave that to unicast.
                 return None;
             }
             (end, entries)
@@ -90,26 +86,26 @@ impl Node {
         Some(Broadcast { members, message })
     }
 
-    /// The members that something is due to, are ready, answer, and wait for the same entry: those
-    /// that are furthest.
+    /// The highest `next` index among ready, responsive followers with a pending append, and the
+    /// followers that are at it.
     fn level(&self, round: Round, ready: Ready<'_>) -> Option<(LogIndex, MemberSet)> {
         let progress = |member: Member| {
             let slot = self.slot(member)?;
             let acked = slot.progress.round_acked;
-            // The round of an attempt to be quiet is acknowledged by nobody.
+            // A round that requests quiescence is never acknowledged.
             let answers = acked.next() >= round || acked >= slot.progress.round_sent;
             let is_level = matches!(slot.progress.flow, Flow::Replicate(_)) && answers;
             (is_level && ready.has(slot.identity.node)).then_some(slot.progress.next)
         };
-        // What a witness gets is made for it alone.
+        // Witnesses get their own appends, without payloads.
         let due = self.append_due.difference(self.current.witnesses);
         let next = due.iter().filter_map(progress).max()?;
         let level = due.iter().filter(|member| progress(*member) == Some(next));
         Some((next, level.collect()))
     }
 
-    /// The entries after `prev` for which everybody has room, and not too much under way already, as
-    /// far as they fit a frame.
+    /// The entries after `prev` that fit in one frame and within every recipient's free space and
+    /// in-flight limit.
     fn fit_all<'m>(
         &self,
         memory: &'m [u8],
@@ -130,14 +126,14 @@ impl Node {
         self.window.fit(memory, prev, room)
     }
 
-    /// Whether a member was not told of this commit or contact.
+    /// Whether this commit index or round has not been sent to the member yet.
     fn lacks(&self, member: Member, commit: LogIndex, round: Round) -> bool {
         self.slot(member).is_some_and(|slot| {
             commit > slot.progress.commit_sent || round > slot.progress.round_sent
         })
     }
 
-    /// Notes for each member what it was sent, as if that had gone to it alone.
+    /// Updates each recipient's progress as if the append had been sent by unicast.
     fn mark_sent(&mut self, members: MemberSet, append: &Append<'_>, end: LogIndex) {
         let sent = u32::try_from(append.entries.len()).unwrap_or(u32::MAX);
         for member in members.iter() {
@@ -153,7 +149,7 @@ impl Node {
             });
         }
         if end == self.window.last().index {
-            // Everything there is has been said.
+            // The whole log has been sent.
             self.append_due = self.append_due.difference(members);
         }
         if let Role::Leader(office) = &mut self.role {
@@ -185,7 +181,7 @@ impl Node {
             return Ok(());
         }
         if !self.is_meant(memory, broadcast.members, append)? {
-            // Silent, and yet it has heard that its leader lives.
+            // Do not respond, but the frame still shows that the leader is alive.
             if message.term == self.term() && self.is_following(sender) {
                 self.mark_heard();
             }
@@ -199,8 +195,8 @@ impl Node {
         taken.or_else(|refusal| self.refuse(from, refusal))
     }
 
-    /// Whether this node is named and level; else it is silent. Its configuration stands before the
-    /// frame's first entry, as that of the sender does: then they are the same.
+    /// Whether this node is a recipient and its log matches at `prev`. Its configuration must
+    /// precede the frame's entries, as the sender's does, so that both are the same.
     fn is_meant(
         &self,
         memory: &[u8],

@@ -1,4 +1,4 @@
-//! What of a node's state the protocol can still notice, see [`crate::canonical`].
+//! The canonical form of a node: the state that can affect its behaviour, see [`crate::canonical`].
 
 use core::num::NonZeroU32;
 
@@ -81,7 +81,7 @@ impl Node {
         }
     }
 
-    /// The member table: who, how, and what is owed.
+    /// The member table: identities, roles, capabilities and pending replies.
     fn canonical_members(&self, form: &mut Form<'_>) {
         let mut previous = None;
         while let Some(member) = self.next_member(form, &mut previous) {
@@ -93,7 +93,7 @@ impl Node {
         }
     }
 
-    /// The member whose new name is the next after `previous`.
+    /// The member that follows `previous` in the order of the renamed ids.
     fn next_member(&self, form: &Form<'_>, previous: &mut Option<NodeId>) -> Option<Member> {
         let slots = (0..).zip(self.slots.iter());
         let slots = slots.map(|(place, slot)| (place, slot.identity.node));
@@ -102,7 +102,7 @@ impl Node {
         Member::new(place)
     }
 
-    /// One word for each member: whether it is in each of these sets.
+    /// Writes one value per member, with a bit for each of the sets.
     fn canonical_sets(&self, sets: &[MemberSet], form: &mut Form<'_>) {
         let mut previous = None;
         while let Some(member) = self.next_member(form, &mut previous) {
@@ -149,13 +149,13 @@ impl Node {
         }
     }
 
-    /// Whether an election is due, will be, or cannot be.
+    /// Whether the election timeout has expired, is running, or is not set.
     fn canonical_wait(&self, form: &mut Form<'_>) {
         form.option(self.timers.deadline(Timer::Election), |form, deadline| {
-            // The timer may be early: what counts is when the wait ends.
+            // The timer may fire early, so use the real end of the timeout.
             let end = self.election_base.saturating_add(self.election_timeout);
             if form.names.is_timed() {
-                // How long beyond the shortest it waits was drawn.
+                // Leave out the random part of the timeout.
                 let shortest = self.config.election_timeout_min;
                 let least = shortest.max(self.current.stickiness);
                 form.deadline(self.election_base.saturating_add(least), self.now);
@@ -165,7 +165,7 @@ impl Node {
         });
     }
 
-    /// Reads that wait, and since when what a lease counts on is to be trusted.
+    /// Pending reads, and the time from which acknowledgements count towards a lease.
     fn canonical_reads(&self, form: &mut Form<'_>) {
         let is_timed = form.names.is_timed() || self.is_leader();
         let nonce = self.vault.nonce();
@@ -175,7 +175,7 @@ impl Node {
                 form.time(deadline.saturating_since(self.now));
             });
         }
-        // A contact counts if it was later. Only a leader has earlier ones, and knows their ages.
+        // `lease_after` is only compared with contact times, which only a leader has.
         if self.config.lease_share.is_some() && self.is_leader() {
             self.age(self.reads.lease_after, form);
         }
@@ -205,7 +205,7 @@ impl Node {
                 form.time(deadline.saturating_since(self.now));
             });
         }
-        // When a round was opened matters until everyone has acknowledged a later one.
+        // A round's start time matters until all peers have acknowledged a later round.
         let peers = self.peers();
         let acked = (0..).zip(self.slots.iter()).filter_map(|(place, slot)| {
             let is_peer = Member::new(place).is_some_and(|member| peers.contains(member));
@@ -219,14 +219,14 @@ impl Node {
         }
     }
 
-    /// How long ago, up to the time after which it does not matter.
+    /// The time since `at`, capped where it no longer matters.
     fn age(&self, at: clocks::Instant, form: &mut Form<'_>) {
         let age: Duration = self.now.saturating_since(at);
         form.time(age.min(self.authority_timeout()));
     }
 
-    /// How much more may be sent, and which acknowledgement allows more. A window cannot hold more
-    /// appends than it has places: where as many may be under way, nobody counts.
+    /// The remaining in-flight budget, and which acknowledgement frees more. The message count is
+    /// left out if its limit is at least the number of entries that a window can hold.
     fn canonical_flight(&self, flight: &Flight, form: &mut Form<'_>) {
         form.room(flight.left(InFlight {
             messages: u16::MAX,
@@ -240,7 +240,7 @@ impl Node {
         }
     }
 
-    /// The whole number of a round of which the low half is kept.
+    /// Writes the full round number, of which `overdue` holds the low 32 bits.
     fn canonical_overdue(&self, overdue: Option<NonZeroU32>, form: &mut Form<'_>) {
         let Role::Leader(office) = &self.role else {
             return;
@@ -258,7 +258,7 @@ impl Node {
             let Some(slot) = self.slot(member) else { break };
             let progress = &slot.progress;
             form.index(progress.matched);
-            // Of itself a leader keeps only what is durable.
+            // For itself, a leader tracks only its durable index.
             if Some(member) == self.current.me {
                 continue;
             }

@@ -1,11 +1,12 @@
-//! Whether the group can go on after a change: what its leader looks at before it begins one.
+//! The checks that a leader makes before a membership change, to keep the group available.
 //!
-//! A configuration is in force as soon as it is appended, and then only its own majority can undo it. An operator who removes
-//! a healthy member while another is down, or lets a member in that never answers, leaves a group that nobody can lead. So a
-//! leader first counts who would vote afterwards and has answered it lately.
+//! A configuration takes effect when it is appended, and only its own majority can undo it.
+//! Removing a healthy member while another is down, or adding one that never responds, leaves a
+//! group that cannot elect a leader. So the leader first counts the future voters that have
+//! responded recently.
 //!
-//! What members can hold is known from their greetings ([`super::greeting`]) and judged for every change, also for one that is
-//! forced: it would never be committed.
+//! The members' [capabilities](super::capabilities) are checked even for a forced change, because a
+//! change that exceeds them would never commit.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -19,21 +20,22 @@ use crate::error::{ChangeError, ReconfigureError};
 use crate::types::{EntryId, LogIndex, Round};
 use crate::wire::{APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES};
 
-/// What a group would be after some changes, and what its leader knows of those who would vote.
+/// The group that would result from a change, and what the leader knows about its voters.
 pub(super) struct After {
     pub(super) members: usize,
     pub(super) voters: usize,
-    /// Of the voters, those that keep no payloads.
+    /// The number of voters that are witnesses.
     pub(super) witnesses: usize,
-    /// Voters that have answered lately, this node among them.
+    /// The number of voters that have responded recently, including this node.
     heard: usize,
-    /// A voter that would be new and has not, or one that stays and has not said whether it can hold more members.
+    /// A new voter that is not ready, or an existing voter whose member limit is unknown while the
+    /// group grows.
     stranger: Option<NodeId>,
-    /// What all voters can hold, as far as they have said so.
+    /// The capabilities common to all voters, as far as they are known.
     pub(super) common: Capacity,
-    /// Up to where each voter that keeps payloads is known to have this log.
+    /// The lowest match index among the voters that store payloads.
     level: LogIndex,
-    /// The longest entry, header included, that all of these take and send.
+    /// The longest entry, header included, that all of those voters can receive and send.
     entry_bytes_max: u32,
 }
 
@@ -54,8 +56,8 @@ impl Node {
         if let Some(node) = after.stranger {
             return Err(ChangeError::Stranger(node));
         }
-        // A voter that lacks an entry which it cannot take, or another leader cannot send, would not get it. And what waits for its
-        // commit would wait for ever if a voter's window did not take it.
+        // A voter would never get an entry that is too long for it, or for a later leader to send.
+        // Uncommitted entries would never commit if they did not fit in a voter's window.
         let most = after.common.uncommitted_bytes_max;
         if self.has_longer(memory, after.level, after.entry_bytes_max)
             || ((most as usize) < self.window.entry_bytes_max()
@@ -76,10 +78,11 @@ impl Node {
         Ok(self.append_change(memory, self.current.stickiness, changes)?)
     }
 
-    /// Whether the group can become that, and a snapshot of it be sent. Says how long the entry is that makes it so.
+    /// Checks that the change is valid and that snapshots can still be sent afterwards. Returns the
+    /// length of the configuration entry.
     fn check_room(&self, changes: &[Change], after: &After) -> Result<usize, ChangeError> {
         let len = self.check_changes(changes, after)?;
-        // With the configuration goes a byte of data at least.
+        // A chunk carries the configuration and at least one byte of data.
         let needed = CHUNK_HEADER_BYTES + len + 1;
         if needed > after.common.entry_bytes_max as usize + APPEND_HEADER_BYTES {
             return Err(ChangeError::SnapshotFrameTooSmall { needed });
@@ -101,11 +104,11 @@ impl Node {
         false
     }
 
-    /// Looks ahead at the members that there would be.
+    /// Evaluates the configuration that `changes` would produce.
     #[inline(never)]
     pub(super) fn after(&self, now: Instant, changes: &[Change]) -> After {
         let authority = self.authority_timeout();
-        // Then it matters how many members each voter holds.
+        // If the group grows, each voter's member limit must be known.
         let grows = changes.iter().any(Change::adds);
         let mut after = After {
             members: 0,
@@ -130,7 +133,7 @@ impl Node {
                 continue;
             }
             let Some(slot) = self.slots.iter().find(|slot| slot.identity == identity) else {
-                // A witness holds next to nothing, and cannot be a learner first.
+                // A witness has almost nothing to catch up on, and cannot be a learner first.
                 if standing == Standing::Incoming {
                     after.stranger = Some(identity.node);
                 }
@@ -144,15 +147,17 @@ impl Node {
                 after.entry_bytes_max = after.entry_bytes_max.min(most);
             }
             let has_answered = progress.round_acked > Round::ZERO;
-            // Those who agreed to be silent had answered.
+            // The members of a quiescent group were responsive when it quiesced.
             let is_fresh = now < progress.contact.saturating_add(authority) || self.is_quiet();
-            // Before a group is silent, all but members of the first version have said what they can hold.
+            // A group quiesces only after all members have sent their capabilities, except those on
+            // the first version, which never do.
             let is_known = slot.is_introduced()
                 || !self.greets
                 || self.config.are_members_alike
                 || (has_answered && self.is_quiet());
-            // Before it has the configuration it knows nobody whom it could answer. And another leader may still have what is
-            // compacted here, and no snapshot for it.
+            // A new voter cannot respond to anyone until it has the configuration. It also needs
+            // the entries compacted here, because another leader may have no snapshot that covers
+            // them.
             let needed = self.current.index.max(self.window.base().index);
             let is_level = standing != Standing::Incoming || progress.matched >= needed;
             if is_level && has_answered && is_fresh && is_known {

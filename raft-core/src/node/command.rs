@@ -1,4 +1,4 @@
-//! What the application wants: room is reserved before anything changes.
+//! Calls from the application: `propose` and `campaign`. A refused proposal changes no state.
 
 use clocks::Instant;
 use quorum::MemberSet;
@@ -10,7 +10,7 @@ use crate::error::{CampaignError, ProposeError};
 use crate::types::EntryId;
 
 impl Node {
-    // Called for every entry. In place, its large result stays in registers.
+    // Called for every entry. Inlining keeps the large result in registers.
     #[cfg_attr(
         all(target_pointer_width = "64", not(debug_assertions)),
         inline(always)
@@ -30,7 +30,7 @@ impl Node {
             return Err(ProposeError::Transferring { to });
         }
         let size = ENTRY_HEADER_BYTES.saturating_add(payload.len());
-        // What the window has room for now is never too large for an empty one.
+        // An entry that fits now also fits in an empty window, so that needs no separate check.
         if size > self.entry_bytes_max as usize || !self.window.has_room_for_proposal(size) {
             return Err(self.refusal(payload));
         }
@@ -49,7 +49,7 @@ impl Node {
         Ok(self.window.last())
     }
 
-    /// Why a payload was not taken.
+    /// The error for a payload that does not fit.
     #[inline(never)]
     fn refusal(&self, payload: &[u8]) -> ProposeError {
         let payload_bytes_max = self.payload_bytes_max();
@@ -73,17 +73,17 @@ impl Node {
         }
         self.observe(now);
         if let Role::PreCandidate(ballots) | Role::Candidate(ballots) = &mut self.role {
-            // Whoever refused may have waited for a leader since.
+            // A voter that refused may have timed out on its leader since.
             ballots.refused = MemberSet::EMPTY;
             self.ask_again();
             return Ok(());
         }
-        // The vote of whoever has just heard from a leader, which may count on it, is its own too.
+        // Stickiness also applies to the node's own vote, because the leader's lease relies on it.
         let may_stand = self.is_electable() && !self.is_sticky();
         if may_stand && !self.is_stalled {
             self.arm_election();
             self.become_pre_candidate();
-            // Without room for office it follows as before, and has been woken.
+            // If the log has no room for a leader's first entry, it is still a follower. Wake it.
             self.rouse(Waking::News);
         }
         Ok(())

@@ -1,29 +1,28 @@
-//! Elections: pre-vote, votes, and who may not be replaced yet.
+//! Leader election, with pre-vote and leader stickiness.
 //!
-//! A node that hears nothing first asks whether it would win, `[Ongaro14 §9.6]`: a node that was
-//! cut off would otherwise come back with a high term and depose a leader that works. That alone
-//! does not stop a removed node with a full log, so whoever has heard from a leader within the
-//! stickiness period refuses both kinds of request, `[Ongaro14 §4.2.3]`.
+//! On an election timeout a node first runs a pre-vote, `[Ongaro14 §9.6]`. Otherwise a partitioned
+//! node would return with a high term and depose a working leader. Pre-vote does not stop a removed
+//! node whose log is up to date, so a node that has heard from a leader within the stickiness
+//! period refuses both votes and pre-votes, `[Ongaro14 §4.2.3]`.
 //!
-//! A leader tells whom it has removed once, when that is committed, and then sends it nothing. So a voter
-//! that was away does not learn of its removal and would ask for pre-votes for ever. Those who stay
-//! answer it as the leader would have told it: what is committed up to here does not name you. If that place lies beyond the end of its log, no configuration that it
-//! holds is later, and no majority could elect it; so it falls silent at no cost, until a leader
-//! that has let it in again sends it a configuration. Price: 12 bytes in a rare frame, and trust in a
-//! member's word, as everywhere.
+//! The leader notifies a removed member once, when the removal commits. A voter that misses this
+//! would request pre-votes forever, so the remaining members repeat the notice in their replies:
+//! "the log is committed up to this entry, and you are not a member". If that entry is beyond the
+//! removed node's log, the node has no later configuration and no majority would elect it. It stops
+//! campaigning until a leader adds it again. This costs 12 bytes in a rare message.
 //!
-//! A learner does not stand, even if nobody has a newer log. So a group may have to wait for one node more than a
-//! majority: a learner with entries of the latest leader refuses its vote to whoever lacks them, until that leader is
-//! back. Raft promises nothing there; the test `learner_with_the_newest_log_is_needed_by_who_knows_it_as_a_voter` shows
-//! it.
+//! A learner never campaigns, even if it has the newest log, so a group may need one node more than
+//! a majority. A node that is a learner by its own log, and a voter by the others', refuses its
+//! vote to candidates that lack its entries until their leader returns. Raft guarantees no progress
+//! in this case; see the test `learner_with_the_newest_log_is_needed_by_who_knows_it_as_a_voter`.
 //!
-//! A group of one elects itself in the same way: its vote and its copies count when they are durable.
+//! A group of one is not a special case: its own vote and entries count once they are durable.
 //!
 //! # Deviations
 //!
-//! A vote request leaves only once term, own vote and the claimed log tail are durable, where the
-//! paper lets the candidate ask at once. Otherwise a candidate that crashed before its write could
-//! come back without them, campaign in the same term with a shorter log, and count the old grants.
+//! A candidate sends `RequestVote` only after its term, its own vote and its log are durable; the
+//! paper lets it send at once. Otherwise a candidate could crash before the write, restart with a
+//! shorter log, campaign in the same term, and count the votes granted earlier.
 
 use quorum::{Member, MemberSet};
 
@@ -38,13 +37,13 @@ use crate::slot::{Replies, find_identity};
 use crate::types::{EntryId, Identity, LogIndex, RoleName, Round, Term};
 
 impl Node {
-    /// Whether a leader may still be in office as far as this node knows.
+    /// Whether this node leads, or has heard from a leader within the stickiness period.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn is_sticky(&self) -> bool {
         self.is_leader() || self.now < self.sticky_until || self.is_sticky_as_before()
     }
 
-    /// A leader was heard: nobody else is helped for a while.
+    /// Records contact with the leader: restarts the stickiness period and the election timeout.
     pub(super) fn mark_heard(&mut self) {
         self.sticky_until = self.now.saturating_add(self.current.stickiness);
         self.election_base = self.now;
@@ -54,7 +53,7 @@ impl Node {
         }
     }
 
-    /// Draws the next election timeout. Only a node that may stand has one.
+    /// Picks a new random election timeout. A node that cannot campaign has no election timer.
     pub(super) fn arm_election(&mut self) {
         if !self.is_electable() {
             self.timers.clear(Timer::Election);
@@ -137,7 +136,7 @@ impl Node {
         }
     }
 
-    /// The election timer fired: campaigns, unless a leader was heard since it was armed.
+    /// Starts a pre-vote, unless the leader was heard from after the timer was armed.
     pub(super) fn on_election_timeout(&mut self) {
         let deadline = self.election_base.saturating_add(self.election_timeout);
         if self.now < deadline {
@@ -145,16 +144,16 @@ impl Node {
             return;
         }
         self.arm_election();
-        // While the own vote is being written, another term would only begin the wait anew.
+        // While the node's own vote is being written, a new term would only restart that wait.
         let is_waiting = self.is_role(RoleName::Candidate) && !self.may_ask();
-        // The timer may be from a time when the removal of this node was not committed yet.
+        // The timer may have been armed before this node's removal was committed.
         let is_promised = self.is_sticky_as_before();
         if !self.is_stalled && !is_waiting && !is_promised && self.is_electable() {
             self.become_pre_candidate();
         }
     }
 
-    /// Asks everyone whether a campaign would succeed.
+    /// Starts a pre-vote.
     pub(super) fn become_pre_candidate(&mut self) {
         if !self.may_take_office() {
             return;
@@ -171,7 +170,8 @@ impl Node {
         self.count_pre_votes();
     }
 
-    /// Whether there is room for a leader's first entry, and a term for it; says so if not.
+    /// Whether the log has room for a leader's first entry and a next term exists. Emits an event
+    /// if not.
     pub(super) fn may_take_office(&mut self) -> bool {
         if !self.window.has_room_for_office() {
             self.events.push(Event::NoRoomToCampaign);
@@ -184,7 +184,7 @@ impl Node {
         true
     }
 
-    /// Stands at once, because the leader wants it.
+    /// Campaigns without a pre-vote, as the target of a leadership transfer.
     pub(super) fn become_successor(&mut self) {
         self.become_follower();
         self.become_candidate();
@@ -201,7 +201,7 @@ impl Node {
             .set(Timer::Heartbeat, self.now.saturating_add(interval));
     }
 
-    /// Asks those again that have not answered: the request or the answer may be lost.
+    /// Resends the request to voters that have not responded, in case a message was lost.
     pub(super) fn ask_again(&mut self) {
         let (Role::PreCandidate(ballots) | Role::Candidate(ballots)) = &self.role else {
             return;
@@ -213,7 +213,8 @@ impl Node {
         }
     }
 
-    /// A pre-vote promises nothing. A vote request claims term, own vote and log tail.
+    /// Whether requests may be sent. A pre-vote binds no one, but a vote request needs the term,
+    /// the node's own vote and the log to be durable.
     fn may_ask(&self) -> bool {
         match self.role {
             Role::PreCandidate(_) => true,
@@ -236,7 +237,7 @@ impl Node {
         self.arm_election();
     }
 
-    /// The candidate's term and vote are on the medium: its own vote counts, and it may ask.
+    /// Counts the candidate's own vote and sends its requests, now that term and vote are durable.
     pub(super) fn on_own_vote_durable(&mut self, memory: &mut [u8]) -> Result<(), Fault> {
         let me = self.current.me.map(MemberSet::single).unwrap_or_default();
         if !self.may_ask() {
@@ -244,7 +245,7 @@ impl Node {
         }
         if let Role::Candidate(ballots) = &mut self.role {
             ballots.granted = ballots.granted.union(me);
-            // The time to gather votes starts when they can be asked for.
+            // The election timeout starts when the requests can be sent.
             self.arm_election();
             self.ask_again();
         }
@@ -282,8 +283,10 @@ impl Node {
         None
     }
 
-    /// Would this node vote for the sender in the term after `term`? Changes nothing else, but that
-    /// a quiet node wakes, and then waits for its leader before it helps to replace it.
+    /// Decides whether this node would vote for the sender in `term + 1`, and queues the reply.
+    ///
+    /// The only side effect is that a quiescent node wakes. It then waits for its leader before it
+    /// grants anything.
     pub(super) fn consider_pre_vote(&mut self, sender: Identity, term: Term, request: &PreVote) {
         self.rouse_for(sender, request);
         let granted = !self.is_sticky()
@@ -305,7 +308,7 @@ impl Node {
             return Some(DropReason::Stranger);
         };
         let last = self.window.last();
-        // Its place lies in a log that any winner has, and this one has not.
+        // Accept a removal notice only if its entry is beyond this log, so this node cannot win.
         let removed_at = reply.removed_at;
         let removed_at = removed_at.filter(|place| !last.is_up_to_date_with(*place));
         let is_following = self.is_following(sender);
@@ -318,7 +321,7 @@ impl Node {
                     self.count_pre_votes();
                 }
             }
-            // Its own leader says so without being asked.
+            // An unsolicited notice from this node's leader.
             Role::Follower(_) if is_following => {
                 if let Some(place) = removed_at {
                     self.become_removed(place);
@@ -329,8 +332,8 @@ impl Node {
         None
     }
 
-    /// The group goes on without this node and nobody could tell it: it stops asking. Once its log
-    /// gets as far it knows better, by the configurations in it.
+    /// Stops campaigning after a removal notice. Once the log reaches the given entry, the
+    /// configurations in the log decide again.
     fn become_removed(&mut self, place: EntryId) {
         self.current.removed_below = place;
         self.become_follower();
@@ -338,7 +341,7 @@ impl Node {
         self.events.push(Event::Removed);
     }
 
-    /// What a stranger is owed: the verdict on its pre-vote, with what it has to know about itself.
+    /// Builds a pending reply to a non-member. A refused pre-vote carries the removal notice.
     #[inline(never)]
     pub(super) fn reply_to_guest(
         &mut self,
@@ -349,7 +352,7 @@ impl Node {
         let removed_at = self.removed_at(memory);
         for guest in self.guests.iter_mut() {
             let to = guest.identity;
-            // Whoever did not ask is told when it is certain.
+            // An unsolicited removal notice waits until the removal is committed.
             let is_early = removed_at.is_none() && guest.replies == Replies::FAREWELL;
             if is_early || !ready.has(to.node) {
                 continue;
@@ -368,8 +371,8 @@ impl Node {
         None
     }
 
-    /// What a stranger that asks is told about itself: the end of what is committed here, if the
-    /// configuration in force, which does not name it, is.
+    /// The removal notice for non-members: the last committed entry, provided that the active
+    /// configuration is committed.
     fn removed_at(&self, memory: &[u8]) -> Option<EntryId> {
         if self.current.index > self.commit {
             return None;
@@ -383,9 +386,10 @@ impl Node {
         if request.last.term > self.term() {
             return Some(DropReason::Malformed);
         }
-        // Whoever follows a leader of this term knows that the election is over.
+        // A node that follows a leader in this term knows that the election is over.
         let can_vote = matches!(self.role, Role::Follower(None) | Role::PreCandidate(_));
-        // A node may have learned the term elsewhere, and have heard from its leader just now.
+        // Check stickiness again: the term may have come from another message, just after the old
+        // leader was heard from.
         if can_vote
             && (request.is_transfer || !self.is_sticky())
             && self.vault.vote().is_none()
@@ -393,7 +397,7 @@ impl Node {
         {
             self.vault.vote_for(sender);
             self.mark_dirty();
-            // Whoever got the vote gets the time to use it.
+            // Give the candidate time to win.
             self.become_follower();
             self.arm_election();
         }
@@ -420,8 +424,8 @@ impl Node {
         Ok(())
     }
 
-    /// The place for what is owed to a member, or to one of the two latest strangers. It is looked at with the
-    /// next poll.
+    /// The pending replies to `to`, which the next poll will send. Only the two most recent
+    /// non-members are tracked.
     #[inline(never)]
     pub(super) fn replies_to(&mut self, to: Identity) -> Option<&mut Replies> {
         if let Some(member) = find_identity(&self.slots, to) {
@@ -442,7 +446,7 @@ impl Node {
     }
 }
 
-/// The oldest gives way.
+/// Adds a non-member, and evicts the oldest if the list is full.
 #[inline(never)]
 pub(super) fn push_guest(guests: &mut Guests, guest: Guest) {
     if guests.is_full() {
@@ -453,7 +457,7 @@ pub(super) fn push_guest(guests: &mut Guests, guest: Guest) {
 }
 
 impl Ballots {
-    /// A grant stands, also after a refusal: it answers a repeated request.
+    /// Records a response. A grant overrides a refusal, since it answers a repeated request.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn count(&mut self, member: Member, is_granted: bool) {
         if is_granted {

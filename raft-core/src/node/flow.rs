@@ -1,18 +1,13 @@
-//! How much may be under way: what a leader has sent to each member and that one has not
-//! acknowledged, and what it has taken into its log and nobody has committed.
+//! Flow control on the leader: limits on appends in flight and on uncommitted bytes.
 //!
-//! A counter that is raised here and lowered there drifts where one of the two is forgotten, and
-//! then nothing is taken any more. So what is uncommitted is not counted: it is the length of the
-//! log behind the commit, read when it is asked for. What is in flight is counted where a member's
-//! flow is kept (`crate::flight`), and ends with it.
+//! A counter that is incremented and decremented in different places can drift and block all
+//! proposals. So uncommitted bytes are computed from the log on demand, and the in-flight counts
+//! (`crate::flight`) are part of a follower's replication state and are dropped with it.
 //!
-//! What a member does not answer may be lost. It may as well be gone, or behind a link that carries
-//! less than a frame from one heartbeat to the next: then whatever is sent again only makes the queue
-//! longer. So a heartbeat brings it nothing but a contact, an append without entries, until it
-//! answers; and what left before the contact is sent again only if the answer is to that contact or
-//! a later one.
-//!
-//! Price: a lost frame costs a round trip more.
+//! An unanswered message may be lost. But the follower may also be down, or behind a link that
+//! carries less than one frame per heartbeat, and then resending only lengthens the queue. So an
+//! unresponsive follower gets only empty appends. Earlier data is resent once the follower responds
+//! to one of these heartbeats. As a result, a lost frame costs one more round trip.
 
 use core::mem::take;
 use core::num::NonZeroU32;
@@ -28,21 +23,21 @@ use crate::slot::{Flow, Progress};
 use crate::types::{LogIndex, Round, low_half};
 use crate::window::BYTES_PER_PLACE_MAX;
 
-/// An append that is to leave.
+/// An append that is about to be sent.
 pub(super) struct Leaving {
     pub(super) prev: LogIndex,
-    /// Its last entry.
+    /// The index of its last entry.
     pub(super) end: LogIndex,
     pub(super) commit: LogIndex,
     pub(super) round: Round,
-    /// What its entries take of the member's window. Nothing if it is a trial, which does not count as sent:
-    /// the answer says whether it was taken.
+    /// The space that its entries take in the follower's window. `None` for a trial append, which
+    /// does not count as sent: the response shows whether it was accepted.
     pub(super) bytes: Option<u32>,
 }
 
 impl Progress {
-    /// The heartbeat of this `round` begins. A member that answered nothing since `lately`, or not
-    /// what was to find out where its log agrees, has no room until it answers.
+    /// Starts the heartbeat of `round`. A follower that has been silent since `lately`, or has not
+    /// answered a probe, is treated as having no room until it responds.
     pub(super) fn on_heartbeat(&mut self, round: Round, lately: Instant) {
         let is_silent = self.is_silent(lately);
         let is_lost = match &mut self.flow {
@@ -63,12 +58,12 @@ impl Progress {
         }
     }
 
-    /// Whether it has answered nothing since `lately`, although it was asked.
+    /// Whether the follower has an unacknowledged round and has not responded since `lately`.
     pub(super) fn is_silent(&self, lately: Instant) -> bool {
         self.contact < lately && self.round_acked < self.round_sent
     }
 
-    /// How many bytes of entries the next append may carry, if one may leave now.
+    /// The bytes of entries that the next append may carry, or `None` if none may be sent now.
     pub(super) fn left(&self, most: InFlight) -> Option<u32> {
         match &self.flow {
             Flow::Replicate(flight) => Some(flight.left(most)),
@@ -77,7 +72,7 @@ impl Progress {
         }
     }
 
-    /// An acknowledgement of a member that is lent entries or sent the snapshot.
+    /// Handles an acknowledgement from a follower that is catching up from storage or a snapshot.
     #[inline(never)]
     pub(super) fn on_answer(&mut self, ack: &Ack) {
         let (sent, overdue) = match &mut self.flow {
@@ -99,14 +94,14 @@ impl Progress {
             }
             Flow::Probe { .. } | Flow::Replicate(_) => return,
         };
-        // The low halves begin anew after four thousand million rounds.
+        // Only the low 32 bits of a round are kept, so compare with wraparound.
         let later = |since: NonZeroU32| low_half(ack.round.value()).wrapping_sub(since.get());
         if overdue.is_some_and(|since| later(since) <= u32::MAX / 2) {
             (*sent, *overdue) = (false, None);
         }
     }
 
-    /// Notes an append as sent, if it says anything new.
+    /// Records an append as sent. Returns `None` if it carries nothing new.
     pub(super) fn on_sent(&mut self, append: &Leaving) -> Option<()> {
         let has_entries = append.end > append.prev;
         let has_news = has_entries
@@ -133,8 +128,8 @@ impl Progress {
 }
 
 impl Node {
-    /// Refuses a proposal of `size` bytes if too much waits already. Without the first proposal
-    /// that would be too much by itself nothing longer than the bound could ever be proposed.
+    /// Refuses a proposal of `size` bytes if it would exceed `most` uncommitted bytes. With nothing
+    /// uncommitted it always passes, or a command above the limit could never be proposed.
     #[inline(never)]
     pub(super) fn check_uncommitted(
         &self,
@@ -145,7 +140,7 @@ impl Node {
         let damaged = ProposeError::Faulted(Fault::WindowDamaged);
         let bytes = self.uncommitted_bytes(memory).ok_or(damaged)?;
         let size = u32::try_from(size).unwrap_or(u32::MAX);
-        // Where a window is the bound, short entries use up its places before its bytes.
+        // If a voter's window sets the limit, short entries exhaust its index before its bytes.
         let count = self.window.last().index.since(self.commit);
         let is_crowded = most < self.config.uncommitted_bytes_max
             && count.saturating_mul(BYTES_PER_PLACE_MAX) >= u64::from(most);
@@ -155,14 +150,14 @@ impl Node {
         Ok(())
     }
 
-    /// Bytes of the entries after the commit.
+    /// The size of the entries after the commit index.
     pub(crate) fn uncommitted_bytes(&self, memory: &[u8]) -> Option<u32> {
         let last = self.window.last().index;
         let entries = self.window.entries(memory, self.commit, last)?;
         u32::try_from(entries.len()).ok()
     }
 
-    /// On a leader: what is on its way to this member.
+    /// The appends in flight to a member. `None` unless this node leads.
     pub(crate) fn in_flight(&self, member: NodeId) -> Option<InFlight> {
         let Role::Leader(_) = &self.role else {
             return None;

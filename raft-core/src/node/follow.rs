@@ -1,9 +1,9 @@
-//! Following: entries of the leader, and what is owed to it, `[Ongaro14 §3.5]`.
+//! Log replication on the follower: handling `AppendEntries`, `[Ongaro14 §3.5]`.
 //!
-//! An append names the entry before its first. If that is here with the same term, everything
-//! before agrees too. Entries that are here already stay (a delayed append must not cut off what
-//! a later one brought); the first that differs, and all after it, give way. What an append has
-//! verified ends with its last entry, and only so far does the leader's commit count.
+//! If the log has the append's `prev` entry with the same term, it matches up to there. Entries
+//! that are already present are kept, so a delayed append cannot truncate what a later one added.
+//! The first conflicting entry and all after it are removed. An append verifies the log only up to
+//! its own last entry, so the leader's commit index is capped at that entry.
 
 use super::handle::Refusal;
 use super::{Node, Owed, Role};
@@ -15,17 +15,17 @@ use crate::message::{Append, Reject};
 use crate::types::{EntryId, Identity, LogIndex, Round, Term};
 use crate::window::NoRoom;
 
-/// Whether the place of an entry is free.
+/// What to do with a received entry whose index is already in the log.
 enum Way {
-    /// An entry goes there.
+    /// Append it: the conflicting entries were removed.
     Free,
-    /// It is here already.
+    /// Skip it: the log already has it.
     Here,
 }
 
 impl Node {
-    /// Accepts the sender as the leader of this term, unless there is another one, and notes the
-    /// round that it is in.
+    /// Accepts the sender as the leader of this term, unless there is another, and records its
+    /// round.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     pub(super) fn recognise(&mut self, sender: Identity, round: Round) -> Result<(), DropReason> {
@@ -43,7 +43,7 @@ impl Node {
         matches!(&self.role, Role::Follower(Some(owed)) if owed.leader == leader)
     }
 
-    /// Follows the first who claims to lead in this term; there is never a second.
+    /// Follows the first node that claims to lead in this term. A second claim is dropped.
     #[inline(never)]
     fn follow_first(&mut self, sender: Identity) -> Result<(), DropReason> {
         match &self.role {
@@ -80,7 +80,8 @@ impl Node {
         taken
     }
 
-    /// Follows the sender, if its log and this one agree up to `prev`; else it is told.
+    /// The consistency check: follows the sender, and queues a rejection unless the logs match at
+    /// `prev`.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     pub(super) fn agree(
@@ -107,8 +108,8 @@ impl Node {
         Err(Refusal::Answered)
     }
 
-    /// Notes up to where the log is the leader's now, and what of it is committed. The log ended with
-    /// `before`.
+    /// Updates the verified and commit indexes after an append. `before` was the last entry before
+    /// it.
     pub(super) fn conclude(
         &mut self,
         before: EntryId,
@@ -116,23 +117,24 @@ impl Node {
         verified: LogIndex,
         commit: LogIndex,
     ) {
-        // Entries that were here already are written, or waiting: no new clock starts for them.
+        // Duplicate entries are already written or pending, so they start no write timeout.
         if self.window.last() != before {
             self.mark_dirty();
         }
         if let Some(owed) = self.owed() {
-            // An append that brings nothing new may repeat one whose answer was lost.
+            // A duplicate append may mean that its acknowledgement was lost.
             owed.repeat |= !is_empty && verified <= owed.verified_sent;
             owed.verified = owed.verified.max(verified);
         }
         self.commit = self.commit.max(commit.min(verified));
     }
 
-    /// The last entry that may agree, if `prev` is not here.
+    /// If the log does not contain `prev`, returns the conflict hint: the last entry that may
+    /// match.
     pub(super) fn mismatch(&self, memory: &[u8], prev: EntryId) -> Result<Option<EntryId>, Fault> {
         let (last, base) = (self.window.last(), self.window.base());
         if prev == last || prev.index < base.index {
-            // What is compacted is committed, and every leader has what is committed.
+            // Compacted entries are committed, and every leader has all committed entries.
             return Ok(None);
         }
         if prev.index > last.index {
@@ -152,7 +154,7 @@ impl Node {
         Ok(Some(hint.ok_or(Fault::WindowDamaged)?))
     }
 
-    /// Takes the entries that are new, as far as they fit; `id` is the last that was taken.
+    /// Appends the new entries, as many as fit. Advances `id` to the last accepted entry.
     fn take(
         &mut self,
         memory: &mut [u8],
@@ -160,7 +162,7 @@ impl Node {
         mut rest: &[u8],
     ) -> Result<(), Refusal> {
         while let Some((header, bytes, after)) = split_entry(rest) {
-            // The payload of a hollow one would be missing here for good.
+            // A full member must not accept an entry without its payload: it would never get it.
             let is_sound = header.term >= id.term
                 && header.term <= self.term()
                 && header.kind != EntryKind::Hollow;
@@ -169,7 +171,7 @@ impl Node {
             }
             let next = EntryId::new(id.index.next(), header.term);
             if next.index > self.window.last().index && header.kind != EntryKind::Configuration {
-                // Nearly always: as it stands there.
+                // The common case: copy the entry as it is encoded.
                 let appended = self.window.append_one(memory, header.term, bytes);
                 appended.map_err(|NoRoom| self.refuse_full())?;
             } else {
@@ -185,7 +187,7 @@ impl Node {
         }
     }
 
-    /// Takes one entry: skips it when it is here, makes way for it when another is.
+    /// Appends one entry, after truncating a conflicting suffix. Skips an entry that is present.
     #[inline(never)]
     pub(super) fn take_one(
         &mut self,
@@ -211,14 +213,14 @@ impl Node {
         Ok(())
     }
 
-    /// The answer tells the leader how much room there is.
+    /// Refuses an entry that does not fit. The acknowledgement reports the free space.
     #[inline(never)]
     fn refuse_full(&mut self) -> Refusal {
         self.events.push(Event::WindowFull);
         Refusal::Answered
     }
 
-    /// Makes way for an entry at an index that the log has: what is here with the same term stays.
+    /// Compares a received entry with the one at its index, and truncates the log on a conflict.
     fn make_way(&mut self, memory: &mut [u8], id: EntryId) -> Result<Way, Refusal> {
         if id.index < self.window.base().index {
             return Ok(Way::Here);
@@ -227,7 +229,7 @@ impl Node {
         if here.ok_or(Fault::WindowDamaged)? == id.term {
             return Ok(Way::Here);
         }
-        // The base is committed, so nothing of an earlier term can follow it either.
+        // The base is committed, so this also rejects a conflict with the base.
         if id.index <= self.commit {
             return Err(DropReason::ConflictBelowCommit.into());
         }
@@ -235,7 +237,7 @@ impl Node {
         Ok(Way::Free)
     }
 
-    /// Whether this node can hold these members.
+    /// Checks that an encoded configuration is valid and that this node can hold it.
     pub(super) fn check_members(&self, payload: &[u8]) -> Result<(), DropReason> {
         match Encoded::decode(payload, self.slots.capacity()) {
             Ok(encoded) if encoded.count > 0 => Ok(()),
@@ -245,13 +247,14 @@ impl Node {
         }
     }
 
-    /// Says that nobody can learn here any more what becomes of proposals after `last` of terms before `below`.
+    /// Reports that the outcome of proposals after `last`, from terms before `below`, can no longer
+    /// be learned on this node.
     pub(super) fn lose_after(&mut self, last: LogIndex, below: Term) {
         let from = last.next();
         self.events.push(Event::Lost { from, below });
     }
 
-    /// Drops everything after `last`, and takes back a configuration that goes with it.
+    /// Removes all entries after `last`, and reverts the configuration if its entry is among them.
     fn truncate(&mut self, memory: &mut [u8], last: LogIndex) -> Result<(), Fault> {
         if last < self.commit {
             return Err(self.fail(Fault::CommitOverwritten));
@@ -268,7 +271,7 @@ impl Node {
         }
         if self.current.index > last {
             self.restore_configuration(memory)?;
-            // The leader was heard just now, and that may count for longer again.
+            // The leader was just heard from, and the restored stickiness period may be longer.
             self.mark_heard();
         }
         Ok(())

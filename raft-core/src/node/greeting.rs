@@ -1,20 +1,25 @@
-//! Greetings: members tell each other what they can read and hold, see [`crate::capacity`].
+//! The capability handshake: members exchange their versions and limits, see [`crate::capacity`].
 //!
-//! The idea that fails is to ask when one needs to know: then a leader has to choose between a wrong guess and a client
-//! that waits. So a node asks those that have said nothing yet when it stands for election, when it begins to follow, and when
-//! the members change. A greeting may get lost like any frame, and a member of the first version never answers one. So a
-//! leader asks again with its first heartbeats, and about every 256 heartbeats also those that have answered: a member may have
-//! come back with other settings. It counts only heartbeats after which a member has answered: one that is down is not taken for
-//! one of the first version.
+//! The exchange happens in advance. If a leader asked only when a proposal arrived, it would have
+//! to guess or to make the client wait. A node asks the members it knows nothing about when it
+//! campaigns, when it starts to follow a leader, and when the membership changes.
 //!
-//! What enters the log has to suit each member that may come to lead. So no entry is longer than the shortest frame and window
-//! among them ([`Node::entry_bytes_max`]), no more waits for its commit than the smallest window takes, and a change of the
-//! members is judged by what its voters can hold (`change.rs`). No member is added while a voter has not said how many it holds.
+//! A handshake can be lost, and members on the first version never answer one. So a leader retries
+//! with its first heartbeats. About every 256 heartbeats it asks all members again, since one may
+//! have restarted with other settings. Only acknowledged heartbeats count, so a member that is down
+//! is not mistaken for one on the first version.
 //!
-//! One limit stays. If a voter with a small window lags by more than that holds, and those who are level go away, the
-//! group waits for them. So give all voters windows of one size where you can.
+//! The log must suit every member that may become leader:
 //!
-//! Greetings leave only where the driver takes them ([`Node::greets`]).
+//! - No entry is longer than the smallest frame or window ([`Node::entry_bytes_max`]).
+//! - The uncommitted entries fit in the smallest window.
+//! - A membership change is checked against its voters' limits (`change.rs`), and no member is
+//!   added while a voter's member limit is unknown.
+//!
+//! One limitation remains. If a voter lags by more than its small window holds, and the caught-up
+//! voters fail, the group waits for them. Give all voters equal windows where you can.
+//!
+//! Handshakes are sent only if the driver's API can carry them ([`Node::sends_handshakes`]).
 
 use core::mem::take;
 
@@ -30,32 +35,33 @@ use crate::slot::{Asks, Slot, find_identity};
 use crate::types::Identity;
 use crate::wire::{APPEND_HEADER_BYTES, Greeting};
 
-/// A member that has left so many greetings unanswered is of the first version.
+/// A member that ignores this many handshakes is assumed to run the first version.
 const UNANSWERED_MIN: u8 = 32;
 
 impl Slot {
-    /// The next heartbeat begins. Says whether this member is greeted with it: only one that has answered the latest ones.
+    /// Counts a heartbeat, if the member has acknowledged one since the last call. Returns whether
+    /// to send it a handshake.
     fn on_next_heartbeat(&mut self) -> bool {
         if !take(&mut self.progress.has_answered) {
             return false;
         }
         let beats = &mut self.progress.beats;
         let next = beats.checked_add(1);
-        // A member of the first version remains one.
+        // Do not wrap to zero: a member on the first version stays classified as such.
         *beats = next.unwrap_or(UNANSWERED_MIN);
         next.is_none() || !self.is_introduced()
     }
 
-    /// Whether it has said what it can read and hold, or is of the first version and never will.
+    /// Whether the member has sent its capabilities, or runs the first version and never will.
     pub(super) const fn is_introduced(&self) -> bool {
         self.capacity.is_known() || self.progress.beats >= UNANSWERED_MIN
     }
 }
 
 impl Node {
-    /// What this node can read and hold.
+    /// This node's capabilities.
     pub(crate) fn own_capacity(&self) -> Capacity {
-        // Half of what the window holds: as much may be lost at the end of its ring.
+        // Half of the window, because up to half can be wasted where the ring buffer wraps.
         let window = u32::try_from(self.window.entry_bytes_max()).unwrap_or(u32::MAX);
         Capacity {
             version: VERSION_LATEST,
@@ -77,7 +83,7 @@ impl Node {
         u32::try_from(room).unwrap_or(u32::MAX)
     }
 
-    /// What all members can read and hold, as far as they have said so.
+    /// The capabilities common to all members, as far as they are known.
     pub(crate) fn common_capacity(&self) -> Capacity {
         let me = self.vault.identity;
         let others = self.slots.iter().filter(|slot| slot.identity != me);
@@ -86,9 +92,11 @@ impl Node {
         })
     }
 
-    /// The members have changed, or one has said something new: finds out how long an entry may be, and how many bytes may
-    /// wait for their commit. The latter is a bound of its own only where somebody's window is smaller than this one: for the
-    /// own one every proposal leaves room.
+    /// Recomputes the limits on entry size and uncommitted bytes, after a change of members or
+    /// capabilities.
+    ///
+    /// A voter's window limits the uncommitted bytes only if it is smaller than this node's, which
+    /// every proposal is checked against anyway.
     #[inline(never)]
     pub(super) fn weigh_entries(&mut self) {
         let own = self.own_capacity();
@@ -100,7 +108,7 @@ impl Node {
         {
             let mut said = slot.capacity;
             if slot.is_witness() {
-                // It never sends one, and keeps its place alone.
+                // A witness neither sends entries nor stores their payloads.
                 said.entry_bytes_max = u32::MAX;
             }
             common = common.common(&said);
@@ -113,12 +121,12 @@ impl Node {
         }
     }
 
-    /// Asks those that have not said anything yet.
+    /// Queues a handshake to each member whose capabilities are unknown.
     pub(super) fn greet_unknown(&mut self) {
         self.greet(|slot| !slot.capacity.is_known());
     }
 
-    /// With each heartbeat of a leader: asks those whose turn it is.
+    /// Queues the handshakes that are due with this heartbeat.
     pub(super) fn greet_in_turn(&mut self) {
         self.greet(Slot::on_next_heartbeat);
     }
@@ -140,7 +148,7 @@ impl Node {
         }
     }
 
-    /// The next greeting, if one is due.
+    /// The next pending handshake.
     #[inline(never)]
     pub(super) fn next_greeting(&mut self, ready: Ready<'_>) -> Option<(NodeId, Greeting)> {
         for member in self.reply_due.iter() {
@@ -159,7 +167,7 @@ impl Node {
         None
     }
 
-    /// A member says what it can read and hold. The greetings of strangers mean nothing.
+    /// Records a member's capabilities. Handshakes from non-members are ignored.
     #[inline(never)]
     pub(super) fn on_greeting(&mut self, sender: Identity, greeting: &Greeting) {
         let Some(member) = find_identity(&self.slots, sender) else {
@@ -177,7 +185,7 @@ impl Node {
         self.weigh_entries();
     }
 
-    /// What a member said of itself.
+    /// A member's capabilities, if they are known.
     pub(crate) fn capacity(&self, node: NodeId) -> Option<Capacity> {
         if node == self.config.id {
             return Some(self.own_capacity());

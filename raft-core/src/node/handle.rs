@@ -1,4 +1,4 @@
-//! What comes in: messages and the results of writes. Dispatch and the term gate only.
+//! Input: term checks and dispatch for received messages, and the results of writes.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -13,18 +13,18 @@ use crate::snapshot::Piece;
 use crate::types::{Identity, Term};
 use crate::wire::{decode_greeting, decode_into, is_greeting};
 
-/// A term further ahead than this is a lie or damage: no group holds so many elections while one
-/// member is away.
+/// A term that is further ahead than this is forged or corrupt. No group holds that many elections
+/// while one member is away.
 const TERM_JUMP_MAX: u32 = 1 << 24;
 
-/// Why a message is not taken, or not all of it.
+/// Why a message was refused, in whole or in part.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Refusal {
-    /// Something is wrong with it.
+    /// The message is invalid.
     Dropped(DropReason),
-    /// It does not fit here: the answer will say so.
+    /// The log does not match or is full. The acknowledgement will report that.
     Answered,
-    /// This node has to stop.
+    /// This node must stop.
     Faulted(Fault),
 }
 
@@ -41,7 +41,8 @@ impl From<Fault> for Refusal {
 }
 
 impl Node {
-    /// A piece of a snapshot is put into `piece`. A return value of that size would be copied for every message.
+    /// Handles one message. A snapshot chunk is returned through `piece`, because a return value of
+    /// that size would be copied for every message.
     pub(crate) fn handle_message<'m>(
         &mut self,
         memory: &mut [u8],
@@ -56,7 +57,7 @@ impl Node {
         received.or_else(|refusal| self.refuse(from, refusal))
     }
 
-    /// The same from the bytes.
+    /// Decodes and handles one frame.
     pub(crate) fn handle_frame<'f>(
         &mut self,
         memory: &mut [u8],
@@ -77,7 +78,7 @@ impl Node {
         Ok(self.handle_message(memory, now, from, &message, piece)?)
     }
 
-    /// Notes why a message of this sender was not taken.
+    /// Reports a dropped message as an event, and a fault as an error.
     pub(super) fn refuse(&mut self, from: NodeId, refusal: Refusal) -> Result<(), Fault> {
         match refusal {
             Refusal::Dropped(reason) => self.drop_message(from, reason),
@@ -143,18 +144,18 @@ impl Node {
         Ok(())
     }
 
-    /// Decides whether a higher term is entered, `[Ongaro14 §3.3]`; says whether the message is
-    /// to be looked at.
+    /// Adopts a higher term where the message calls for it, `[Ongaro14 §3.3]`. Returns whether to
+    /// go on processing the message.
     #[inline(never)]
     pub(super) fn on_higher_term(&mut self, sender: Identity, message: &Message<'_>) -> bool {
         match &message.body {
-            // A pre-vote changes nothing at its receiver, its answer only if it refuses.
+            // Neither a pre-vote request nor a granted pre-vote changes the term.
             Body::PreVote(request) => {
                 self.consider_pre_vote(sender, message.term, request);
                 false
             }
             Body::PreVoteReply(reply) if reply.is_granted => false,
-            // Whoever has heard from a leader does not help to replace it, [Ongaro14 §4.2.3].
+            // Leader stickiness, [Ongaro14 §4.2.3].
             Body::Vote(vote) if self.is_sticky() && !self.is_successor(sender, vote) => {
                 self.rouse(Waking::News);
                 false
@@ -177,7 +178,7 @@ impl Node {
         }
     }
 
-    /// Teaches the term to who is behind.
+    /// Handles a message from an older term. Requests get a reply that carries the current term.
     #[inline(never)]
     pub(super) fn on_lower_term(&mut self, sender: Identity, message: &Message<'_>) {
         match &message.body {
@@ -187,13 +188,13 @@ impl Node {
                     replies.vote = true;
                 }
             }
-            // A grant comes from whoever is not ahead: its term may be lower.
+            // A node with a lower term can grant a pre-vote.
             Body::PreVoteReply(reply) => {
                 if let Some(reason) = self.on_pre_vote_reply(sender, reply) {
                     self.drop_message(sender.node, reason);
                 }
             }
-            // Whoever has been away may be behind: a leader that wakes brings it level.
+            // A returning member may have an old term. Wake up, so that it can catch up.
             Body::QuietReply(reply) if !reply.is_quiet => {
                 if let Some(reason) = self.on_quiet_reply(sender, reply) {
                     self.drop_message(sender.node, reason);
@@ -232,7 +233,7 @@ impl Node {
         }
         self.observe_again(now);
         self.is_stalled = false;
-        // What gathered meanwhile has waited no longer than the medium was busy.
+        // Restart the write timeout for the changes that accumulated during this write.
         self.dirty_since = None;
         if self.vault.is_dirty(self.window.last().index) {
             self.mark_dirty();

@@ -1,22 +1,18 @@
-//! Waiting with the next snapshot until the one before has arrived.
+//! Delays compaction on the leader while a follower catches up from the current snapshot.
 //!
-//! A member that lags behind is sent the snapshot; when the leader compacts meanwhile, that is no
-//! longer the one that fits its log, and the member begins with another. Where snapshots take
-//! longer than the leader's log takes to grow, it begins for ever and the group is a member short.
-//! The same happens a step later: a member has the snapshot, and what it needs next is compacted
-//! before it arrives.
+//! If the leader compacts during a snapshot transfer, the follower has to start over with the new
+//! snapshot. When transfers take longer than the interval between compactions, it never catches up.
+//! The same happens if the entries after the snapshot are compacted before the follower gets them.
 //!
-//! So compaction can be made to wait for members that were sent a piece of the snapshot at the
-//! base, until what would be dropped is acknowledged by them. A member that is gone must not keep
-//! the log for ever: the hold ends a fixed time after the first piece was sent to anyone, and
-//! before that when the window fills. After a compaction the time begins anew with the first piece
-//! of the new snapshot, so that every snapshot has the same chance.
+//! So compaction can wait until every follower that was sent a chunk of the current snapshot has
+//! acknowledged the entries to be dropped. A dead follower must not pin the log: the hold ends a
+//! fixed time after the first chunk was sent to any follower, or earlier if the window fills. Each
+//! new snapshot gets the full time again.
 //!
-//! Members that are lent entries wait for nothing that compaction takes away. Compaction is not
-//! told the time: what counts is the last one seen, so a hold can last until the next call that
-//! brings a later one.
+//! Followers that catch up from storage do not hold compaction. `compact` has no `now` argument, so
+//! a hold can last until the next call that passes a later time.
 //!
-//! Bounds: one time for the office, one mark for a member; O(members) to look.
+//! The state is one timestamp per leader and one flag per member. A check is O(members).
 
 use clocks::{Duration, Instant};
 use quorum::{Member, NodeId};
@@ -26,7 +22,7 @@ use crate::parts;
 use crate::types::LogIndex;
 
 impl Node {
-    /// Whom compacting up to `index` would outrun, and until when that is not allowed.
+    /// The follower that holds back compaction up to `index`, and when the hold expires.
     pub(crate) fn held(&self, index: LogIndex) -> Option<(NodeId, Instant)> {
         let Role::Leader(office) = &self.role else {
             return None;
@@ -45,7 +41,7 @@ impl Node {
         Some((outrun.identity.node, until))
     }
 
-    /// A piece of the snapshot leaves for this member.
+    /// Records that a snapshot chunk is being sent to this member.
     pub(super) fn note_piece(&mut self, member: Member) {
         if !parts::LENDING || self.config.hold_longest == Duration::ZERO {
             return;
@@ -59,7 +55,7 @@ impl Node {
         }
     }
 
-    /// The snapshot is another one.
+    /// Ends the hold, because the snapshot was replaced.
     pub(super) fn release_hold(&mut self) {
         if parts::LENDING
             && let Role::Leader(office) = &mut self.role

@@ -1,4 +1,4 @@
-//! What must hold in every state: checked by tests and the simulator after every step.
+//! The invariants of a single node. Tests and the simulator check them after every step.
 
 use super::{Node, Role};
 use crate::flight::Flight;
@@ -7,13 +7,13 @@ use crate::slot::{Flow, Progress};
 use crate::types::LogIndex;
 
 impl Node {
-    /// Everything.
+    /// Checks all invariants.
     pub(crate) fn check_invariants(&self, memory: &[u8]) -> Result<(), &'static str> {
         self.check_numbers()?;
         self.check_log(memory)
     }
 
-    /// What can be checked without reading the log. Work: O(members).
+    /// Checks the invariants that need no scan of the log, in O(members).
     pub(crate) fn check_numbers(&self) -> Result<(), &'static str> {
         let (base, last) = (self.window.base(), self.window.last());
         let check = |holds: bool, law: &'static str| if holds { Ok(()) } else { Err(law) };
@@ -88,7 +88,7 @@ impl Node {
             end = batch.end();
             match batch.stage {
                 Stage::Gathering => {
-                    // On a leader a read by lease may come after one that waits for a round.
+                    // On a leader, a lease read may follow a read that waits for a round.
                     let is_last = place.saturating_add(1) == batches.len();
                     check(is_last || self.is_leader(), "only the last record gathers")?;
                     check(self.leader.is_some(), "reads gather for a leader")?;

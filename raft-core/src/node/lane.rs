@@ -1,12 +1,12 @@
-//! The straight way: what a group does nearly always, without the questions that have only one answer then.
+//! The fast path for steady-state replication.
 //!
-//! That is the next append of the leader that a node follows, the answer that everything sent has arrived, and the frames of
-//! both (`wire/plain.rs`). Whatever differs in any way is left, untouched, to the general way (`handle.rs`, `poll.rs`), which
-//! does the same in twice the instructions: the tests run both side by side.
+//! It sends and receives two messages (`wire/fast_path.rs`): an `AppendEntries` that directly
+//! extends the follower's log, and a response that acknowledges everything sent so far. Anything
+//! else falls through, with no state changed, to `handle.rs` and `poll.rs`, which take twice the
+//! instructions. A differential test checks that both paths agree.
 //!
-//! Optimised 64-bit builds inline it into the driver's loop, because calls would add a quarter to its work.
-//!
-//! Price: 3 KB of flash, which a board can save ([`crate::parts`]).
+//! Optimised 64-bit builds inline it into the driver's loop, because calls would add a quarter to
+//! its work. It costs 3 KB of flash, and firmware can [leave it out](crate::compiled).
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, NodeId};
@@ -20,12 +20,13 @@ use crate::types::{EntryId, Identity};
 use crate::wire::{PlainAck, PlainAppend};
 
 impl Node {
-    /// Whether it is now or later than ever before, no command waits to be told the time, and the node works.
+    /// Whether the fast path may run: the clock has not gone back, every pending write has its
+    /// start time, and the node has not stopped.
     fn is_usual_time(&self, now: Instant) -> bool {
         now >= self.now && !self.is_dirty_untimed && self.fault.is_none()
     }
 
-    /// Takes a frame if it is as usual. `None` leaves it to the general way.
+    /// Handles a frame on the fast path. `None` leaves it to the general path.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(
         all(target_pointer_width = "64", not(debug_assertions)),
@@ -48,7 +49,8 @@ impl Node {
         }
     }
 
-    /// The append after the last, of the leader that is followed: all of it, or nothing.
+    /// Handles an append from the current leader that directly extends the log. Accepts all of its
+    /// entries or none.
     #[inline(always)]
     fn take_next(
         &mut self,
@@ -65,7 +67,7 @@ impl Node {
             && owed.leader == Identity::new(from, append.sender.incarnation)
             && append.sender.term == self.vault.term()
             && append.sender.group == self.vault.group
-            // Whoever cannot stand, and whoever is quiet, waits for no election.
+            // A node that cannot campaign, or is quiescent, has no election timer.
             && self.timers.is_set(Timer::Election);
         if !is_next {
             return None;
@@ -93,7 +95,7 @@ impl Node {
         Some(())
     }
 
-    /// The answer of a member that has everything that it was sent.
+    /// Handles an acknowledgement that covers everything sent to that follower.
     #[inline(always)]
     fn count_ack(
         &mut self,
@@ -143,7 +145,7 @@ impl Node {
             progress.matched = ack.verified;
             if ack.verified > self.commit {
                 self.nothing_to_send = Hint(false);
-                // After a fault the node has stopped. The general way then gets the frame, and returns the fault.
+                // On a fault the node stops. The general path then gets the frame and returns it.
                 self.maybe_commit(memory)
                     .map_err(|fault| self.fail(fault))
                     .ok()?;
@@ -152,7 +154,7 @@ impl Node {
         Some(())
     }
 
-    /// Writes the next frame, if that is as usual and fits.
+    /// Encodes the next frame on the fast path. `None` leaves it to the general path.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(
         all(target_pointer_width = "64", not(debug_assertions)),
@@ -173,7 +175,7 @@ impl Node {
             _ => None,
         }?;
         self.now = now;
-        // A follower has no appends due, so it is done. A leader is done when all are served.
+        // A follower has no appends pending, so it is done. A leader is done when all are sent.
         self.nothing_to_send = Hint(self.append_due.is_empty());
         Some(Written::whole(to, len))
     }
@@ -198,7 +200,8 @@ impl Node {
         Some((owed.leader.node, len))
     }
 
-    /// All that the next member lacks of the log, or what is news to it.
+    /// Encodes an append for the next follower: all entries that it lacks, or a new commit index or
+    /// round.
     #[inline(always)]
     fn say_append(
         &mut self,
@@ -209,7 +212,7 @@ impl Node {
         let Role::Leader(office) = &mut self.role else {
             return None;
         };
-        // In turn: the first member that is due from the cursor on, else the first of all.
+        // Round-robin: the first pending member at or after the cursor, wrapping around.
         let before = (1_u64 << (self.cursor & 63)).wrapping_sub(1);
         let later = self.append_due.difference(MemberSet::from_bits(before));
         let turn = if later.is_empty() {

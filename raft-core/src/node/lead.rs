@@ -1,13 +1,14 @@
-//! Leading: the first entry, acknowledgements, commit, and staying in office.
+//! Log replication on the leader: acknowledgements, commitment and check-quorum.
 //!
-//! The leader keeps for each member where it stands (`matched`, `next`). While it does not know
-//! where the logs agree it probes with one append at a time; then entries leave as they come.
-//! Commit counts only entries of the leader's own term, and everything before them with them:
-//! counting older entries can commit what a later leader overwrites, `[Ongaro14 §3.6.2]`
-//! (figure 8). The leader's own copy counts once it is durable.
+//! The leader tracks `matched` and `next` for each follower. It probes with one append at a time
+//! until it finds where the logs match, and then pipelines.
 //!
-//! A leader that a quorum has not answered for an election timeout gives way (check-quorum), so
-//! that a leader that can send but not receive does not block the group.
+//! Only entries of the leader's own term are committed by counting replicas; earlier entries commit
+//! with them. Counting older entries could commit one that a later leader overwrites,
+//! `[Ongaro14 §3.6.2]` (figure 8). The leader's own copy counts once it is durable.
+//!
+//! A leader steps down if no quorum responds for an election timeout (check-quorum). Otherwise a
+//! leader that can send but not receive would block the group.
 
 use clocks::Duration;
 use quorum::{Joint, Member, MemberSet};
@@ -29,7 +30,7 @@ impl Node {
     pub(super) fn become_leader(&mut self, memory: &mut [u8]) -> Result<(), Fault> {
         let first = self.window.last().index.next();
         if !self.append_first(memory)? {
-            // The room was there when the campaign began and nothing was added since.
+            // Not expected: there was room when the campaign began, and nothing was appended since.
             self.become_follower();
             self.events.push(Event::NoRoomToCampaign);
             return Ok(());
@@ -52,15 +53,16 @@ impl Node {
         Ok(())
     }
 
-    /// Apart, because an office is large, and what comes before needs much of the stack too.
+    /// Not inlined, because `LeaderState` is large and the caller needs much stack itself.
     #[inline(never)]
     fn enter_office(&mut self, first: LogIndex) {
         self.change_role(Role::Leader(Office::new(first, self.now)));
     }
 
-    /// Appends the entry with which a leader begins; says whether there was room. The founder
-    /// begins the log with its configuration: who joins later has no other way to know who was a
-    /// member before it, and could send a snapshot of that time to nobody.
+    /// Appends the leader's first entry, usually a no-op. Returns whether there was room.
+    ///
+    /// The bootstrap node starts the log with its configuration instead. Nodes that join later have
+    /// no other way to learn the initial membership, which they need for a snapshot of that time.
     fn append_first(&mut self, memory: &mut [u8]) -> Result<bool, Fault> {
         if self.window.last().index == LogIndex::ZERO && !self.current.voters.is_joint() {
             return Ok(self.append_settled(memory)?.is_some());
@@ -74,8 +76,8 @@ impl Node {
         if self.peers().is_empty() {
             self.timers.clear(Timer::Heartbeat);
         } else {
-            // The others wait as long as the group has agreed, not as long as this node would. A group
-            // without stickiness has agreed on nothing.
+            // Followers wait for the group's stickiness period, which may be shorter than this
+            // node's settings assume. Zero means that the group has none.
             let own = self.config.heartbeat_interval;
             let interval = match self.current.stickiness.as_micros() / 2 {
                 0 => own,
@@ -86,7 +88,7 @@ impl Node {
         }
     }
 
-    /// How long a leader stays in office without an answer from a quorum.
+    /// How long a leader continues without a response from a quorum.
     pub(super) fn authority_timeout(&self) -> Duration {
         self.config
             .election_timeout_max
@@ -116,7 +118,7 @@ impl Node {
         }
     }
 
-    /// A round was opened that reads may count on; a successor that was told may not have heard.
+    /// Resends `TimeoutNow` in case it was lost, and lets pending reads use the new round.
     fn on_next_heartbeat(&mut self) {
         if let Role::Leader(office) = &mut self.role
             && let Some(transfer) = &mut office.transfer
@@ -129,7 +131,7 @@ impl Node {
         }
     }
 
-    /// Gives way if no quorum has answered for too long; else looks again when it could be so.
+    /// Check-quorum: steps down if no quorum has responded in time, or else re-arms the timer.
     pub(super) fn on_quorum_timeout(&mut self) {
         if !self.is_leader() {
             return;
@@ -144,7 +146,8 @@ impl Node {
         }
     }
 
-    /// The largest value that a quorum of the voters has reached. Only what somebody has can be it, so each of that is tried.
+    /// The largest value that a quorum of voters has reached. It must be some member's value, so
+    /// each of those is tried.
     #[inline(never)]
     pub(super) fn agreed(&self, value: &dyn Fn(&Slot) -> u64) -> u64 {
         let mut agreed = 0;
@@ -162,7 +165,7 @@ impl Node {
         agreed
     }
 
-    /// The latest time at which a quorum still followed this leader.
+    /// The latest time at which a quorum is known to have followed this leader.
     fn quorum_contact(&self) -> clocks::Instant {
         let contact = |slot: &Slot| match slot.identity == self.vault.identity {
             true => self.now.as_micros(),
@@ -183,7 +186,7 @@ impl Node {
         }
     }
 
-    /// The leader's own copy counts as far as it is durable.
+    /// Sets the leader's own match index to its durable index.
     fn mark_own_progress(&mut self) {
         let durable = self.vault.log_durable().get();
         if let Some(slot) = self.current.me.and_then(|me| self.slot_mut(me)) {
@@ -194,7 +197,7 @@ impl Node {
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(super) fn on_own_log_durable(&mut self, memory: &mut [u8]) -> Result<(), Fault> {
         self.mark_own_progress();
-        // They are told what is durable here, and not before.
+        // Witnesses are sent only entries that are durable on the leader.
         self.tell_witnesses();
         if self.vault.log_durable().get() > self.commit && self.is_decisive() {
             self.maybe_commit(memory)?;
@@ -202,7 +205,8 @@ impl Node {
         Ok(())
     }
 
-    /// Whether the own copy may be the one that a quorum lacked: somebody else is beyond the commit, or nobody else votes.
+    /// Whether the leader's own write can complete a quorum: a follower is past the commit index,
+    /// or the leader is the only voter.
     fn is_decisive(&self) -> bool {
         let me = self.current.me;
         let mut slots = self.slots.iter().enumerate();
@@ -253,7 +257,7 @@ impl Node {
         }
         progress.on_verified(ack.verified, ack.reject.is_some(), base);
         progress.room = ack.room;
-        // What is on its way takes up room there; what is compacted here is not on its way.
+        // Subtract the entries in flight from the reported space. Compacted entries do not count.
         let after = progress.matched.max(base);
         let (sent, mut bytes) = (progress.next.previous(), 0);
         if sent > after {
@@ -267,7 +271,7 @@ impl Node {
             progress.room = ack.room.saturating_sub(bytes);
         }
         if let Flow::Replicate(flight) = &mut progress.flow {
-            // Where a part of it is compacted nobody knows how long that is.
+            // If some of the entries in flight were compacted, their size is unknown.
             let known = (progress.matched == after).then_some(bytes);
             flight.on_acked(progress.matched, sent, known);
         } else {
@@ -281,10 +285,10 @@ impl Node {
             self.rouse(Waking::News);
         }
         if advanced {
-            // They may be told what has one copy more.
+            // An entry with one more full copy may now be sent to witnesses.
             self.tell_witnesses();
         }
-        // The commit cannot pass what the latest news are about.
+        // This acknowledgement cannot advance the commit index beyond its own index.
         if advanced && ack.verified > self.commit {
             self.maybe_commit(memory)?;
         }
@@ -298,7 +302,7 @@ impl Node {
         Ok(())
     }
 
-    /// Goes back to where the logs may agree, a whole term at a time.
+    /// Moves `next` back to where the logs may match, skipping a whole term at a time.
     #[inline(never)]
     fn on_reject(&mut self, memory: &[u8], member: Member, reject: &Reject) -> Result<(), Fault> {
         let Some(slot) = self.slots.get_mut(member.index()) else {
@@ -310,17 +314,16 @@ impl Node {
             Flow::Replicate(_) => reject.prev < progress.next,
             Flow::Snapshot { .. } => false,
         };
-        // There is no going back below what it has acknowledged. Who lost that is asked again with
-        // the next heartbeat: at once, each refusal would call forth an append, and each append a
-        // refusal, without end.
+        // Never go back below the match index. A follower that lost acknowledged entries is retried
+        // with the next heartbeat: an immediate retry would loop between append and rejection.
         let can_go_back = reject.prev > progress.matched && reject.hint.index < reject.prev;
         let base = self.window.base();
-        // Before a loan from here was asked for, the refusal is that of an earlier heartbeat.
+        // Until entries are requested from storage, a rejection answers an earlier heartbeat.
         if is_current
             && reject.prev <= progress.matched
             && matches!(progress.flow, Flow::Lend { asked: true, .. })
         {
-            // What it was lent there is not of this log.
+            // The entries that it got from storage do not belong to this log. Send the snapshot.
             progress.flow = Flow::Probe { sent: false };
             progress.fall_behind(base.index, false);
         }
@@ -341,7 +344,7 @@ impl Node {
         Ok(())
     }
 
-    /// Raises the commit to what a quorum has, if that is of the own term.
+    /// Advances the commit index to what a quorum has stored, if that entry is from this term.
     pub(super) fn maybe_commit(&mut self, memory: &mut [u8]) -> Result<(), Fault> {
         let Role::Leader(office) = &self.role else {
             return Ok(());
@@ -354,7 +357,7 @@ impl Node {
         self.commit = agreed;
         self.append_due = self.append_due.union(self.peers());
         if self.reads.is_waiting() {
-            // It may be the first commit of this leader.
+            // Reads wait for the leader's first commit, which this may be.
             self.advance_reads();
         }
         if self.current.index <= agreed {
@@ -364,7 +367,7 @@ impl Node {
     }
 
     pub(super) fn matched_by_quorum(&self) -> LogIndex {
-        // The usual group: of three voters it is the one in the middle.
+        // The common case: with three voters, the median.
         if parts::LANES
             && let [one, two, three] = &self.slots[..]
             && self.current.voters == Joint::simple(MemberSet::first(3))
@@ -375,7 +378,7 @@ impl Node {
         LogIndex::new(self.agreed(&|slot| slot.progress.matched.value()))
     }
 
-    /// A leader that is no member any more leaves when a majority of the members knows so.
+    /// Steps down if this leader is no longer a voter and a majority knows that to be committed.
     #[inline(never)]
     fn maybe_leave(&mut self) {
         let is_back = self.is_voter();
@@ -383,13 +386,13 @@ impl Node {
             return;
         };
         if is_back {
-            // It was let in again before it was gone.
+            // It became a voter again before it stepped down.
             office.leaving = None;
             return;
         }
         let Some(round) = office.leaving else { return };
         if office.transfer.is_some() {
-            // Its successor makes it go, or fails to.
+            // Wait for the leadership transfer to complete or fail.
             return;
         }
         let knows = |slot: &crate::slot::Slot| {
@@ -401,7 +404,7 @@ impl Node {
             .collect();
         if self.current.voters.is_quorum(aware) {
             if self.current.me.is_none() && self.window.last().index > self.commit {
-                // The others decide about what it took since, and do not tell it.
+                // A removed node is not told what happens to its uncommitted entries.
                 let later = self.term().next().unwrap_or(Term::MAX);
                 self.lose_after(self.commit, later);
             }
@@ -409,7 +412,7 @@ impl Node {
         }
     }
 
-    /// This leader is out of the configuration: tell the others, then go.
+    /// Starts a round that announces the commit of this leader's removal or demotion.
     pub(super) fn begin_leaving(&mut self) {
         let now = self.now;
         if let Role::Leader(office) = &mut self.role
@@ -422,7 +425,7 @@ impl Node {
     }
 }
 
-/// Whether there is something to tell a member, now that it has answered.
+/// Whether a follower needs another append after its acknowledgement.
 fn slot_has_news(slots: &Slots, member: Member, last: LogIndex, commit: LogIndex) -> bool {
     slots.get(member.index()).is_some_and(|slot| {
         let progress = &slot.progress;
@@ -434,8 +437,8 @@ fn slot_has_news(slots: &Slots, member: Member, last: LogIndex, commit: LogIndex
 
 impl Progress {
     fn on_verified(&mut self, verified: LogIndex, is_refusal: bool, base: LogIndex) {
-        // A refusal says again what was verified before. Only what goes beyond shows that the
-        // probe arrived: of many appends under way each may be refused.
+        // A rejection repeats the old verified index, and may answer any of several appends in
+        // flight. Only a higher index shows that the probe succeeded.
         let probed = if is_refusal {
             verified
         } else {
@@ -446,7 +449,7 @@ impl Progress {
             Flow::Probe { .. } if probed >= self.next => self.on_level(verified),
             Flow::Snapshot { index, .. } if verified >= index => self.on_level(verified),
             Flow::Snapshot { .. } => self.next = self.next.max(verified.next()),
-            // Some of the loan at least was taken.
+            // At least some of the entries from storage were accepted.
             Flow::Lend { .. } if verified >= self.next => {
                 self.next = verified.next();
                 self.flow = if self.next > base {
@@ -459,7 +462,8 @@ impl Progress {
         }
     }
 
-    /// From now on entries leave as they come. It may know only now whose greetings it could answer.
+    /// Switches to pipelined replication. Also restarts the handshake count, because the follower
+    /// may only now have the configuration that it needs to answer one.
     #[inline(never)]
     fn on_level(&mut self, verified: LogIndex) {
         self.flow = Flow::Replicate(Flight::NONE);

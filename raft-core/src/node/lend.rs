@@ -1,29 +1,27 @@
-//! Entries from before the window, lent by a driver that keeps them.
+//! Catch-up from storage: serving a follower compacted entries that the driver still has.
 //!
-//! A member that needs what is compacted gets the snapshot: all of the state, over a link that
-//! carries the last hundred entries in a moment. Many drivers have these entries still, in a file
-//! or in flash. So a leader can ask its driver for them first, and falls back on the snapshot when
-//! the driver declines.
+//! A follower that needs compacted entries normally gets the whole snapshot, even if it lacks only
+//! a few. Many drivers still have those entries in a file or in flash. So the leader can ask its
+//! driver for them (`poll_fetch`, `lend`), and sends the snapshot only if the driver declines.
 //!
-//! The leader does not know the terms of what it compacted. It cannot name the entry that a lent
-//! one follows, so the driver does; everything else is Raft as always: the follower compares, takes
-//! what fits, refuses what does not follow, and says where to go back to, `[Ongaro14 §3.5]`. Until
-//! a loan arrives, the heartbeats to that member name the base, which it has not, and its refusals
-//! are its answers.
+//! The leader does not know the terms of compacted entries, so the driver supplies `prev`. The rest
+//! is ordinary replication, `[Ongaro14 §3.5]`. Until the entries arrive, heartbeats to that
+//! follower use the window's base as `prev`, and its rejections show that it is alive.
 //!
-//! One loan for a member is under way at a time. What is lent is asked for again if it brought no
-//! acknowledgement and the member answers a later heartbeat, as a piece of a snapshot is. A loan is checked
-//! before anything changes: whole entries that can be decoded, terms that do not fall and end with
-//! that of the base, the same terms as in the window where it reaches into it.
+//! Each follower has one batch in flight. As with a snapshot chunk, an unacknowledged batch is
+//! fetched again once the follower answers a later heartbeat. A batch is validated before any state
+//! changes: its entries must decode, their terms must not decrease or exceed the base's term, and
+//! they must match the window where they overlap it.
 //!
-//! A journal also holds entries that were overwritten and never committed, and those can pass. So a
-//! loan that ends before the window commits only the entries before it. What it brings is committed by
-//! the next loan, or by the window, if that follows it with the right term. If the member refuses that,
-//! it was lent wrong entries before, and gets the snapshot instead. A driver that lends one wrong log all
-//! the time can still make members disagree, as one that returns a wrong log at restart can.
+//! A journal also contains uncommitted entries that were overwritten, and those can pass
+//! validation. So a batch that ends before the window commits only the entries that precede it. Its
+//! own entries commit when the next batch, or the window, follows it with the right term. If the
+//! follower rejects that, the earlier batch was wrong and it gets the snapshot. A driver that
+//! consistently serves a wrong log can still make members diverge, as can one that replays a wrong
+//! log at restart.
 //!
-//! Bounds: no memory beyond the phase of the member's flow; the work of a loan is O(its bytes), of
-//! looking for a need O(members). Nothing is copied.
+//! Nothing is copied, and the only state is the follower's [`Flow`]. Validation is linear in the
+//! batch's size, and `poll_fetch` is O(members).
 
 use clocks::Instant;
 use quorum::{Member, NodeId};
@@ -40,7 +38,7 @@ use crate::types::{EntryId, LogIndex, Snapshot};
 use crate::wire::{APPEND_HEADER_BYTES, encode};
 
 impl Node {
-    /// The next member that needs what is not in the window any more.
+    /// The request for the next follower that needs compacted entries.
     pub(crate) fn poll_fetch(&mut self) -> Option<Fetch> {
         if !(parts::LENDING && self.config.lends) || self.fault.is_some() || !self.is_leader() {
             return None;
@@ -51,7 +49,7 @@ impl Node {
         for member in self.peers().iter() {
             let slot = self.slots.get_mut(member.index())?;
             if slot.is_witness() {
-                // What it lacks takes one frame in any case.
+                // A witness catches up with a single frame anyway.
                 continue;
             }
             let progress = &mut slot.progress;
@@ -66,7 +64,8 @@ impl Node {
             {
                 *asked = true;
                 let room = match progress.room {
-                    // It refuses the entries, but hears what is committed and makes room.
+                    // It will refuse the entries, but learn the commit index and be able to
+                    // compact.
                     0 => u32::MAX,
                     room => room,
                 };
@@ -82,7 +81,7 @@ impl Node {
         None
     }
 
-    /// The longest loan: what one frame carries, and what may be in flight.
+    /// The largest batch: the smaller of one frame and the in-flight limit.
     fn loan_bytes_max(&self) -> u32 {
         let frame = self.config.frame_bytes_max;
         let frame = frame.saturating_sub(APPEND_HEADER_BYTES);
@@ -90,7 +89,7 @@ impl Node {
         frame.min(self.config.in_flight.bytes)
     }
 
-    /// The append that carries these entries.
+    /// Builds the append for entries that the driver read from storage.
     pub(crate) fn lend<'m>(
         &mut self,
         memory: &[u8],
@@ -131,7 +130,7 @@ impl Node {
         })
     }
 
-    /// The frame that carries this chunk of a snapshot that the driver keeps.
+    /// Encodes a chunk of a snapshot that the driver keeps.
     pub(crate) fn lend_chunk<'f>(
         &mut self,
         to: NodeId,
@@ -178,7 +177,7 @@ impl Node {
         Some(frame)
     }
 
-    /// The driver does not have what was asked for: the member gets the snapshot.
+    /// Falls back to the snapshot, because the driver does not have the requested entries.
     pub(crate) fn decline(&mut self, fetch: &Fetch) {
         let index = self.window.base().index;
         if let Some(member) = self.wanted_by(fetch)
@@ -188,7 +187,7 @@ impl Node {
             slot.progress.flow = Flow::Snapshot {
                 index,
                 offset: 0,
-                // Whoever has not answered since is asked whether it is there.
+                // If the follower has been silent, wait for it to answer a heartbeat first.
                 sent: overdue.is_some(),
                 overdue,
             };
@@ -196,7 +195,7 @@ impl Node {
         }
     }
 
-    /// The member that still needs what was fetched.
+    /// The follower that `fetch` was for, if it still needs those entries.
     fn wanted_by(&self, fetch: &Fetch) -> Option<Member> {
         if !self.is_leader() || self.term() != fetch.term || !self.vault.is_term_durable() {
             return None;
@@ -208,7 +207,7 @@ impl Node {
         is_wanted.then_some(member)
     }
 
-    /// Whether a loan can be part of this log; says where it ends.
+    /// Validates a batch against this log, and returns its last index.
     fn check_loan(
         &self,
         memory: &[u8],
@@ -227,7 +226,7 @@ impl Node {
             return Err(LendError::Empty);
         }
         let bytes_max = fetch.bytes_max;
-        // What the member never takes would be lent to it again and again.
+        // An entry that is too long for the follower would be fetched again forever.
         let taken = self
             .slot(member)
             .map_or(0, |slot| slot.capacity.entry_bytes_max);
@@ -239,7 +238,7 @@ impl Node {
             let index = last.index.next();
             let malformed = LendError::Malformed { index };
             let (header, bytes, rest) = split_entry(entries).ok_or(malformed)?;
-            // One alone may be longer than the follower's room: it says what becomes of it.
+            // A single entry may exceed the follower's free space; its response decides.
             let is_alone = index == prev.index.next() && rest.is_empty();
             let fits = (is_short || is_alone) && is_within(bytes.len(), longest);
             if !fits {
@@ -265,7 +264,8 @@ impl Node {
         Ok(last.index)
     }
 
-    /// The heartbeat to a member that waits for a loan or a piece: an append after the base, which it refuses.
+    /// Builds the heartbeat for a follower that waits for stored entries or a snapshot chunk. It is
+    /// an empty append after the window's base, which the follower rejects.
     pub(super) fn contact_to(&mut self, member: Member, out: &mut Transmit<'_>) -> Option<()> {
         let Role::Leader(office) = &mut self.role else {
             return None;

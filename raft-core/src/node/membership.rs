@@ -1,11 +1,12 @@
-//! Membership: joint consensus, `[Ongaro14 §4.3]`.
+//! Membership changes by joint consensus, `[Ongaro14 §4.3]`.
 //!
-//! A configuration is in force from the moment its entry is appended, committed or not,
-//! `[Ongaro14 §4.1]`; when the entry is overwritten, the one before it is in force again. A
-//! change of voters goes through a joint configuration, in which both majorities must agree, and
-//! the leader ends it as soon as it is committed. A leader proposes no configuration before it
-//! has committed an entry of its own term, `[Ongaro15]`: otherwise two uncommitted ones of
-//! different leaders could both find a quorum.
+//! A configuration takes effect when its entry is appended, committed or not, `[Ongaro14 §4.1]`. If
+//! the entry is overwritten, the previous configuration applies again. A change of voters goes
+//! through a joint configuration, which needs both majorities, and the leader leaves it as soon as
+//! it commits.
+//!
+//! A leader proposes no configuration until it has committed an entry of its own term,
+//! `[Ongaro15]`. Otherwise uncommitted configurations from two leaders could both reach a quorum.
 
 use clocks::Duration;
 use quorum::{Joint, Member, MemberSet};
@@ -27,7 +28,7 @@ use crate::types::{EntryId, LogIndex};
 use crate::wire::APPEND_HEADER_BYTES;
 
 impl Node {
-    /// Puts the configuration of the entry at `index` in force.
+    /// Activates the configuration in the entry at `index`.
     pub(super) fn adopt_configuration(
         &mut self,
         memory: &[u8],
@@ -42,20 +43,19 @@ impl Node {
         self.current.was_voter = was_voter;
         self.events.push(Event::ConfigurationChanged { index });
         if !self.is_leader() {
-            // The leader was heard just now; until it knew a configuration it did not know for how
-            // long that counts.
+            // The leader was just heard from. Apply this configuration's stickiness period to that.
             self.mark_heard();
             self.arm_election();
         } else if !self.timers.is_set(Timer::Heartbeat) {
-            // A leader that was alone has members now.
+            // A leader that had no peers now needs heartbeats.
             self.arm_heartbeat();
         }
         self.greet_unknown();
         Ok(())
     }
 
-    /// Puts the latest configuration of snapshot and log in force, and learns from the one
-    /// before it whether this node votes there, whatever is committed.
+    /// Activates the latest configuration in the snapshot and log, committed or not, and sets
+    /// `was_voter` from the one before it.
     pub(super) fn restore_configuration(&mut self, memory: &[u8]) -> Result<(), Fault> {
         let latest = self
             .window
@@ -103,7 +103,8 @@ impl Node {
             .any(|seat| seat.identity == me && votes(seat.standing)))
     }
 
-    /// Makes the member table say what `bytes` say. Members that stay keep their progress.
+    /// Rebuilds the member table from an encoded configuration. Remaining members keep their
+    /// progress.
     fn enforce(&mut self, bytes: &[u8], index: LogIndex) -> Result<(), Fault> {
         let encoded =
             Encoded::decode(bytes, self.slots.capacity()).map_err(|_| Fault::WindowDamaged)?;
@@ -129,7 +130,7 @@ impl Node {
                 continue;
             }
             let Seat { identity, standing } = seat;
-            // What it is owed as a guest it is owed as a member, and once.
+            // Move any replies that were pending while it was a non-member.
             let is_it = |guest: &Guest| guest.identity == identity;
             let guest = self.guests.iter().position(is_it).and_then(|place| {
                 move_to_end(&mut self.guests, place);
@@ -188,7 +189,7 @@ impl Node {
         self.append_change(memory, self.current.stickiness, changes)
     }
 
-    /// Whether this node may begin a change now.
+    /// Checks that this node may start a membership change now.
     pub(super) fn check_time(&self) -> Result<(), ReconfigureError> {
         self.live().map_err(ReconfigureError::Faulted)?;
         let Role::Leader(office) = &self.role else {
@@ -208,7 +209,8 @@ impl Node {
         Ok(())
     }
 
-    /// Whether this group can become that, as far as it is known what its voters can hold. Says how long the configuration is.
+    /// Validates the changes against the group and its voters' known limits. Returns the length of
+    /// the encoded configuration.
     pub(super) fn check_changes(
         &self,
         changes: &[Change],
@@ -222,7 +224,7 @@ impl Node {
         if after.voters == 0 {
             return Err(ReconfigureError::NoVoters);
         }
-        // A majority is more than half.
+        // Witnesses alone must not form a majority.
         if after.witnesses * 2 > after.voters {
             return Err(ReconfigureError::WitnessQuorum);
         }
@@ -238,7 +240,7 @@ impl Node {
         Ok(len)
     }
 
-    /// Appends the configuration that these changes lead to, if the window has room for it.
+    /// Appends the configuration that results from `changes`, if the window has room.
     pub(super) fn append_change(
         &mut self,
         memory: &mut [u8],
@@ -297,10 +299,11 @@ impl Node {
         Ok(())
     }
 
-    /// The configuration in force is committed: ends a joint one, or leaves if out of it.
+    /// Called when the active configuration is committed. Leaves joint consensus, or prepares to
+    /// step down if this leader is no longer a voter.
     pub(super) fn on_configuration_committed(&mut self, memory: &mut [u8]) -> Result<(), Fault> {
         if self.current.voters.is_joint() {
-            // Without room (the reserve makes that rare) the next commit tries again.
+            // If there is no room, which the reserve makes rare, the next commit retries.
             self.append_settled(memory)?;
         } else if !self.is_voter() {
             self.begin_leaving();
@@ -308,12 +311,13 @@ impl Node {
         Ok(())
     }
 
-    /// Appends the configuration in force without what is joint about it.
+    /// Appends the final, non-joint form of the active configuration.
     pub(super) fn append_settled(&mut self, memory: &mut [u8]) -> Result<Option<EntryId>, Fault> {
         self.append_configuration(memory, self.current.stickiness, &[])
     }
 
-    /// Appends the configuration in force with these changes; without any, what remains of it when it is no longer joint.
+    /// Appends the active configuration with `changes` applied. With no changes, appends its
+    /// non-joint form.
     fn append_configuration(
         &mut self,
         memory: &mut [u8],
@@ -345,7 +349,7 @@ impl Node {
     }
 }
 
-/// Sorts the few members by node. By insertion, because most are in place already.
+/// Sorts by node id. Insertion sort, because the table is small and nearly sorted.
 fn sort(slots: &mut [Slot]) {
     for end in 1..slots.len() {
         let mut place = end;

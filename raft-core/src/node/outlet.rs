@@ -1,7 +1,7 @@
-//! What leaves: the next message, for a driver that wants to see it, or as a frame.
+//! The next outgoing message, which the driver takes as a value or as an encoded frame.
 //!
-//! A message takes a hundred bytes, and to hand it from function to function costs more than the decision to send it. So there
-//! is one place for it, and whoever decides what to say puts it there.
+//! A message is about 100 bytes, and returning it through several functions costs more than
+//! deciding what to send. So it is built in place, through an `out` parameter.
 
 use core::mem::replace;
 
@@ -25,7 +25,7 @@ use crate::wire::{
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Ready<'a> {
-    /// Everyone.
+    /// All members.
     All,
     /// Only these.
     Only(&'a [NodeId]),
@@ -43,7 +43,7 @@ impl Ready<'_> {
     }
 }
 
-/// Apart, so that the search does not weigh on the loops of a driver that is always ready.
+/// Not inlined, so that the search does not slow down drivers that always pass `Ready::All`.
 #[inline(never)]
 fn is_among(node: NodeId, nodes: &[NodeId]) -> bool {
     nodes.contains(&node)
@@ -56,34 +56,36 @@ fn is_among(node: NodeId, nodes: &[NodeId]) -> bool {
 pub struct Outgoing<'f> {
     /// The receiver.
     pub to: NodeId,
-    /// What to send: the beginning of the buffer that was given.
+    /// The bytes to send: a prefix of the buffer that was passed in.
     pub bytes: &'f mut [u8],
-    /// What the last of these bytes are to be filled with first, if the frame carries a piece of
-    /// the snapshot.
+    /// If the frame carries a snapshot chunk, the range of the snapshot that must be copied to the
+    /// end of `bytes` before sending.
     pub wanted: Option<Wanted>,
 }
 
-/// The piece of the node's latest [`snapshot`](crate::Raft::snapshot) that a frame is to carry.
+/// The byte range of the node's latest [`snapshot`](crate::Raft::snapshot) that a frame carries.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Wanted {
-    /// Where in the snapshot it starts, in bytes.
+    /// The offset in the snapshot, in bytes.
     pub offset: u64,
-    /// How many bytes of the snapshot it is; as many of the frame, at its end.
+    /// The length in bytes. The data goes at the end of the frame.
     pub len: u32,
 }
 
 impl Outgoing<'_> {
-    /// The place for the wanted piece of the snapshot; empty if none is wanted.
+    /// The part of the frame to fill with snapshot data. Empty if none is wanted.
     pub fn data(&mut self) -> &mut [u8] {
         let len = self.wanted.map_or(0, |wanted| wanted.len as usize);
         let start = self.bytes.len().saturating_sub(len);
         self.bytes.get_mut(start..).unwrap_or_default()
     }
 
-    /// Puts the wanted piece into its place, for a driver that has the whole snapshot in memory; nothing if none is wanted. Says
-    /// whether the frame can go: a snapshot that is too short is not the latest.
+    /// Copies the wanted range, if any, from a snapshot that is entirely in memory.
+    ///
+    /// Returns whether the frame can be sent. `false` means that `snapshot` is too short to be the
+    /// latest one.
     pub fn fill(&mut self, snapshot: &[u8]) -> bool {
         let start = self.wanted.map_or(0, |wanted| wanted.offset);
         let start = usize::try_from(start).unwrap_or(usize::MAX);
@@ -94,10 +96,11 @@ impl Outgoing<'_> {
     }
 }
 
-/// A frame that may still lack its piece of the snapshot, see [`poll_draft`](crate::Raft::poll_draft).
+/// A frame that may still need snapshot data, see [`poll_draft`](crate::Raft::poll_draft).
 ///
-/// [`fill`](Draft::fill) is the only way to its bytes. A driver with the snapshot in memory fills every draft with
-/// that; a driver with the snapshot in a file first reads what is [wanted](Draft::wanted).
+/// Its bytes are available only through [`fill`](Draft::fill). A driver with the snapshot in memory
+/// passes it to every draft. A driver with the snapshot in a file first reads the
+/// [wanted](Draft::wanted) range.
 #[derive(PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "fill it, then send the frame"]
@@ -109,14 +112,16 @@ impl<'f> Draft<'f> {
         self.0.to
     }
 
-    /// The piece of the snapshot that is missing; most frames lack none.
+    /// The range of the snapshot that the frame needs. `None` for most frames.
     pub const fn wanted(&self) -> Option<Wanted> {
         self.0.wanted
     }
 
-    /// The frame, its piece copied from `bytes`: those of the node's latest [`snapshot`](crate::Raft::snapshot) from
-    /// `start` on. If no piece is wanted, `bytes` may be empty. `None` if the wanted piece is not among them: the frame
-    /// counts as lost, and the piece is wanted again with the next heartbeat.
+    /// Completes the frame with snapshot data.
+    ///
+    /// `bytes` holds the node's latest [`snapshot`](crate::Raft::snapshot) from offset `start` on,
+    /// and may be empty if no data is wanted. Returns `None` if it does not cover the wanted range.
+    /// The frame then counts as lost, and the chunk is requested again with the next heartbeat.
     #[inline]
     pub fn fill(mut self, start: u64, bytes: &[u8]) -> Option<Outgoing<'f>> {
         if let Some(wanted) = self.0.wanted.take() {
@@ -129,7 +134,7 @@ impl<'f> Draft<'f> {
     }
 }
 
-/// What was written at the beginning of a driver's buffer.
+/// Describes a frame that was encoded at the start of the driver's buffer.
 pub(crate) struct Written {
     pub(super) to: NodeId,
     pub(super) len: usize,
@@ -137,7 +142,7 @@ pub(crate) struct Written {
 }
 
 impl Written {
-    /// A frame that lacks no piece of the snapshot.
+    /// A frame that needs no snapshot data.
     pub(super) const fn whole(to: NodeId, len: usize) -> Self {
         let wanted = None;
         Self { to, len, wanted }
@@ -152,7 +157,7 @@ impl Written {
 }
 
 impl Node {
-    /// A message without contents, to be made in its place.
+    /// A placeholder message, to be filled in place.
     fn blank<'m>(&self) -> Transmit<'m> {
         Transmit {
             to: self.config.id,
@@ -172,7 +177,7 @@ impl Node {
         Some(out)
     }
 
-    /// The shortest buffer in which everything that is due can leave, if need be one entry at a time.
+    /// The smallest buffer that can carry every pending message, at one entry per append.
     #[inline(never)]
     fn buffer_bytes_min(&self, memory: &[u8], ready: Ready<'_>) -> usize {
         let mut needed = FRAME_BYTES_MIN;
@@ -183,7 +188,7 @@ impl Node {
         {
             let next = slot.progress.next;
             let bytes = if slot.is_witness() || next <= self.window.base().index {
-                // A configuration is never cut, and a piece has at least one byte of the snapshot.
+                // A chunk needs the whole configuration and at least one byte of data.
                 CHUNK_HEADER_BYTES + configuration_bytes_max(self.slots.capacity()) + 1
             } else {
                 let entry = self.window.entries(memory, next.previous(), next);
@@ -196,7 +201,7 @@ impl Node {
         needed.min(self.config.frame_bytes_max)
     }
 
-    /// Writes the next frame into `buffer`, if there is one.
+    /// Encodes the next frame into `buffer`, if there is one.
     #[inline(never)]
     pub(crate) fn write_next(
         &mut self,
@@ -213,7 +218,7 @@ impl Node {
         }
         let frame_bytes = self.config.frame_bytes_max.min(buffer.len());
         self.observe_again(now);
-        // The first `poll_draft` turns greetings on. `poll_frame` turns them off around this call.
+        // The first `poll_draft` enables handshakes. `poll_frame` disables them around this call.
         let greeted_before = replace(&mut self.greets, true);
         let mut out = self.blank();
         if self
@@ -229,7 +234,7 @@ impl Node {
                 }) => Some(Wanted { offset, len }),
                 _ => None,
             };
-            // This only saves time in the next call, so a build without lanes does without it.
+            // This only speeds up the next call, so builds without the fast path skip it.
             self.nothing_to_send = Hint(parts::LANES && greeted_before && !self.owes_message());
             return Ok(Some(Written { to, len, wanted }));
         }

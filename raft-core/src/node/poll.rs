@@ -1,15 +1,15 @@
-//! What goes out. Nothing is queued: each call looks at what is due and builds one message, one
-//! write or one delivery from the state as it is now.
+//! Output: each poll builds one message, write or committed entry from the current state.
 //!
-//! A queue overflows or allocates, and what it holds is old when it leaves. So a node keeps what it
-//! *owes*: a bit for each member for appends, questions and replies, and one place for what the
-//! leader is owed. Batches form while the transport is busy, and a lost message is like a lost
-//! packet. Price: whoever wants to see exactly which messages an input causes has to drain them.
+//! There is no message queue, because a queue must overflow or allocate, and its contents go stale.
+//! The node only records what is pending: one bit per member for appends, vote requests and
+//! replies, and one acknowledgement for the leader. Batches form while the transport is busy. In
+//! return, a caller that wants to see which messages an input caused must drain them after that
+//! input.
 //!
-//! No message of a term leaves before the term is stored. A pre-vote could overtake that write
-//! safely, and waits all the same: so it is one rule and one comparison, and terms are stored long
-//! before an election timeout. A leader's entries do leave before its own write of them ends,
-//! because its own copy counts only afterwards.
+//! No message is sent until its term is durable. A pre-vote could safely go earlier, but a single
+//! rule needs a single comparison, and the write completes long before an election timeout. A
+//! leader does send entries before its own write completes, because its own copy counts only
+//! afterwards.
 
 use quorum::Member;
 
@@ -29,21 +29,21 @@ use crate::types::{EntryId, LogIndex, Snapshot};
 use crate::window::Window;
 use crate::wire::{APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES};
 
-/// What is handed to the application, in order.
+/// Committed work for the application's state machine, in log order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Committed<'a> {
-    /// The next command: apply it.
+    /// The next command to apply.
     #[cfg_attr(feature = "serde", serde(borrow))]
     Command(Entry<'a>),
-    /// The application's state is replaced by this snapshot, which the driver has stored. It stands for all commands
-    /// before it that were not handed over.
+    /// Replace the application's state with this snapshot, which the driver has stored. It covers
+    /// all earlier commands that were not delivered.
     Snapshot(Snapshot),
 }
 
 impl Node {
-    /// Makes the next message in `out`, if there is one. Its frame takes at most `frame_bytes`.
+    /// Builds the next message in `out`, if there is one. It encodes to at most `frame_bytes`.
     pub(super) fn poll_out<'m>(
         &mut self,
         memory: &'m [u8],
@@ -51,7 +51,7 @@ impl Node {
         frame_bytes: usize,
         out: &mut Transmit<'m>,
     ) -> Option<()> {
-        // Whatever is said of a term waits until the term is on the medium.
+        // Persist before send: no message leaves until the term is durable.
         if !self.vault.is_term_durable() || self.fault.is_some() {
             return None;
         }
@@ -65,7 +65,7 @@ impl Node {
         }
     }
 
-    /// What every message of this node says.
+    /// The header fields of every message from this node.
     pub(super) const fn sender(&self) -> Sender {
         self.vault.sender()
     }
@@ -101,7 +101,7 @@ impl Node {
             .or_else(|| self.next_read_request(ready, out))
     }
 
-    /// Whether this member is owed more than votes and entries.
+    /// Whether a ReadIndex reply, `TimeoutNow`, quiescence message or handshake is pending.
     #[inline(never)]
     fn is_owed_more(&self, member: Member) -> bool {
         self.is_read_confirmed(member)
@@ -123,7 +123,7 @@ impl Node {
         Some(())
     }
 
-    /// The question to the leader for an index to read at.
+    /// Builds the pending ReadIndex request to the leader.
     fn next_read_request(&mut self, ready: Ready<'_>, out: &mut Transmit<'_>) -> Option<()> {
         let Role::Follower(Some(owed)) = &self.role else {
             return None;
@@ -137,7 +137,8 @@ impl Node {
         Some(())
     }
 
-    /// The acknowledgement to the leader: its round at once, its entries when they are durable.
+    /// Builds the acknowledgement to the leader. Rounds are acknowledged at once, entries only when
+    /// they are durable.
     fn next_ack(&mut self, ready: Ready<'_>, out: &mut Transmit<'_>) -> Option<()> {
         let is_due = self.owes_ack();
         let Role::Follower(Some(owed)) = &mut self.role else {
@@ -185,7 +186,7 @@ impl Node {
         Some(())
     }
 
-    /// The next append or chunk, starting with the member after the one served last.
+    /// Builds the next append or snapshot chunk, starting after the member that was served last.
     fn next_append<'m>(
         &mut self,
         memory: &'m [u8],
@@ -243,7 +244,7 @@ impl Node {
         }
         let left = progress.left(self.config.in_flight)?;
         let prev = progress.next.previous();
-        // Everything from a leader's first entry on is its own.
+        // All entries from the leader's first one on have the current term.
         let prev_term = if prev < first {
             self.window.term(memory, prev)?
         } else {
@@ -252,7 +253,7 @@ impl Node {
         let prev = EntryId::new(prev, prev_term);
         let (mut end, mut entries, mut is_trial) = (prev.index, Entries::EMPTY, false);
         if end < last.index && left > 0 {
-            // A frame carries as much as its longest entry takes.
+            // A member's limit on one entry is also its limit on all entries in a frame.
             let room = progress.room.min(entry_bytes_max).min(left);
             let carried = frame_bytes.saturating_sub(APPEND_HEADER_BYTES);
             (end, entries) = self.window.fit(memory, end, carried.min(room as usize))?;
@@ -274,7 +275,7 @@ impl Node {
             bytes: (!is_trial).then_some(sent),
         })?;
         if end == last.index {
-            // Everything there is has been said.
+            // The whole log has been sent.
             self.append_due.remove(member);
         }
         office.handed = round;
@@ -287,7 +288,7 @@ impl Node {
         Some(())
     }
 
-    /// What goes to a member that gets no entries from the window as they are.
+    /// Builds the message for a witness, or for a follower that needs compacted entries.
     #[inline(never)]
     fn other_to<'m>(
         &mut self,
@@ -398,8 +399,8 @@ impl Node {
         })
     }
 
-    /// The next command that is committed and durable here, or the snapshot before it.
-    // Called for every entry. In place, its large result stays in registers.
+    /// The next command that is committed and locally durable, or the snapshot that precedes it.
+    // Called for every entry. Inlining keeps the large result in registers.
     #[cfg_attr(
         all(target_pointer_width = "64", not(debug_assertions)),
         inline(always)
@@ -414,7 +415,7 @@ impl Node {
                 return None;
             }
             self.delivered = self.window.base().index;
-            // A witness has no state that anything could replace, and no commands besides.
+            // A witness has no state machine to restore.
             if !self.vault.is_witness() {
                 return Some(Committed::Snapshot(self.snapshot));
             }
@@ -434,9 +435,10 @@ impl Node {
     }
 }
 
-/// The entry after `after`, if a frame carries it and so much may be on its way. It is tried with each new
-/// round where there is some room but too little, because who never has to refuse anything never learns
-/// that it must compact.
+/// The entry after `after`, if it is at most `bytes_max` long.
+///
+/// It is sent once per round to a follower that has some free space but not enough. A follower that
+/// never has to refuse an entry would never learn that it must compact.
 #[inline(never)]
 fn one_to_try<'m>(
     window: &Window,
@@ -449,7 +451,7 @@ fn one_to_try<'m>(
 }
 
 impl crate::durable::Vault {
-    /// What every message of this node says.
+    /// The header fields of every message from this node.
     pub(super) const fn sender(&self) -> Sender {
         Sender {
             group: self.group,
@@ -458,8 +460,8 @@ impl crate::durable::Vault {
         }
     }
 
-    /// What is owed to `to`, one message at a time. A vote that is given but not durable yet
-    /// stays owed.
+    /// Builds one pending vote or pre-vote reply. A vote reply stays pending until the vote is
+    /// durable.
     pub(super) fn reply(
         &self,
         replies: &mut Replies,

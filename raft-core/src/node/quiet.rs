@@ -1,39 +1,45 @@
-//! Quiet mode: a group with nothing to do stops its heartbeats by agreement, and wakes together.
+//! Quiescence: an idle group agrees to stop its heartbeats, and wakes on demand.
 //!
-//! A group of battery devices that is idle for hours spends its energy on heartbeats that say
-//! nothing. The simple idea, to stop sending and let followers wait longer, fails: whoever does
-//! not know of it stands for election, and whoever does cannot tell silence from a dead leader.
-//! So the leader asks. With a heartbeat, after an idle time, it sends [`Quiet`] instead: the whole
-//! log is committed, you have it, let us be silent. A follower of whom that is true, and whose
-//! own settings allow it, stops its election timer and agrees; every other one refuses. When
-//! every member that can be reached has agreed, and these are a quorum with the leader, the
-//! leader stops its timers too. Each attempt has a round of its own and ends with the next
-//! heartbeat, so a lost frame costs a delay and nothing else.
+//! This saves energy on battery devices that are idle for hours. The leader cannot simply stop
+//! sending, because followers cannot tell silence from a dead leader.
 //!
-//! Whatever brings news wakes: on the leader a proposal, a read, a transfer, a change of members;
-//! on anybody a pre-vote, a refused vote, a word of a member that is awake, an append. Whoever
-//! wakes says so to the leader, draws a new election timeout and behaves as if the leader had just
-//! been heard: it helps nobody into office before its own timer ends. So a leader that lives
-//! comes back into its office, and one that died while all were quiet is replaced, but only after
-//! somebody was woken: nobody watches in the meantime. [`Raft::wake`](crate::Raft::wake) is for that.
-//! A learner has no timer to repeat its word, so it tells the voters once in each call.
+//! # Quiescing
 //!
-//! Silence proves nothing. The agreement neither acknowledges a round nor renews a promise, so no
-//! read and no lease counts on it, and what followers promised before runs out as it would have.
-//! A leader that wakes opens a new round, and its time to hear from a quorum begins anew.
+//! After an idle period the leader sends [`Quiet`] in place of a heartbeat. A follower agrees and
+//! stops its election timer if it has the whole log, committed, and its settings allow it.
+//! Otherwise it refuses. The leader stops its own timers when all reachable members have agreed and
+//! form a quorum with it. Each attempt has its own round and ends at the next heartbeat, so a lost
+//! frame only causes a delay.
 //!
-//! A member that the leader does not hear is not waited for, if it is known to have the
-//! configuration; else it may not know that it is a member, and nobody but the leader would tell
-//! it. One that is awake when it comes back, and has an election timer, wakes the others. One that
-//! was asleep already, or has no such timer, may not notice that it was away: it is brought level
-//! with the next activity or wake, and until then what was committed meanwhile lacks its copy.
+//! The leader does not wait for an unreachable member that is known to have the configuration. A
+//! member without it may not know that it is a member, and only the leader would tell it.
 //!
-//! Bounds: a word per member, one attempt at a time. Work: O(members) per heartbeat of an idle
-//! leader. A member keeps its group awake if it refuses, if it is alive and never agrees, or if it
-//! never confirmed the configuration to this leader. A group of one has no heartbeat to stop.
+//! # Waking
 //!
-//! Source: TiKV hibernates regions and CockroachDB quiesces ranges; both had groups in which one
-//! member slept and no other watched. Here whoever sleeps was level, and whoever wakes says so.
+//! The leader wakes on a proposal, read, transfer or membership change. Any node wakes on a
+//! pre-vote, a refused vote, an append, or a notice that another member is awake. A follower that
+//! wakes notifies the leader, picks a new election timeout, and grants no vote until that expires.
+//! So a live leader resumes. A leader that died during quiescence is replaced only after some node
+//! is woken, for example by [`Raft::wake`](crate::Raft::wake). A learner has no timer to retry
+//! with, so it notifies the voters once per call.
+//!
+//! A member that was unreachable wakes the group on its return, if it is awake and has an election
+//! timer. Otherwise it catches up at the next activity, and until then it lacks the entries
+//! committed in its absence.
+//!
+//! # Safety and bounds
+//!
+//! Agreeing to quiesce neither acknowledges a round nor extends the stickiness period, so reads and
+//! leases never rely on it. A leader that wakes starts a new round and restarts check-quorum.
+//!
+//! There is one pending message per member and one attempt at a time. An idle leader does
+//! O(members) work per heartbeat. A member keeps the group awake if it refuses, if it is alive but
+//! never agrees, or if it has not acknowledged the configuration to this leader. A group of one has
+//! no heartbeats to stop.
+//!
+//! TiKV hibernates regions and CockroachDB quiesces ranges. Both have had groups in which one
+//! member slept while no other was watching. Here a member quiesces only when it is caught up, and
+//! announces when it wakes.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet};
@@ -46,21 +52,21 @@ use crate::parts;
 use crate::slot::{Flow, QuietWord, Slot, find_identity};
 use crate::types::{Identity, LogIndex, Round, low_half};
 
-/// Why a node is to be awake.
+/// Why a node is woken.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Waking {
-    /// Something is to be done, or a message says that others are awake.
+    /// There is work to do, or a message shows that other nodes are awake.
     News,
-    /// The application or a member asks for it, or reads.
+    /// The application or a member asked for it, or a member sent a ReadIndex request.
     Wish,
-    /// A command that is not told the time.
+    /// A call without a `now` argument, such as `propose`.
     Command,
-    /// The time is known that such a command was not told, and nobody looks for a quorum yet.
+    /// The first call with a time after a `Command`, while check-quorum is not running yet.
     Time,
 }
 
 impl Node {
-    /// The application wants the group awake.
+    /// Wakes the group at the application's request.
     pub(crate) fn wake(&mut self, now: Instant) -> Result<(), Fault> {
         self.live()?;
         self.observe(now);
@@ -68,14 +74,14 @@ impl Node {
         Ok(())
     }
 
-    /// Who wakes whom:
+    /// Wakes this node. The effect depends on the reason and on the node's state:
     ///
-    /// | | quiet leader | awake leader | quiet follower | awake follower |
+    /// | | quiescent leader | awake leader | quiescent follower | awake follower |
     /// |---|---|---|---|---|
-    /// | news | goes on leading | – | watches its leader, and tells it | – |
-    /// | a wish | goes on leading | puts the next attempt off | watches its leader, and tells it | tells its leader |
-    /// | a command | is awake, the rest comes with the time | – | | |
-    /// | the time | | goes on leading, if a command woke it | | |
+    /// | `Activity` | resumes | – | restarts its timers, notifies the leader | – |
+    /// | `Request` | resumes | delays quiescence | restarts its timers, notifies the leader | notifies the leader |
+    /// | `Command` | wakes, and resumes at `Time` | – | | |
+    /// | `Time` | | resumes, if a command woke it | | |
     #[inline(never)]
     pub(super) fn rouse(&mut self, waking: Waking) {
         let is_quiet = self.is_quiet();
@@ -109,13 +115,13 @@ impl Node {
         }
     }
 
-    /// Whether it is silent by agreement.
+    /// Whether this node is quiescent.
     pub(crate) const fn is_quiet(&self) -> bool {
         parts::QUIET && self.is_quiet
     }
 
-    /// Somebody wants to stand for election. A member is awake, or a stranger that may be one by
-    /// now: not who was removed long ago and has an old log.
+    /// Wakes for a pre-vote from a member, or from a non-member with an up-to-date log, which may
+    /// have been added since. A node that was removed long ago does not wake the group.
     pub(super) fn rouse_for(&mut self, candidate: Identity, request: &PreVote) {
         if request.last.is_up_to_date_with(self.window.last())
             || find_identity(&self.slots, candidate).is_some()
@@ -124,7 +130,7 @@ impl Node {
         }
     }
 
-    /// Not quiet any more. What was left to write in its sleep has a clock, and now a timer.
+    /// Leaves quiescence, and arms the timeout of any write that became pending meanwhile.
     pub(super) fn mark_awake(&mut self) {
         if self.is_quiet() {
             self.is_quiet = false;
@@ -138,7 +144,7 @@ impl Node {
             self.is_quiet = true;
             self.events.push(Event::QuietChanged { is_quiet: true });
         }
-        // Whoever may be quiet waits for none of them.
+        // A node that may quiesce has nothing to time out.
         self.clear_timers();
         self.append_due = MemberSet::EMPTY;
     }
@@ -152,7 +158,7 @@ impl Node {
         }
     }
 
-    /// What is to be said to a member about silence, if it still holds.
+    /// Builds the pending quiescence message for a member, if it still applies.
     pub(super) fn take_quiet_word(&mut self, member: Member, out: &mut Transmit<'_>) -> Option<()> {
         if !parts::QUIET {
             return None;
@@ -186,14 +192,15 @@ impl Node {
 
     // ----- on the leader -----
 
-    /// Changes with all that a leader does for others: its log never shrinks, and tickets are
-    /// counted. The low half tells two heartbeats apart.
+    /// A counter that changes with every appended entry and every read. Its low 32 bits are enough
+    /// to detect activity between two heartbeats.
     pub(super) fn activity(&self) -> u32 {
         let last = self.window.last().index.value();
         low_half(last.wrapping_add(self.reads.issued()))
     }
 
-    /// With a heartbeat: asks for silence instead, if nothing has happened for long enough.
+    /// Requests quiescence in place of a heartbeat, if the group has been idle for long enough.
+    /// Returns whether it did.
     pub(super) fn ask_for_quiet(&mut self) -> bool {
         if !parts::QUIET {
             return false;
@@ -205,8 +212,8 @@ impl Node {
         let Role::Leader(office) = &mut self.role else {
             return false;
         };
-        // An attempt ends with the next heartbeat: who did not agree is kept content by that, and
-        // who did is woken.
+        // An attempt ends with the next heartbeat. That resets the election timers of followers
+        // that did not agree, and wakes those that did.
         if office.is_asking || !can_be || office.seen != seen {
             (office.seen, office.idle_beats, office.is_asking) = (seen, 0, false);
             return false;
@@ -217,7 +224,7 @@ impl Node {
         }
         office.open_round_unnoted();
         office.is_asking = true;
-        // An append of this round would wake whoever agrees to it.
+        // An append in this round would wake the followers that agree.
         self.append_due = MemberSet::EMPTY;
         for slot in self.slots.iter_mut() {
             slot.replies.quiet = None;
@@ -233,7 +240,7 @@ impl Node {
         true
     }
 
-    /// Who has answered within the time in which a leader must hear from a quorum.
+    /// The peers that have responded within the check-quorum timeout.
     fn reachable(&self) -> MemberSet {
         let authority = self.authority_timeout();
         let is_near = |member: &Member| {
@@ -243,7 +250,8 @@ impl Node {
         self.peers().iter().filter(is_near).collect()
     }
 
-    /// Whether nothing is under way, and everyone who can be reached has everything and knows so.
+    /// Whether nothing is pending, and all reachable members have the whole log and its commit
+    /// index.
     fn leader_can_be_quiet(&self) -> bool {
         let Role::Leader(office) = &self.role else {
             return false;
@@ -257,7 +265,7 @@ impl Node {
                     && progress.commit_sent == last
             })
         };
-        // Whoever may not know that it is a member would be left asleep, reachable or not.
+        // A node that may not know of its membership would be left behind, reachable or not.
         let knows_members = |member: Member| {
             let slot = self.slot(member);
             slot.is_some_and(|slot| slot.progress.matched >= self.current.index)
@@ -272,7 +280,7 @@ impl Node {
             && self.peers().iter().all(knows_members)
     }
 
-    /// Whether the whole log up to here is committed and on the medium, and nobody waits for a read.
+    /// Whether the log ends at `last`, is committed and durable, and no read is pending.
     fn is_at_rest(&self, last: LogIndex) -> bool {
         self.commit == last
             && self.window.last().index == last
@@ -281,8 +289,8 @@ impl Node {
             && self.reads.batches().is_empty()
     }
 
-    /// Everyone who can be reached agreed, and they are a quorum: nobody else could lead without
-    /// waking one of them.
+    /// Quiesces once all reachable members have agreed and form a quorum. No other node can then be
+    /// elected without waking one of them.
     fn maybe_become_quiet(&mut self) {
         let Role::Leader(office) = &self.role else {
             return;
@@ -334,7 +342,7 @@ impl Node {
         None
     }
 
-    /// The office goes on: the others are told, and a quorum has to answer as from now.
+    /// Resumes leading: sends heartbeats and restarts check-quorum.
     fn resume_office(&mut self) {
         self.mark_awake();
         let (now, seen) = (self.now, self.activity());
@@ -346,17 +354,16 @@ impl Node {
         self.on_heartbeat_timeout();
     }
 
-    // ----- on whoever follows -----
+    // ----- on followers -----
 
-    /// The leader asks for silence. Whether or not this node agrees, it promises nothing: the
-    /// round is not acknowledged by it.
+    /// Handles the leader's request to quiesce. The reply does not acknowledge the round.
     #[inline(never)]
     pub(super) fn on_quiet(&mut self, sender: Identity, quiet: &Quiet) -> Option<DropReason> {
         if !self.is_following(sender) {
             return None;
         }
         if !parts::QUIET {
-            // It came in place of a heartbeat.
+            // It was sent in place of a heartbeat.
             self.mark_heard();
             return None;
         }
@@ -364,8 +371,8 @@ impl Node {
             && self.is_at_rest(quiet.commit)
             && !self.is_receiving();
         let owed = self.owed()?;
-        // One that was overtaken by an append, that comes twice, or that is older than this life
-        // of the node would put it to sleep while the others are awake.
+        // Ignore a request that is duplicated, overtaken by an append, or from before this node
+        // restarted. It would quiesce this node while the others are awake.
         let is_late = quiet.round <= owed.round || quiet.round <= owed.quiet_round;
         if is_late || owed.round == Round::ZERO {
             return None;
@@ -381,17 +388,17 @@ impl Node {
         None
     }
 
-    /// Whether a snapshot is on its way that brings more than what is committed here: the rest of
-    /// any other was overtaken by entries and never comes.
+    /// Whether a snapshot beyond the commit index is being received. Any other transfer has been
+    /// overtaken by entries and will never complete.
     fn is_receiving(&self) -> bool {
         let incoming = self.incoming.as_ref();
         incoming.is_some_and(|incoming| incoming.snapshot.last.index > self.commit)
     }
 
-    /// Waits for the leader once more, as if it had just been heard: it may be as alive as it was.
+    /// Restarts the timers as if the leader had just been heard from, since it may still be alive.
     fn watch_again(&mut self) {
         self.mark_awake();
-        // Nobody watched the medium either.
+        // The write timeout was not running either.
         self.on_disk_timeout();
         self.arm_election();
         let wait = if self.timers.is_set(Timer::Election) {
@@ -402,8 +409,8 @@ impl Node {
         self.sticky_until = self.sticky_until.max(self.now.saturating_add(wait));
     }
 
-    /// Tells the leader that somebody is awake. Who does not know it, or could not replace it, tells
-    /// everyone who votes.
+    /// Notifies the leader that this node is awake. A node that knows no leader, or could not
+    /// replace it, notifies all voters.
     pub(super) fn mark_awake_words(&mut self) {
         if !parts::QUIET {
             return;
@@ -420,7 +427,7 @@ impl Node {
             return self.mark_word(leader, QuietWord::Awake);
         }
         if self.current.me.is_none() {
-            // A stranger wakes nobody; an earlier life of this node may stand in the table.
+            // A non-member wakes no one. The table may list an earlier incarnation of this node.
             return;
         }
         let voters = self.current.voters.members().intersection(self.peers());
@@ -432,7 +439,7 @@ impl Node {
         }
     }
 
-    /// What holds of a quiet node.
+    /// Checks the invariants of quiescence.
     pub(super) fn check_quiet(&self) -> Result<(), &'static str> {
         let check = |holds: bool, law: &'static str| if holds { Ok(()) } else { Err(law) };
         if !self.is_quiet() {

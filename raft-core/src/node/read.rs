@@ -1,33 +1,37 @@
-//! Reads without a log entry: rounds on the leader, questions of the others, leases,
-//! `[Ongaro14 §6.4]`.
+//! Linearizable reads without a log entry: ReadIndex and leases, `[Ongaro14 §6.4]`.
 //!
-//! A leader that answers from its own state may have been replaced without knowing it. So it
-//! notes its commit, makes contact with the others once more, and answers when a quorum has
-//! acknowledged a contact that began after the read came. Asking "did a quorum answer lately?"
-//! fails: the answer may be older than the read. So does recognising a read's acknowledgements
-//! by a name that the caller chose: names come back. Here a contact is a round of this term, and
-//! a read counts on one that had not been handed to anybody when it came; otherwise it waits for
-//! the next. No read is answered before an entry of the leader's own term is committed, because
-//! the commit may be older than what its predecessor acknowledged; also not in a group of one.
+//! # ReadIndex
 //!
-//! A node that does not lead asks the leader for such an index: one question at a time, for all
-//! reads that gathered since the last one, repeated until it is answered. The leader keeps one
-//! question per member. Whoever does not lead ignores a question, so nothing goes in circles.
-//! When another leader is recognised, what waits for the old one fails rather than asks again:
-//! the caller knows better than this node whether the read is still wanted. What is confirmed stays so.
+//! A leader may have been replaced without knowing it. So it records its commit index, and confirms
+//! the read when a quorum acknowledges a round that was first sent after the read arrived. A recent
+//! acknowledgement is not enough, because it may predate the read. A caller-chosen context is not
+//! safe either, because callers reuse them. Under load, a read can wait for two round trips.
 //!
-//! Price of the rounds: under load a read can wait for two round trips.
+//! No read is confirmed until the leader has committed an entry of its own term, even in a group of
+//! one. Until then its commit index may be behind its predecessor's.
 //!
-//! A lease answers at once, `[Ongaro14 §6.4.1]`. Whoever acknowledged a round withholds its vote
-//! for the stickiness period after it heard of it, so nobody else can lead until that has passed
-//! since the round was opened, on clocks that keep to the declared drift. That holds for each member that has
-//! stored this leader's first entry and the configuration in force: it knows the period from then on, and
-//! counts it anew when it learns it. The machine's own
-//! [`campaign`](crate::Raft::campaign) keeps to it too. A question of another node never gets an
-//! answer by lease, because nobody could look at the clock once more.
+//! Followers and learners ask the leader for the index. They send one request at a time, for all
+//! reads batched since the last, and resend it until it is answered. The leader keeps one request
+//! per member. Other nodes ignore requests, so none is forwarded in a loop. When the leader
+//! changes, unconfirmed reads fail and the caller decides whether to retry. Confirmed reads stay
+//! confirmed.
 //!
-//! Bounds: see [`crate::read`]; at most [`ROUNDS_AHEAD_MAX`] rounds are opened for reads before a
-//! quorum has acknowledged them. Work: O(members) per call.
+//! # Leases
+//!
+//! A lease confirms a read at once, `[Ongaro14 §6.4.1]`. A follower refuses votes for the
+//! stickiness period after it receives a round. So no other leader can be elected within that
+//! period from the start of a round that a quorum acknowledged, provided that clocks stay within
+//! the declared drift. A follower counts only if it has stored this leader's first entry and the
+//! active configuration: it then knows the period, and restarted it on learning it.
+//! [`campaign`](crate::Raft::campaign) respects the period too.
+//!
+//! Requests from other nodes are never answered by lease, because the clock could not be checked
+//! again after the read.
+//!
+//! # Bounds
+//!
+//! See [`crate::read`]. Reads start at most [`ROUNDS_AHEAD_MAX`] rounds that a quorum has not
+//! acknowledged. Each call is O(members).
 
 use clocks::{Duration, Instant};
 use quorum::Member;
@@ -42,11 +46,11 @@ use crate::read::{BATCHES, ReadFailure, ReadOutcome, ReadTicket, Stage};
 use crate::slot::{Asked, Asking, Slot, find_identity};
 use crate::types::{Identity, Round};
 
-/// How many rounds may be ahead of the one that a quorum has acknowledged for a read to open
-/// another. Reads gather meanwhile; heartbeats open theirs in any case.
+/// Reads start no new round while this many are unacknowledged by a quorum; they are batched
+/// instead. Heartbeats start rounds regardless.
 pub(super) const ROUNDS_AHEAD_MAX: u64 = 2;
 
-// A record for each such round, and one that gathers.
+// One batch for each of those rounds, and one to collect new reads.
 const _: () = assert!(!parts::READS || BATCHES as u64 > ROUNDS_AHEAD_MAX);
 
 impl Node {
@@ -93,7 +97,7 @@ impl Node {
             return None;
         }
         let outcome = self.reads.pop(self.vault.nonce(), self.delivered);
-        // A place is free: what gathered in the last one may go on.
+        // A slot may have been freed, so the batch in the last slot can proceed.
         if outcome.is_some() && self.reads.is_waiting() {
             self.advance_reads();
         } else if outcome.is_some() && !self.is_leader() {
@@ -102,7 +106,7 @@ impl Node {
         outcome
     }
 
-    /// The leader's latest round, if it was not handed to anybody yet.
+    /// The leader's latest round, if it has not been sent to any member yet.
     fn unhanded_round(&self) -> Option<Round> {
         match &self.role {
             Role::Leader(office) => (office.handed < office.round).then_some(office.round),
@@ -110,7 +114,7 @@ impl Node {
         }
     }
 
-    /// The latest round that a quorum of every set of voters in force has acknowledged.
+    /// The latest round that a quorum has acknowledged; both quorums in a joint configuration.
     fn quorum_round(&self, latest: Round) -> Round {
         let acked = |slot: &Slot| match slot.identity == self.vault.identity {
             true => latest.value(),
@@ -119,12 +123,13 @@ impl Node {
         Round::new(self.agreed(&acked))
     }
 
-    /// On a leader: confirms what a quorum has acknowledged, and gives what gathered a round.
+    /// On a leader: confirms the reads that a quorum has acknowledged, and assigns a round to new
+    /// ones.
     #[inline(never)]
     pub(super) fn advance_reads(&mut self) {
         self.confirm_reads();
         if self.open_round_for_reads() {
-            // A leader without voters beside it needs nobody's acknowledgement.
+            // A leader that is the only voter needs no acknowledgement.
             self.confirm_reads();
         }
         let is_asking = |slot: &Slot| {
@@ -165,7 +170,7 @@ impl Node {
         }
     }
 
-    /// Gives everything that gathered a round, if there is one to be had; says whether it did.
+    /// Assigns a round to all batched reads, if one is available. Returns whether it did.
     fn open_round_for_reads(&mut self) -> bool {
         let Role::Leader(office) = &self.role else {
             return false;
@@ -209,7 +214,8 @@ impl Node {
         true
     }
 
-    /// Whether this leader owes a member an answer; what an earlier office left does not count.
+    /// Whether a ReadIndex reply to this member is pending. State left from an earlier term as
+    /// leader does not count.
     pub(super) fn is_read_confirmed(&self, member: Member) -> bool {
         let stage = self
             .slot(member)
@@ -217,7 +223,7 @@ impl Node {
         self.is_leader() && stage == Some(Asking::Confirmed)
     }
 
-    /// The answer to a member whose question a quorum's acknowledgement has settled.
+    /// Takes the reply to a member whose ReadIndex request is confirmed.
     pub(super) fn take_read_reply(&mut self, member: Member) -> Option<ReadReply> {
         if !self.is_read_confirmed(member) {
             return None;
@@ -231,9 +237,9 @@ impl Node {
         })
     }
 
-    // ----- on whoever does not lead -----
+    // ----- on followers -----
 
-    /// The leader is to be asked for what gathered, unless a question is under way.
+    /// Queues a ReadIndex request for the batched reads, unless one is in flight.
     fn mark_ask(&mut self) {
         let batches = self.reads.batches();
         if !batches.iter().any(|batch| batch.stage == Stage::Asked) {
@@ -241,10 +247,10 @@ impl Node {
         }
     }
 
-    /// The leader is to be asked, once more or for the first time, if something waits for that.
+    /// Queues a ReadIndex request, new or repeated, if any read needs one.
     fn mark_ask_again(&mut self) {
         let is_following = matches!(self.role, Role::Follower(Some(_)));
-        // What gathers in the last place goes on gathering until another is free.
+        // The batch in the last slot keeps collecting reads until another slot is free.
         let has_place = self.reads.has_place(self.delivered);
         let waits = |stage: &Stage| match stage {
             Stage::Asked => true,
@@ -255,7 +261,7 @@ impl Node {
         self.reads.ask_due = is_following && batches.any(|batch| waits(&batch.stage));
     }
 
-    /// The question for the leader: the one that was asked already, or that of what gathered.
+    /// The ReadIndex request to send: the one in flight again, or else a new one for the batch.
     #[inline(never)]
     pub(super) fn take_read_request(&mut self) -> Option<ReadRequest> {
         self.reads.ask_due = false;
@@ -273,7 +279,7 @@ impl Node {
         Some(ReadRequest { nonce, number })
     }
 
-    /// A member asks for an index to read at.
+    /// Handles a member's ReadIndex request.
     #[inline(never)]
     pub(super) fn on_read_request(
         &mut self,
@@ -290,7 +296,7 @@ impl Node {
             return Some(DropReason::Stranger);
         };
         let asked = self.slot_mut(member)?.progress.asked.place()?;
-        // A question that comes again waits as long as the first, an older one is over.
+        // A repeated request keeps its progress, and an older one is obsolete.
         let is_known = asked
             .as_ref()
             .is_some_and(|asked| asked.nonce == request.nonce && asked.number >= request.number);
@@ -306,7 +312,7 @@ impl Node {
         None
     }
 
-    /// The leader's answer.
+    /// Handles the leader's ReadIndex reply.
     #[inline(never)]
     pub(super) fn on_read_reply(
         &mut self,
@@ -332,7 +338,7 @@ impl Node {
 
     // ----- time -----
 
-    /// Some read has waited long enough, or the leader is to be asked again.
+    /// Expires reads that have timed out, and resends the ReadIndex request.
     pub(super) fn on_read_timeout(&mut self) {
         if !parts::READS {
             return;
@@ -346,7 +352,7 @@ impl Node {
         self.arm_read();
     }
 
-    /// Wakes when the next read has waited long enough, or when the leader is to be asked again.
+    /// Arms the read timer for the next expiry or resend.
     fn arm_read(&mut self) {
         let Some(mut next) = self.reads.next_deadline(self.delivered) else {
             return;
@@ -361,14 +367,14 @@ impl Node {
         }
     }
 
-    /// Another leader is recognised, or none any more.
+    /// Fails the unconfirmed reads after a change of leader.
     pub(super) fn fail_reads(&mut self) {
         self.reads.fail_unconfirmed(ReadFailure::LeaderChanged);
     }
 
     // ----- leases -----
 
-    /// Until when nobody else can lead, if leases are on and that is not over.
+    /// When the lease expires, if leases are enabled and this leader holds one.
     fn lease_end(&self) -> Option<Instant> {
         if !parts::READS {
             return None;
@@ -385,9 +391,9 @@ impl Node {
             if slot.identity == self.vault.identity {
                 return self.now.as_micros();
             }
-            // A member that lacks the configuration in force, or has a later one of another leader, may withhold its
-            // vote for a shorter time, or not at all. Until it has answered, its contact is the time at which it became
-            // a member.
+            // A member that lacks the active configuration, or has a later one from another leader,
+            // may refuse votes for a shorter time or not at all. And until a member responds, its
+            // `contact` is only the time at which it was added.
             let has_answered = slot.progress.round_acked > Round::ZERO;
             if has_answered && slot.progress.matched >= known {
                 slot.progress.contact.as_micros()
@@ -400,7 +406,7 @@ impl Node {
         (contact > self.reads.lease_after && self.now < end).then_some(end)
     }
 
-    /// The clock ran back: what was measured with it is worth nothing.
+    /// Invalidates the lease, because the clock went back.
     #[cold]
     pub(super) fn on_time_running_back(&mut self) {
         if self.config.lease_share.is_some() {
@@ -410,17 +416,17 @@ impl Node {
 }
 
 impl Office {
-    /// Opens a round without noting when: heartbeats tell often enough since when a member
-    /// follows, and reads would push them out of memory.
+    /// Starts a round without recording its time. Heartbeats provide enough timestamps, and rounds
+    /// for reads would evict them.
     pub(super) fn open_round_unnoted(&mut self) {
         self.round = self.round.next();
     }
 }
 
-/// This share of a period, in parts of 2^32.
+/// `period * share / 2^32`.
 fn shortened(period: Duration, share: u64) -> Duration {
     let micros = period.as_micros();
-    // In two parts, because the product of the whole can be too large.
+    // Multiply in two halves, because the full product can overflow.
     let (high, low) = (micros >> 32, micros & u64::from(u32::MAX));
     let low = low.saturating_mul(share) >> 32;
     Duration::from_micros(high.saturating_mul(share).saturating_add(low))

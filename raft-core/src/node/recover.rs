@@ -1,26 +1,22 @@
-//! Going on by force when a majority is lost for good.
+//! Forced recovery after the permanent loss of a majority.
 //!
-//! A group that has lost the majority of its voters, machines and storage both, commits nothing any
-//! more: nobody who is left may decide for those who are gone. An operator can. Writing another
-//! configuration into the old group is the simple way, and the wrong one: a majority that was only
-//! switched off comes back, finds its quorum in the old configuration, and commits beside the new
-//! one under the same name.
+//! Only an operator can decide that the lost voters will not return. Overwriting the old group's
+//! configuration would be unsafe: a majority that was merely switched off could come back, form a
+//! quorum under the old configuration, and commit in parallel under the same group id.
 //!
-//! So one survivor founds a *new group* with what it holds. It keeps its log, appends a
-//! configuration of which it is the only voter, and draws another name for the group. Whatever
-//! belongs to the old one is from then on a stranger's: no frame of it is listened to, no vote and
-//! no copy counted. The other survivors join anew, with empty storage, like any new member. All of
-//! it is one write that begins anew; before that is on the medium nothing is sent, delivered or
-//! decided, and a crash leaves the node as it was, in the old group.
+//! So one survivor bootstraps a *new group*. It keeps its log, appends a configuration with itself
+//! as the only voter, and picks a new group id, so that all messages from the old group are
+//! dropped. The other survivors join as new members, with empty storage. Recovery is a single
+//! write, a full record. Nothing is sent, delivered or decided until it is durable, and a crash
+//! before then leaves the node in the old group.
 //!
-//! What the old group committed and this survivor lacks is lost, however it was acknowledged. What
-//! it holds and the old group did not commit, or overwrote, is committed. Of several survivors the
-//! one with the most up-to-date log ([`Survivor::is_better_than`]) has every committed entry that
-//! any of them has: a log that ends later in an entry of a later leader holds all that was committed
-//! before that leader, `[Ongaro14 §3.6.3]` (leader completeness).
+//! Committed entries that the survivor lacks are lost, even if they were acknowledged to clients.
+//! Entries that it has become committed, even if the old group had overwritten them. The survivor
+//! with the most up-to-date log ([`Survivor::is_better_than`]) has every committed entry that any
+//! survivor has, by Leader Completeness, `[Ongaro14 §3.6.3]`.
 //!
-//! Source: no paper. What other implementations do is a configuration by hand, `[Ongaro14 §4]`
-//! without its safety.
+//! This procedure is not from a paper. Other implementations overwrite the configuration by hand,
+//! which is `[Ongaro14 §4]` without its safety.
 
 use super::restore::{Recovered, Scratch, alone};
 use super::snapshot::SNAPSHOT_INDEX_MAX;
@@ -32,42 +28,43 @@ use crate::error::{RecoverError, RestoreError};
 use crate::event::Events;
 use crate::types::{EntryId, GroupId, Identity, LogIndex, Snapshot, Term};
 
-/// What one survivor of a lost majority holds, so that an operator can compare and choose.
+/// A summary of a surviving node's state, for choosing which node to recover a group from.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Survivor {
-    /// The group that is to be given up. Only survivors of one group can be compared.
+    /// The group to be abandoned. Only survivors of the same group can be compared.
     pub group: GroupId,
-    /// Which life of which node it is.
+    /// The node's id and incarnation.
     pub identity: Identity,
-    /// What it was allowed to do; `None` if its last configuration, not known to be committed, lets
-    /// it go.
+    /// Its membership role. `None` if its last configuration, which is not known to be committed,
+    /// removes it.
     pub standing: Option<Standing>,
-    /// The end of its log.
+    /// The last entry of its log.
     pub last: EntryId,
-    /// What it knows to be committed; more may be.
+    /// Its commit index. The group may have committed more.
     pub commit: LogIndex,
     /// The latest term that it has seen.
     pub term: Term,
 }
 
 impl Survivor {
-    /// Whether this one is to be chosen before `other`: its log is more up to date, and so lacks
-    /// nothing committed that the other has. The commit is no measure: it says what a survivor was
-    /// told, not what it holds.
+    /// Whether this survivor's log is more up to date than `other`'s, and so has every committed
+    /// entry that the other has.
+    ///
+    /// The commit index is not compared: it shows what a node was told, not what it stores.
     pub const fn is_better_than(&self, other: &Survivor) -> bool {
         !other.last.is_up_to_date_with(self.last)
     }
 }
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Recovered<B, N> {
-    /// What this node could go on with if the majority of its group is lost, see
-    /// [`Raft::recover`](crate::Raft::recover). Changes nothing.
+    /// Summarises what this node could contribute to [`Raft::recover`](crate::Raft::recover).
+    /// Changes nothing.
     ///
     /// # Errors
     ///
-    /// As [`Raft::recover`](crate::Raft::recover), but for what that is given besides.
+    /// As [`Raft::recover`](crate::Raft::recover), except for errors about its other arguments.
     pub fn survivor(&self) -> Result<Survivor, RecoverError> {
         let stored = &self.stored;
         let (group, identity) = stored.origin.ok_or(RestoreError::NoBeginning)?;
@@ -90,7 +87,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Recovered<B, N> {
         };
         let latest = window.last_configuration(memory, last.index);
         let standing = standing_at(latest);
-        // A removal that is not committed may never have been.
+        // An uncommitted removal may never have taken effect.
         let open = latest.filter(|at| *at > stored.commit);
         let before = open.map(|at| window.last_configuration(memory, at.previous()));
         if standing.or_else(|| before.and_then(standing_at)).is_none() {
@@ -108,7 +105,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Recovered<B, N> {
 }
 
 impl Node {
-    /// Moves the empty log of a group that was just bootstrapped behind a snapshot.
+    /// Makes the empty log of a newly bootstrapped group start after a snapshot.
     pub(crate) fn continue_after(
         &mut self,
         memory: &mut [u8],
@@ -134,7 +131,7 @@ impl Node {
         Ok(())
     }
 
-    /// The only member of a new group, with the log that it has: this survivor has just come back.
+    /// Turns a just-restored survivor into the only member of a new group, keeping its log.
     pub(crate) fn go_on_alone(
         &mut self,
         memory: &mut [u8],
@@ -142,7 +139,7 @@ impl Node {
     ) -> Result<(), RecoverError> {
         let me = survivor.identity;
         let term = survivor.term.next().ok_or(RecoverError::TermsExhausted)?;
-        // The new group elects this node in the term after.
+        // The election in the new group needs one more term.
         if term.next().is_none_or(|next| next == Term::MAX) {
             return Err(RecoverError::TermsExhausted);
         }
@@ -156,7 +153,7 @@ impl Node {
         let too_small = RestoreError::WindowTooSmall { needed };
         let mut scratch = Scratch::default();
         let bytes = alone(&mut scratch, me, stickiness).ok_or(too_small)?;
-        // Nothing of the new group is on the medium, and no vote was given in it.
+        // Nothing of the new group is durable yet, and no vote has been cast in it.
         self.vault = Vault::fresh(me, group, nonce);
         self.vault.enter_term(term);
         let kind = EntryKind::Configuration;
@@ -170,7 +167,7 @@ impl Node {
         self.adopt_configuration(memory, index)
             .map_err(|_| RestoreError::DamagedRecord)?;
         self.mark_dirty();
-        // There is nobody to wait for.
+        // The only voter can campaign at once.
         self.sticky_until = self.now;
         self.election_timeout = clocks::Duration::ZERO;
         self.timers.set(Timer::Election, self.now);

@@ -1,28 +1,25 @@
-//! When the latest rounds were opened.
+//! The start times of the leader's recent rounds.
 //!
-//! Whoever acknowledges a round still followed when it was opened, and that time is what leases and
-//! the quorum timer rest on. A time for each round would be a list without end; so the latest are
-//! noted, and an acknowledgement of an older one counts for nothing.
+//! A follower that acknowledges a round was still following at that round's start. Leases and
+//! check-quorum rely on this time. Only the latest round and [`EARLIER`] before it are kept, and an
+//! acknowledgement of an older round does not count.
 //!
-//! The latest stands first, because acknowledgements are mostly of that. The others follow as steps
-//! back from the one after them, which takes half the memory.
-//!
-//! Bounds: the latest and [`EARLIER`] before it. Two that are more than 71 minutes or four thousand
-//! million rounds apart are too far for a step: then what is before them is forgotten, which is
-//! always safe.
+//! The latest round is stored in full, since most acknowledgements are for it. The others are
+//! stored as 32-bit deltas, which halves the memory. If a delta overflows (71 minutes, or 2^32
+//! rounds), all earlier rounds are forgotten, which is always safe.
 
 use clocks::{Duration, Instant};
 
 use crate::types::Round;
 
-/// How many are remembered besides the latest.
+/// The number of rounds kept besides the latest.
 const EARLIER: usize = 7;
 
-/// From a noted round to the one before it: rounds, and microseconds between their openings. None
-/// if the first is zero.
+/// The distance to the previous recorded round, in rounds and microseconds. Zero rounds means that
+/// there is none.
 type Step = (u32, u32);
 
-/// Rounds and when they were opened; round zero if there was none yet.
+/// Recent rounds and their start times. `latest` is zero until one is recorded.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Rounds {
     latest: Round,
@@ -39,7 +36,7 @@ impl Rounds {
         }
     }
 
-    /// Notes a round that is later than those before, in the place of the oldest.
+    /// Records a new round, and evicts the oldest.
     pub(super) fn note(&mut self, round: Round, now: Instant) {
         let rounds = round.value().saturating_sub(self.latest.value());
         let age = now.saturating_since(self.at).as_micros();
@@ -55,7 +52,7 @@ impl Rounds {
         (self.latest, self.at) = (round, now);
     }
 
-    /// When the latest noted round up to this one was opened.
+    /// The start time of the latest recorded round at or before `round`.
     pub(super) fn opened(&self, round: Round) -> Option<Instant> {
         if round >= self.latest {
             return (self.latest > Round::ZERO).then_some(self.at);
@@ -69,12 +66,12 @@ impl Rounds {
         Some(at)
     }
 
-    /// The first noted round after this one, and when it was opened.
+    /// The first recorded round after `round`, and its start time.
     pub(super) fn noted_after(&self, round: Round) -> Option<(Round, Instant)> {
         self.notes().take_while(|(noted, _)| *noted > round).last()
     }
 
-    /// From the latest back.
+    /// The recorded rounds, newest first.
     fn notes(&self) -> impl Iterator<Item = (Round, Instant)> {
         let latest = (self.latest > Round::ZERO).then_some((self.latest, self.at));
         let mut steps = self.earlier.iter();
@@ -95,7 +92,7 @@ mod tests {
         Instant::from_micros(time)
     }
 
-    /// Rounds 3, 6, 9, … opened at times 30, 60, 90, …: those between were not noted.
+    /// Records only rounds 3, 6, 9, …, at times 30, 60, 90, …
     fn every_third(count: u64) -> Rounds {
         let mut rounds = Rounds::new();
         for number in 1..=count {

@@ -1,12 +1,12 @@
-//! The seats that a group would have after some changes.
+//! Computes the members of the next configuration, without allocating.
 
 use quorum::NodeId;
 
 use crate::configuration::{Change, Seat, Standing};
 use crate::slot::Slot;
 
-/// The seats of the next configuration, ascending by node: those of the table after some changes or, where there are none, those
-/// that remain when a joint configuration ends.
+/// Iterates over the members after `changes`, in order of node id. With no changes, yields the
+/// members that remain when joint consensus ends.
 #[derive(Clone)]
 pub(super) struct Seats<'a> {
     slots: &'a [Slot],
@@ -27,7 +27,7 @@ impl<'a> Seats<'a> {
 impl Iterator for Seats<'_> {
     type Item = Seat;
 
-    // Whoever asks something of all seats goes through here, and should not hold a copy of it.
+    // Not inlined, so that its many callers share one copy of the code.
     #[inline(never)]
     fn next(&mut self) -> Option<Seat> {
         loop {

@@ -1,14 +1,14 @@
 //! Recovery from a wrong clock, by the rule of [`clocks::Latest`].
 //!
-//! After a correction it is unknown how much time has passed, so all waits restart and a leader
-//! steps down. A promise not to vote also holds by the old time: if that was the right one after
-//! all, this node has not helped to elect a leader too early.
+//! After a correction it is unknown how much time has passed, so all timers restart and a leader
+//! steps down. The stickiness period is also honoured by the old time: if that was the right one
+//! after all, this node has not helped to elect a leader too early.
 //!
-//! The fast path stores a bare [`Instant`], and the node consults [`Latest`] only for a reading
-//! before it. Only `handle_timeout` applies a correction, because other calls have checked the
-//! node's role by the time they look at the clock.
+//! The fast path stores a bare [`Instant`], and the node consults [`Latest`] only for an earlier
+//! reading. Only `handle_timeout` applies a correction, because other calls have checked the node's
+//! role by the time they look at the clock.
 //!
-//! Bounds: a reading at most [`Latest::FAR`] ahead stops the timers for as long as it is ahead.
+//! A reading at most [`Latest::FAR`] ahead stops the timers until the clock catches up with it.
 
 use clocks::{Duration, Instant, Latest, Reading};
 
@@ -16,7 +16,7 @@ use super::{Node, Timer};
 use crate::read::ReadFailure;
 
 impl Node {
-    /// Any call was given a time before the latest one.
+    /// Handles a call whose `now` is earlier than the latest time seen.
     #[cold]
     #[inline(never)]
     pub(super) fn on_earlier_time(&mut self, now: Instant) {
@@ -26,17 +26,18 @@ impl Node {
             latest = Latest::new(self.now);
         }
         if latest.observe(now) == Reading::Behind {
-            // A reading that is merely late leaves no trace.
+            // A reading that is only slightly behind is not remembered.
             let is_far = latest.poll_timeout().is_some();
             self.setback = if is_far { latest } else { Latest::default() };
         }
         if let Some(recheck) = self.setback.poll_timeout() {
-            // The other deadlines may lie in the wrong future.
+            // The other deadlines were set by the suspect time, and may be far in the future.
             self.timers.set(Timer::Read, recheck);
         }
     }
 
-    /// `handle_timeout` was given such a time, and the timers that were due have fired.
+    /// Corrects the clock if the earlier time is confirmed. `handle_timeout` calls this after the
+    /// expired timers have fired.
     #[cold]
     #[inline(never)]
     pub(super) fn on_earlier_timeout(&mut self, now: Instant) {
@@ -61,7 +62,7 @@ impl Node {
         self.arm_disk();
     }
 
-    /// Whether a promise from before the correction would still hold if the clock had been right.
+    /// Whether the stickiness period from before the correction would still run by the old clock.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn is_sticky_as_before(&self) -> bool {
         let rest = self.sticky_until_before.saturating_since(self.now);

@@ -1,4 +1,5 @@
-//! Heartbeats that overtake entries, and contact without a message; see `raft/slow_link.rs`.
+//! Support for slow links: heartbeats that overtake queued entries, and signs of life that the
+//! transport reports. See `raft/slow_link.rs`.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -22,14 +23,14 @@ impl Node {
         }
         let progress = &mut slot.progress;
         (progress.round_sent, office.handed) = (office.round, office.round);
-        // Its answer says nothing about what was sent before it.
+        // The response says nothing about messages that this heartbeat overtook.
         match &mut progress.flow {
             Flow::Replicate(_) => {}
             Flow::Probe { sent } => *sent = true,
             Flow::Lend { overdue, .. } | Flow::Snapshot { overdue, .. } => *overdue = None,
         }
         let append = Append {
-            // Every log agrees at its beginning.
+            // Every log matches at index zero.
             prev: EntryId::new(LogIndex::ZERO, Term::ZERO),
             commit: LogIndex::ZERO,
             round: office.round,

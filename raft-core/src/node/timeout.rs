@@ -1,12 +1,12 @@
-//! Time passes: one call per timer that is due.
+//! Timer dispatch, and the write timeout.
 //!
-//! Hearing from a leader only notes when. The election timer stays where it is and looks at the
-//! note when it fires, and so does the timer of the medium. So an append draws no new timeout, and
-//! an idle node wakes once more at most.
+//! A message from the leader only records its time. The election timer is not moved: it checks that
+//! time when it fires, and re-arms itself. The disk timer works the same way. So an append needs no
+//! new random timeout, and an idle node wakes at most once more.
 //!
-//! The clock on a write starts when there is something to write, and more of it does not start it
-//! again. When it runs out a leader gives way, and a node with such a medium does not campaign
-//! until a write completes.
+//! The write timeout starts when state first needs persisting, and further changes do not restart
+//! it. When it expires, a leader steps down, and the node does not campaign until a write
+//! completes.
 
 use clocks::{Instant, TimerKey};
 
@@ -18,8 +18,8 @@ impl Node {
     pub(crate) fn handle_timeout(&mut self, now: Instant) -> Result<(), Fault> {
         self.live()?;
         self.observe(now);
-        // Every timer that fires is armed again, later than now, or stays silent until something
-        // happens: one turn for each is enough, and at the end of time all there is.
+        // A timer that fires is re-armed for a later time or not at all, so one pass per timer is
+        // enough. The bound also ends the loop at `Instant::MAX`.
         for _ in 0..Timer::COUNT {
             let Some(timer) = self.timers.pop_expired(self.now) else {
                 break;
@@ -41,8 +41,8 @@ impl Node {
         Ok(())
     }
 
-    /// The medium does not complete its writes: a leader would block the group, because nobody
-    /// replaces one that still sends heartbeats.
+    /// Handles a stalled disk. A leader steps down, because its heartbeats would otherwise keep the
+    /// group from replacing it.
     pub(super) fn on_disk_timeout(&mut self) {
         let Some(since) = self.dirty_since else {
             return;

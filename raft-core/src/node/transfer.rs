@@ -1,22 +1,18 @@
-//! Handing over the office, `[Ongaro14 §3.10]`.
+//! Leadership transfer, `[Ongaro14 §3.10]`.
 //!
-//! A leader that is about to be stopped, or that is far from its clients, could just fall silent;
-//! the group then waits for an election timeout. Instead it brings its successor level and tells
-//! it to stand at once. The successor asks for votes without asking for pre-votes first, and says
-//! in its request that it was told to: everybody has just heard from the old leader and would
-//! refuse otherwise. Nothing but `TimeoutNow` makes a node say so, and it says so in one term.
+//! The leader brings the target up to date and sends it `TimeoutNow`. The target skips the pre-vote
+//! and marks its vote requests as a transfer, which overrides leader stickiness. Only `TimeoutNow`
+//! sets that mark, and only for one term. A leader that has removed itself can transfer too.
 //!
-//! No proposal is taken meanwhile, or the successor would never be level. If it does not lead
-//! within the longest election timeout the leader goes on and says so with an event; until then
-//! `TimeoutNow` is repeated with each heartbeat. The application may name another successor before,
-//! or keep the office after all. It may still arrive, at any time of this term: so
-//! from the first one on, this leader has no lease for the rest of its term, `[Ongaro14 §6.4.1]`.
+//! Proposals are refused during a transfer, or the target might never catch up. `TimeoutNow` is
+//! resent with each heartbeat. If the target has not taken over within the longest election
+//! timeout, the leader resumes and emits an event. The application can also change the target or
+//! cancel. A `TimeoutNow` may still arrive at any later time, so once one is sent, the leader has
+//! no lease for the rest of its term, `[Ongaro14 §6.4.1]`.
 //!
-//! `TimeoutNow` may also reach a node that was removed since and does not know it. Whoever has not heard
-//! from its leader lately does not obey; and a voter honours the mark of those only that vote in the
-//! configuration which it has, so that such a node does not depose a leader.
-//!
-//! A leader that removed itself may name a successor like any other.
+//! `TimeoutNow` may reach a node that has since been removed and does not know it. Two rules keep
+//! such a node from deposing a leader: a node ignores `TimeoutNow` unless it has heard from its
+//! leader recently, and a voter honours the mark only from voters in its own configuration.
 
 use clocks::Instant;
 use quorum::{Member, NodeId};
@@ -31,11 +27,11 @@ use crate::parts;
 use crate::slot::Slot;
 use crate::types::Identity;
 
-/// A transfer under way.
+/// A leadership transfer in progress.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Transfer {
     pub(crate) to: NodeId,
-    /// The successor was told, and no heartbeat has passed since.
+    /// `TimeoutNow` has been sent since the last heartbeat.
     pub(crate) sent: bool,
 }
 
@@ -74,13 +70,13 @@ impl Node {
         if let Some(member) = self.successor_to_tell() {
             self.reply_due.insert(member);
         } else {
-            // What it lacks may be lost, and no entry follows that would show it.
+            // The target's missing entries may have been lost, and no new entry will reveal that.
             self.on_heartbeat_timeout();
         }
         Ok(())
     }
 
-    /// Whether this leader is handing over, and to whom.
+    /// The target of the leadership transfer in progress.
     pub(crate) fn transferring_to(&self) -> Option<NodeId> {
         match &self.role {
             Role::Leader(office) if parts::TRANSFER => office.transfer.map(|transfer| transfer.to),
@@ -90,7 +86,7 @@ impl Node {
         }
     }
 
-    /// The successor, if it is to be told now: it has all that there is, on its medium.
+    /// The target, if `TimeoutNow` is due: it has stored the whole log.
     fn successor_to_tell(&self) -> Option<Member> {
         let Role::Leader(office) = &self.role else {
             return None;
@@ -106,10 +102,10 @@ impl Node {
         Member::new(self.slots.iter().position(is_it)?)
     }
 
-    /// `TimeoutNow` is owed once the successor is level.
+    /// Queues `TimeoutNow` once the target has caught up.
     pub(super) fn mark_transfer(&mut self) {
         if let Some(member) = self.successor_to_tell() {
-            // In place: a call here would cost each acknowledgement an instruction.
+            // Written out, because a call here would add an instruction to every acknowledgement.
             self.reply_due.insert(member);
         }
     }
@@ -118,7 +114,7 @@ impl Node {
         self.successor_to_tell() == Some(member)
     }
 
-    /// Whether `member` is told to stand now; it counts as told.
+    /// Whether to send `TimeoutNow` to `member` now. If so, records it as sent.
     pub(super) fn take_timeout_now(&mut self, member: Member) -> bool {
         if !self.is_to_be_told(member) {
             return false;
@@ -132,13 +128,13 @@ impl Node {
         true
     }
 
-    /// Whether the leader wanted this candidate to stand, and may have.
+    /// Whether the request is marked as a transfer and comes from a voter.
     pub(super) fn is_successor(&self, candidate: Identity, vote: &Vote) -> bool {
         let votes = |slot: &Slot| slot.identity == candidate && slot.standing != Standing::Learner;
         vote.is_transfer && self.slots.iter().any(votes)
     }
 
-    /// The leader of this term wants this node to lead.
+    /// Handles `TimeoutNow` from the leader of this term.
     #[inline(never)]
     pub(super) fn on_timeout_now(&mut self, sender: Identity) -> Option<DropReason> {
         if self.is_witness() {
@@ -158,7 +154,7 @@ impl Node {
         None
     }
 
-    /// This leader goes on; says who was to follow it.
+    /// Cancels the transfer, and returns its target.
     pub(crate) fn cancel_transfer(&mut self) -> Option<NodeId> {
         let Role::Leader(office) = &mut self.role else {
             return None;
@@ -166,7 +162,7 @@ impl Node {
         office.transfer.take().map(|transfer| transfer.to)
     }
 
-    /// The successor does not lead in time.
+    /// Aborts a transfer whose target did not take over in time.
     pub(super) fn on_transfer_timeout(&mut self) {
         if let Some(to) = self.cancel_transfer() {
             self.events.push(Event::TransferFailed { to });

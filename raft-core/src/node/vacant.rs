@@ -1,4 +1,4 @@
-//! A node that is nobody yet: the place in which a life begins.
+//! An uninitialised node, so that constructors can build in place.
 
 use clocks::{Duration, Instant, Jitter, Latest, TimerTable};
 use heapless::Vec;
@@ -23,8 +23,8 @@ pub(super) const NO_CONFIGURATION: Current = Current {
     removed_below: EntryId::ZERO,
 };
 
-/// It has no memory and no time. Inlined, so that a caller can build it in place: a call would
-/// return it on the stack.
+/// A placeholder node with no log window. Inlined so that the caller builds it in place; a call
+/// would return it on the stack.
 #[inline(always)]
 pub(crate) fn vacant<const N: usize>() -> Node<Vec<Slot, N>> {
     let nobody = Identity::new(NodeId::new(0), Incarnation::new(0));

@@ -1,36 +1,33 @@
-//! Witnesses: members that vote and count, and keep of the log index and term alone.
+//! Witnesses: voters that store only the index and term of each entry.
 //!
-//! Three copies let a group lose one member; but a third full copy may be more than a site or a
-//! board can hold. A witness breaks the tie without one: a vote is judged by index and term, and so
-//! is what counts towards a commit. It keeps configurations whole, because they take effect.
+//! Tolerating one failure takes three voters, but a third full copy may be too much for a site or a
+//! microcontroller. Voting and commitment need only indexes and terms, so a witness can break the
+//! tie. It stores configuration entries in full, because it must act on them.
 //!
-//! What must not happen is that something without payload is taken for the real thing. So:
+//! These rules keep an entry without payload from being mistaken for the real one:
 //!
-//! - a *life* of a node is a witness or is none, from the first thing that it takes and for good;
-//!   the record in which it takes it says so. A witness drops whatever carries payloads, another
-//!   member whatever carries none. A witness that is to become a full member joins anew, as another
-//!   life, and starts as a learner that has nothing;
-//! - a witness never stands for election and is no successor, so nobody gets entries from it;
-//! - a leader tells a witness only of entries that are durable at the leader itself. To others an
-//!   append may leave before the leader's own write ends; but a witness that knew of an entry which
-//!   a crash then took from its only holder would refuse its vote to everybody for ever. And only
-//!   of what full members and all witnesses together would be a quorum for: what the leader alone
-//!   has, where that is not enough, or where the leader votes no more, could be lost with it while
-//!   the witness goes on refusing those who are left;
-//! - witnesses alone are never a majority, of either set of a joint configuration
-//!   (`configuration.rs`), so whatever is committed has a payload somewhere.
+//! - The first entry or snapshot that an incarnation accepts decides permanently whether it is a
+//!   witness, and the same record stores that. A witness drops messages with payloads, and a full
+//!   member drops those without. To become a full member, a witness rejoins as a new, empty
+//!   learner.
+//! - A witness never campaigns and is never a transfer target, so no node gets entries from it.
+//! - The leader sends a witness only entries that are durable on the leader. If a crash lost the
+//!   only copy of an entry that a witness knew, the witness would refuse every vote forever.
+//! - For the same reason, it sends only entries that the full members holding them, plus all
+//!   witnesses, would form a quorum for. The leader's copy alone may not be enough, for example
+//!   when it is no longer a voter.
+//! - Witnesses alone are never a majority, in either half of a joint configuration
+//!   (`configuration.rs`), so every committed entry has its payload somewhere.
 //!
-//! The price: what a leader and a witness have committed has *one* copy of its payload until other
-//! members have it. If that leader is lost for good, a full member that lagged cannot be elected,
-//! because the witness knows that it lacks something: the group stands still rather than forget.
-//! And a commit that needs a witness waits for two writes, one after the other.
+//! An entry committed by the leader and a witness has *one* copy of its payload until another
+//! member gets it. If that leader is lost for good, the witness refuses to elect the lagging
+//! member, and the group stops rather than lose the entry. A commit that needs a witness also waits
+//! for two writes in sequence.
 //!
-//! A witness has no state: it delivers nothing, and its snapshot is the end of the log that was
-//! dropped, without a byte. Its driver compacts as every driver does, to get room.
+//! A witness has no state machine. It delivers nothing and its snapshots are empty, but its driver
+//! still compacts to free space. No payload is copied for it.
 //!
-//! Work: as for other members, but per entry no byte of payload is copied anywhere.
-//!
-//! Source: voting with witnesses is of `[Paris86]`; how it joins Raft is our own.
+//! Voting with witnesses is from `[Paris86]`. Its integration with Raft is our own.
 
 use quorum::Member;
 
@@ -49,14 +46,14 @@ use crate::types::{EntryId, Identity, LogIndex, Snapshot};
 use crate::wire::{APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES};
 
 impl Node {
-    /// Whether this node keeps no payloads: this life of it, or its place in the configuration.
+    /// Whether this node is a witness, by its stored state or by the configuration.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn is_witness(&self) -> bool {
         let seat = self.current.me.and_then(|me| self.slot(me));
         self.vault.is_witness() || seat.is_some_and(|slot| slot.is_witness())
     }
 
-    /// Whether it is one, or could still become one: nothing was ever taken here.
+    /// Whether this node is a witness, or is still empty and can become one.
     pub(super) fn can_witness(&self) -> bool {
         if !parts::WITNESSES {
             return false;
@@ -69,7 +66,7 @@ impl Node {
         if !self.vault.is_witness() {
             self.vault.become_witness();
             self.incoming = None;
-            // Whoever asked a node that was nothing yet would read from what never comes.
+            // Reads accepted while the node was empty would never complete.
             self.reads.fail_all(ReadFailure::Witness);
             self.mark_dirty();
         }
@@ -94,8 +91,8 @@ impl Node {
         taken
     }
 
-    /// Takes the entries that are new, as far as they fit; `id` is the last that was taken. However many
-    /// a run claims, the work is bounded by the window.
+    /// Appends the new entries, as many as fit, and advances `id` to the last accepted one. The
+    /// work is bounded by the window's size, whatever count a run claims.
     fn take_hollow(
         &mut self,
         memory: &mut [u8],
@@ -118,9 +115,9 @@ impl Node {
                     (EntryKind::Configuration, payload)
                 }
             };
-            // There is room for the first thing that a life takes, and it decides what that is.
+            // The first entry always fits, and makes this incarnation a witness.
             self.become_witness();
-            // What is compacted is here already.
+            // Skip entries that are already compacted.
             *id = EntryId::new(id.index.max(base.index.min(end)), term);
             while id.index < end {
                 let next = EntryId::new(id.index.next(), term);
@@ -134,8 +131,8 @@ impl Node {
         Ok(())
     }
 
-    /// What a witness lacks is compacted at the leader: its log begins anew there. Nothing has to
-    /// be stored before, so it does so at once.
+    /// Restarts a witness's log at the leader's snapshot. There is no data to store, so this
+    /// happens at once.
     pub(super) fn install_hollow(
         &mut self,
         memory: &mut [u8],
@@ -148,11 +145,13 @@ impl Node {
         self.install(memory, hollow_snapshot(chunk.snapshot.last))
     }
 
-    // ----- on its leader -----
+    // ----- on the leader -----
 
-    /// Up to where witnesses may be told: as far as the full members, with all witnesses, would be
-    /// a quorum, and as is durable here. A witness that knew more would refuse its vote to all who
-    /// can win, if the leader does not come back or has no vote to give any more.
+    /// The last index that may be sent to witnesses: durable here, and stored by enough full
+    /// members to form a quorum with all witnesses.
+    ///
+    /// A witness that knew more would refuse every viable candidate if the leader died or lost its
+    /// vote.
     fn tellable(&self) -> LogIndex {
         let has = |slot: &Slot| match slot.is_witness() {
             true => u64::MAX,
@@ -163,7 +162,7 @@ impl Node {
         agreed.max(self.commit).min(durable)
     }
 
-    /// What an append is for other members.
+    /// Builds the append for a witness, without payloads.
     pub(super) fn hollow_to<'m>(
         &mut self,
         memory: &'m [u8],
@@ -184,13 +183,13 @@ impl Node {
             }
             Flow::Probe { .. } | Flow::Replicate(_) => progress.left(self.config.in_flight)?,
         };
-        // What was said once cannot be taken back.
+        // Entries that were already sent cannot be taken back.
         let told = match &progress.flow {
             Flow::Replicate(_) => progress.next.previous(),
             Flow::Probe { .. } | Flow::Lend { .. } | Flow::Snapshot { .. } => progress.matched,
         };
         let last = tellable.max(told);
-        // A newcomer is probed at the end of the log, which may go further.
+        // A new member is probed at the end of the log, which may be beyond `last`.
         progress.next = progress.next.min(last.next()).max(progress.matched.next());
         let prev = progress.next.previous();
         let prev = EntryId::new(prev, self.window.term(memory, prev)?);
@@ -198,7 +197,7 @@ impl Node {
         let room = progress.room.min(left) as usize;
         let all = self.window.entries(memory, prev.index, last)?;
         let fit = Fit::of(HollowEntries::of(all), frame, room);
-        // Where there is too little room each new round tries one entry, as with other members.
+        // If there is too little room, try one entry per round, as for full members.
         let is_trial = fit.count == 0
             && prev.index < last
             && room > 0
@@ -252,7 +251,7 @@ impl Node {
         if *index != base.index {
             (*index, *sent) = (base.index, false);
         }
-        // It is as short as a contact, so each contact repeats it.
+        // This chunk is as small as a heartbeat, so it is resent in every round.
         if core::mem::replace(sent, true) && round <= progress.round_sent {
             return None;
         }
@@ -268,7 +267,8 @@ impl Node {
         Some(())
     }
 
-    /// No entry on a witness has a payload but configurations, and none on another member lacks it.
+    /// Checks that a witness stores payloads only for configurations, and a full member for all
+    /// entries.
     pub(super) fn check_hollow(&self, kind: EntryKind) -> Result<(), &'static str> {
         match kind {
             EntryKind::Configuration => Ok(()),
@@ -280,15 +280,15 @@ impl Node {
     }
 }
 
-/// Bytes of a witness's window that the entries after `after` up to `last` take. A configuration
-/// among them takes more: then the room is guessed too large, and the answer corrects it.
+/// The space that the entries in `(after, last]` take in a witness's window. Configurations take
+/// more; the free space is then overestimated until the next acknowledgement.
 #[inline(never)]
 pub(super) fn hollow_flight(after: LogIndex, last: LogIndex) -> u32 {
     let bytes = last.since(after).saturating_mul(ENTRY_HEADER_BYTES as u64);
     u32::try_from(bytes).unwrap_or(u32::MAX)
 }
 
-/// What stands for a log up to `last` where there is no state.
+/// A witness's empty snapshot of the log up to `last`.
 pub(super) const fn hollow_snapshot(last: EntryId) -> Snapshot {
     Snapshot {
         last,
@@ -297,10 +297,10 @@ pub(super) const fn hollow_snapshot(last: EntryId) -> Snapshot {
     }
 }
 
-/// How many entries fit a frame and a witness's window.
+/// How many entries fit in both a frame and a witness's window.
 struct Fit {
     count: u64,
-    /// Bytes of the window that they take.
+    /// The bytes that they take in the window.
     kept: u32,
 }
 
@@ -313,7 +313,7 @@ impl Fit {
                 break;
             }
             let left = room.saturating_sub(kept);
-            // Of a run as many entries as there is room for, of a configuration all or nothing.
+            // A run of entries can be split. A configuration fits entirely or not at all.
             let size = run.wire_len();
             let fits = left
                 .checked_div(size)

@@ -1,13 +1,14 @@
-//! Detection of a member that has lost entries which it had acknowledged.
+//! Detects a member that has lost entries which it had acknowledged.
 //!
-//! Such a member refuses every append, and its leader never goes back below the match index. So it
-//! stays behind, and may vote for a candidate that lacks committed entries. The leader cannot be
-//! sure by itself, because a refusal may be an old one that was delayed. So it only repeats what
-//! the member has acknowledged, and the member judges. That statement stays true however late it
-//! arrives. The driver carries it in a message of its own.
+//! Such a member rejects every append, and its leader never goes back below the match index. So it
+//! stays behind, and may vote for a candidate that lacks committed entries.
+//!
+//! The leader cannot be sure of the loss, because a rejection may be an old, delayed one. So it
+//! only tells the member what the member acknowledged, and the member checks its own log. That
+//! statement stays true however late it arrives. The driver carries it in a message of its own.
 //!
 //! Only the leader that received the acknowledgement can notice the loss. A new leader, or one that
-//! has compacted the entry, brings the member up to date as if it had been slow.
+//! has compacted the entry, treats the member as slow and lets it catch up.
 
 use quorum::NodeId;
 
@@ -21,7 +22,7 @@ use crate::wire;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Acknowledged {
-    /// The group of both.
+    /// The group id.
     pub group: GroupId,
     /// The member, in the incarnation that acknowledged.
     pub member: Identity,
@@ -32,10 +33,12 @@ pub struct Acknowledged {
 }
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// On a leader: if this frame refuses an append for lack of an entry that its sender has
-    /// acknowledged, returns what to tell the sender, which then asks [`has_lost`](Raft::has_lost).
-    /// Call it with every frame, before [`handle_frame`](Raft::handle_frame). For frames other
-    /// than refusals it reads two bytes.
+    /// On a leader: checks whether a frame rejects an append for lack of an entry that its sender
+    /// has acknowledged.
+    ///
+    /// If so, send the result to that member, which passes it to [`has_lost`](Raft::has_lost). Call
+    /// this with every frame, before [`handle_frame`](Raft::handle_frame). It reads only two bytes
+    /// of a frame that is not a rejection.
     #[doc(alias = "amnesia")]
     #[inline(never)]
     pub fn disputed(&self, from: NodeId, frame: &[u8]) -> Option<Acknowledged> {

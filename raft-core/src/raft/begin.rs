@@ -1,4 +1,4 @@
-//! The public ways to begin a life: founding a group, joining one, coming back.
+//! Constructors: bootstrapping a group, joining one, and restarting.
 
 use clocks::Instant;
 
@@ -13,8 +13,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// Bootstraps a new group with this node as its only member. Call it once in the lifetime of
     /// the group. The other nodes [`join`](Raft::join), and are added by [`change`](Raft::change).
     ///
-    /// `seed` must differ at every start of every node (from an entropy source): the group's
-    /// name, this node's incarnation and the election timeouts are drawn from it.
+    /// Take `seed` from an entropy source: it must differ at every start of every node. It
+    /// determines the group id, this node's incarnation and its election timeouts.
     ///
     /// # Errors
     ///
@@ -51,8 +51,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         Ok(raft)
     }
 
-    /// A new member of `group` without a vote, which waits for a leader to find it: tell the
-    /// leader its [`identity`](Raft::identity) to be added.
+    /// Creates a node that waits to be added to `group`. Pass its [`identity`](Raft::identity) to
+    /// the leader's [`change`](Raft::change).
     ///
     /// # Errors
     ///
@@ -69,14 +69,16 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         Ok(raft)
     }
 
-    /// Comes back from what was stored. `applied` is the last entry whose effect the
-    /// application's state is known to contain (zero if it starts empty); entries after it are
-    /// delivered again, and the snapshot before them if `applied` lies before that.
+    /// Restarts a node from its replayed records.
+    ///
+    /// `applied` is the last index that the application's state is known to include, or zero if it
+    /// starts empty. Later entries are delivered again, preceded by the snapshot if `applied` is
+    /// below it.
     ///
     /// # Errors
     ///
-    /// [`RestoreError`] says what does not fit together; nothing that was acknowledged is
-    /// dropped silently.
+    /// A [`RestoreError`] that names the inconsistency. Acknowledged data is never dropped
+    /// silently.
     pub fn restore(
         config: Config,
         recovered: Recovered<B, N>,
@@ -117,7 +119,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     ///
     /// # Errors
     ///
-    /// As [`found`](Raft::found). Do not use the node then.
+    /// As [`found`](Raft::found). Do not use the node after an error.
     #[doc(alias = "bootstrap_in")]
     pub fn found_in(
         &mut self,
@@ -129,11 +131,11 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         node.found(memory, &config, seed, now)
     }
 
-    /// As [`join`](Raft::join), in the place and with the memory of this node, which is forgotten.
+    /// Joins in place: as [`join`](Raft::join), but it overwrites this node and reuses its memory.
     ///
     /// # Errors
     ///
-    /// As [`found`](Raft::found). Do not use the node then.
+    /// As [`found`](Raft::found). Do not use the node after an error.
     pub fn join_in(
         &mut self,
         config: Config,
@@ -145,12 +147,14 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         node.join(memory, &config, group, seed, now)
     }
 
-    /// As [`restore`](Raft::restore), in the place of this node, which is forgotten. Memory that is lent goes with
-    /// `recovered`, so the vacant node gets none: `Raft::vacant(&mut [])`.
+    /// Restarts in place: as [`restore`](Raft::restore), but it overwrites this node.
+    ///
+    /// The buffer comes from `recovered`, so a borrowed one can start out empty:
+    /// `Raft::vacant(&mut [])`.
     ///
     /// # Errors
     ///
-    /// As [`restore`](Raft::restore). Do not use the node then.
+    /// As [`restore`](Raft::restore). Do not use the node after an error.
     pub fn restore_in(
         &mut self,
         config: Config,

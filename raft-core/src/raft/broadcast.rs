@@ -1,4 +1,4 @@
-//! The public calls for a medium on which one frame reaches everybody.
+//! The API for shared channels, on which one frame reaches all members.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -9,28 +9,28 @@ use crate::message::Broadcast;
 use crate::node::outlet::Ready;
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// The next append for several members at once, or `None` when there is none that serves two or
-    /// more of them. For a medium on which one frame reaches everybody; call it before
-    /// [`poll_transmit`](Raft::poll_transmit), again and again, and encode it with
-    /// [`wire::encode_broadcast`](crate::wire::encode_broadcast). It counts as sent to each that it
-    /// names. A driver that never calls it sends everything one to one.
+    /// The next append that serves two or more members at once, for a shared channel such as radio.
     ///
-    /// `ready` says who would hear it: a member that sleeps, or hears another channel, is left out.
+    /// Drain it before [`poll_transmit`](Raft::poll_transmit), and encode each result with
+    /// [`wire::encode_broadcast`](crate::wire::encode_broadcast). It counts as sent to every member
+    /// that it lists. A driver that never calls this sends everything by unicast.
     ///
-    /// Those are named that are level: they wait for the same entry, and have acknowledged the
-    /// contact before the latest. The others are served one to one, until they are.
+    /// `ready` selects the members that can hear it; leave out any that sleep or are on another
+    /// channel. A broadcast lists only caught-up members, which expect the same entry and have
+    /// acknowledged the previous heartbeat round. The others get unicast appends until they catch
+    /// up.
     ///
-    /// Work: O(members + bytes in the message).
+    /// Takes O(members + message size).
     pub fn poll_broadcast(&mut self, now: Instant, ready: Ready<'_>) -> Option<Broadcast<'_>> {
         let (node, memory) = self.parts();
         node.poll_broadcast(memory, now, ready)
     }
 
-    /// A broadcast arrived from `from`, whom the transport vouches for. Whoever is not named in it,
-    /// or lacks the entry before its first, passes over it in silence; else it is an append like any
-    /// other, and is answered one to one.
+    /// Handles a broadcast from `from`, which the transport must have authenticated.
     ///
-    /// Work: as [`handle_message`](Raft::handle_message).
+    /// A node that is not listed, or lacks the preceding entry, does not respond. Otherwise it is
+    /// handled like any append, at the cost of [`handle_message`](Raft::handle_message), and
+    /// acknowledged by unicast.
     ///
     /// # Errors
     ///

@@ -1,13 +1,14 @@
-//! The canonical form of a machine.
+//! The canonical form of a [`Raft`] node.
 
 use super::Raft;
 use crate::canonical::{Form, Names};
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// Writes the canonical form of this machine, word by word: machines in equal situations have
-    /// equal forms, whatever their clocks and counters say, and whatever their nodes are called
-    /// if `names` renames them. For state-space search, and for comparing machines that came by
-    /// different ways. Work: O(members² + log window).
+    /// Writes this node's canonical form, one word at a time, for model checking and for comparing
+    /// nodes with different histories.
+    ///
+    /// Nodes in equivalent states have equal forms, regardless of their clocks and counters, and of
+    /// their ids if `names` renames them. Takes O(members² + log window).
     ///
     /// ```
     /// # use clocks::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! The public calls with which a leader changes its group, and what it knows of its members for that.
+//! The API for membership changes and member capabilities.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -10,17 +10,23 @@ use crate::error::ChangeError;
 use crate::types::EntryId;
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// Changes the membership, if this node leads and the group can go on afterwards: all `changes` in one step. A change of
-    /// voters passes through a joint configuration, which the leader ends by itself.
+    /// Changes the membership in one step, if this node leads and the group would stay available.
     ///
-    /// It refuses a change if too few of the voters that there would be have answered this leader lately, if it gives a vote to a
-    /// node that has not answered yet, or if one of the voters cannot hold the new configuration. So let a node in as a learner
-    /// first, and promote it once it answers. And it adds no member while a voter that stays has never said how many it can hold:
-    /// bring that one back first, remove it, or promise that [members are alike](crate::ConfigBuilder::members_alike).
-    /// Work: O(members²), and O(entries of the window).
+    /// A change of voters goes through a joint configuration, which the leader leaves
+    /// automatically. Add a node as a learner first, and promote it once it responds. The change is
+    /// refused if:
     ///
-    /// It also refuses, with [`ReconfigureError::Pending`](crate::error::ReconfigureError::Pending), while a voter lacks an entry
-    /// that is too long for the window or the frames of one of them. Try again when the log is compacted: then it gets the snapshot.
+    /// - Too few of the resulting voters have responded recently, or a new voter has not responded
+    ///   yet.
+    /// - A voter cannot hold the new configuration.
+    /// - It adds a member while a remaining voter has never reported its member limit. Bring that
+    ///   voter back, remove it, or declare that
+    ///   [members are alike](crate::ConfigBuilder::members_alike).
+    /// - A voter lacks an entry that is too long for some voter's window or frames
+    ///   ([`ReconfigureError::Pending`](crate::error::ReconfigureError::Pending)). Retry after
+    ///   compacting the log, so that it gets the snapshot instead.
+    ///
+    /// Takes O(members² + entries in the window).
     ///
     /// # Errors
     ///
@@ -31,20 +37,26 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         node.change(memory, now, changes)
     }
 
-    /// The same, whether the voters have answered or not: for an operator who knows that the silent ones will be back. If a majority
-    /// never comes back the group stands still, and only [`recover`](Raft::recover) helps.
+    /// As [`change`](Raft::change), but without checking that the voters have responded.
+    ///
+    /// This is for an operator who knows that the silent voters will return. If a majority never
+    /// does, the group is unavailable, and only [`recover`](Raft::recover) helps.
     ///
     /// # Errors
     ///
-    /// [`ChangeError`], but never [`ChangeError::Unheard`] or [`ChangeError::Stranger`]; nothing changed.
+    /// [`ChangeError`], but never [`ChangeError::Unheard`] or [`ChangeError::Stranger`]; nothing
+    /// changed.
     pub fn force_change(&mut self, changes: &[Change]) -> Result<EntryId, ChangeError> {
         let (node, memory) = self.parts();
         node.force_change(memory, changes)
     }
 
-    /// Changes the stickiness of the group, if this node leads: for how long after a voter has heard from a leader it helps no other
-    /// node into office. It began as the founder's shortest election timeout. No member campaigns earlier, whatever its own settings
-    /// are, and leaders make contact at least twice in that time. So when you change timeouts, change this too.
+    /// Changes the group's stickiness period, if this node leads: how long a voter refuses to vote
+    /// after hearing from a leader.
+    ///
+    /// It starts as the bootstrap node's shortest election timeout. No member campaigns sooner,
+    /// whatever its own settings, and a leader sends at least two heartbeats per period. So change
+    /// it whenever you change the timeouts.
     ///
     /// # Errors
     ///
@@ -54,14 +66,18 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         node.change_stickiness(memory, stickiness)
     }
 
-    /// What a member said that it can read and hold. `None` for a node that is no member, and for a member that has not said
-    /// anything: it is of the first version, or its driver uses [`poll_transmit`](Raft::poll_transmit), which cannot carry it.
+    /// The capabilities that a member has reported.
+    ///
+    /// `None` for a non-member, and for a member that has reported nothing: it runs the first
+    /// version, or its driver uses [`poll_transmit`](Raft::poll_transmit), which cannot send them.
     pub fn capacity(&self, member: NodeId) -> Option<Capacity> {
         self.view().capacity(member)
     }
 
-    /// What every member can read and hold. A member that has not said anything counts as one of the first version, without
-    /// limits. Let nothing into the log that is newer than this says. Work: O(members).
+    /// The capabilities common to all members. Do not propose anything newer than these versions.
+    ///
+    /// A member that has reported nothing counts as the first version, without limits. Takes
+    /// O(members).
     pub fn common_capacity(&self) -> Capacity {
         self.view().common_capacity()
     }

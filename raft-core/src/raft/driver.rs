@@ -1,4 +1,5 @@
-//! The public calls that keep a driver from losing something: the piece that a frame lacks, the ticket of a write.
+//! Calls that guard against two driver mistakes: sending a chunk without its data, and losing a
+//! write's ticket.
 
 use clocks::Instant;
 
@@ -9,13 +10,15 @@ use crate::parts;
 use crate::wire::EncodeError;
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// The next message as a frame, written into `buffer`; one that carries a piece of the
-    /// snapshot can be sent only after [`Draft::fill`] has put that in. It is what
-    /// [`poll_transmit`](Raft::poll_transmit) followed by [`encode_chunk`](crate::wire::encode_chunk)
-    /// gives, in one step; and besides what members tell each other about [what they can hold](crate::Capacity).
+    /// Encodes the next message into `buffer`. Call [`Draft::fill`] to add any snapshot data and
+    /// get the frame.
     ///
-    /// `buffer` may be shorter than [`frame_bytes_max`](crate::Config::frame_bytes_max). Then a frame
-    /// carries fewer entries, or a shorter piece of the snapshot.
+    /// This combines [`poll_transmit`](Raft::poll_transmit) and
+    /// [`encode_chunk`](crate::wire::encode_chunk), and also sends the handshakes in which members
+    /// exchange their [capabilities](crate::Capacity).
+    ///
+    /// `buffer` may be shorter than [`frame_bytes_max`](crate::Config::frame_bytes_max). Frames
+    /// then carry fewer entries, or smaller snapshot chunks.
     ///
     /// ```
     /// # use raft_core::{Raft, Ready, wire::EncodeError};
@@ -37,12 +40,13 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     ///
     /// # Errors
     ///
-    /// [`EncodeError::BufferTooSmall`] if `buffer` may be too short for what a member that is ready needs next, even
-    /// one that does not answer at the moment. Nothing changed, and nothing leaves for anybody until you call again with
-    /// as many bytes as the error names, or without that member in `ready`.
+    /// [`EncodeError::BufferTooSmall`] if `buffer` may be too short for the next message to any
+    /// ready member, even an unresponsive one. Nothing changed, and no member is sent anything
+    /// until you retry with the size in the error, or without that member in `ready`.
     ///
-    /// A buffer is never refused if it has `frame_bytes_max` bytes. Nor if it has [`FRAME_BYTES_MIN`](crate::wire::FRAME_BYTES_MIN),
-    /// holds an append with the longest entry, and holds a piece of the snapshot with the longest configuration.
+    /// A buffer of `frame_bytes_max` bytes is never refused. Neither is one of at least
+    /// [`FRAME_BYTES_MIN`](crate::wire::FRAME_BYTES_MIN) that can hold an append with the longest
+    /// entry, and a chunk with the longest configuration.
     #[cfg_attr(
         all(target_pointer_width = "64", not(debug_assertions)),
         inline(always)
@@ -68,14 +72,16 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         Ok(written.map(|written| Draft(written.in_buffer(buffer))))
     }
 
-    /// The ticket of the last write was dropped, for example with a future that was cancelled, and
-    /// the write is not under way any more. [`poll_persist`](Raft::poll_persist) offers it again, together
-    /// with what is new. That write [begins anew](crate::Write::begins_anew), because the medium may hold the
-    /// dropped one whole, in part or not at all. If no write is outstanding nothing changes.
+    /// Reports that the last write's ticket was dropped, for example with a cancelled future, and
+    /// that the write has stopped.
     ///
-    /// First make sure that no byte of the dropped write can still reach the medium: its record after a
-    /// later one would bring back an earlier vote and earlier entries. If its ticket turns up after all,
-    /// handing it back changes nothing.
+    /// [`poll_persist`](Raft::poll_persist) offers the data again as a
+    /// [full record](crate::Write::begins_anew), because storage may hold all, part or none of the
+    /// dropped write. The call does nothing if no write is in flight, and returning the old ticket
+    /// later has no effect.
+    ///
+    /// First make sure that no byte of the dropped write can still reach storage. If its record
+    /// landed after a later one, it would bring back an old vote and old entries.
     pub fn handle_persist_abandoned(&mut self) {
         self.parts().0.vault.abandon();
     }

@@ -1,4 +1,4 @@
-//! The public calls for a driver that keeps older entries than the log window.
+//! The API for serving compacted entries and older snapshots from the driver's storage.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -10,17 +10,17 @@ use crate::message::Transmit;
 use crate::types::{EntryId, Snapshot};
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// Serves old entries from storage to a member that lags. `entries` are encoded one after the
-    /// other, as a [`Write`](crate::Write) holds them, and the first directly follows the entry
-    /// `prev`. Returns the message to send. Nothing is copied, and a message that is not sent is
-    /// lost like any frame.
+    /// Serves old entries from storage to a lagging member, and returns the message to send.
     ///
-    /// What is lent must be this group's committed log. A journal of [writes](crate::Write) also holds entries that
-    /// were overwritten and never committed. So keep what [`entry`](Raft::entry) shows up to an index before you
-    /// [`compact`](Raft::compact) up to it; or take from the journal what is left when each record has replaced
-    /// everything [after](crate::Write::after) the entry that it follows. The node checks what it can, see [`LendError`], and
-    /// a member that was lent what does not fit together gets the snapshot. A loan may reach into the window, where it is
-    /// compared with that. Work: O(members + bytes).
+    /// `entries` are encoded and concatenated as in a [`Write`](crate::Write), and directly follow
+    /// the entry `prev`. They may extend into the log window, and are then compared with it.
+    /// Nothing is copied, and an unsent message counts as lost. Takes O(members + bytes).
+    ///
+    /// The entries must come from this group's committed log, but a journal also holds uncommitted
+    /// entries that were overwritten. So either save what [`entry`](Raft::entry) returns before you
+    /// [`compact`](Raft::compact), or read the journal so that each record replaces everything
+    /// [after](crate::Write::after) its starting index. The node checks what it can, see
+    /// [`LendError`]. A member that was served inconsistent entries gets the snapshot.
     ///
     /// # Errors
     ///
@@ -48,9 +48,9 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// takes them in order only, and says in [`Ack::chunk`](crate::Ack::chunk) how much it has
     /// stored; after a loss the driver continues from there.
     ///
-    /// After [`decline`](Raft::decline), or when a member has refused a loan as contradicting its
-    /// log, the leader sends the window's own snapshot. This call ends that, and the member is lent
-    /// to again.
+    /// After [`decline`](Raft::decline), or when a member rejects stored entries as conflicting
+    /// with its log, the leader sends the window's own snapshot. This call stops that transfer, and
+    /// fetches for the member resume.
     ///
     /// Returns `None`, and changes nothing, if:
     /// - this node is not a [lending](crate::ConfigBuilder::lending) leader with a durable term;
@@ -71,17 +71,21 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         node.lend_chunk(to, snapshot, configuration, offset, data, buffer)
     }
 
-    /// The driver does not have what was asked for, or thinks that the snapshot is shorter: the
-    /// member gets that. Changes nothing if the member has moved on. Work: O(members).
+    /// Declines a fetch, so that the member gets the snapshot. Use it if the driver lacks the
+    /// entries, or the snapshot is smaller.
+    ///
+    /// Does nothing if the member has moved on. Takes O(members).
     pub fn decline(&mut self, fetch: &Fetch) {
         self.parts().0.decline(fetch);
     }
 
-    /// What a member needs of the entries that are not in the window any more: on a leader whose
-    /// driver [lends](crate::ConfigBuilder::lending). Ask after
-    /// [`poll_transmit`](Raft::poll_transmit). The answer may take its time; each need is offered
-    /// again with the next heartbeat until it is met, and one answer is enough. A member without
-    /// room in its window has to be answered too: a loan tells it what it can compact. Work: O(members).
+    /// The next request for compacted entries, on a leader with
+    /// [`lending`](crate::ConfigBuilder::lending) enabled.
+    ///
+    /// Call it after [`poll_transmit`](Raft::poll_transmit). You can answer later: a request is
+    /// repeated with each heartbeat until it is met, and one answer is enough. Answer even for a
+    /// member with a full window, because the message tells it what it can compact. Takes
+    /// O(members).
     ///
     /// ```
     /// # use raft_core::{EntryId, LogIndex, Raft, Transmit};

@@ -1,4 +1,4 @@
-//! What one may ask a node, and what makes two of them equal.
+//! Read-only accessors of [`Raft`], and its `Clone`, `Eq`, `Hash` and `Debug`.
 
 use core::fmt;
 use core::hash::{Hash, Hasher};
@@ -16,25 +16,25 @@ use crate::progress::{CatchingUp, MemberProgress};
 use crate::slot::{Flow, find};
 use crate::types::{EntryId, GroupId, HardState, Identity, LogIndex, RoleName, Snapshot, Term};
 
-/// What one wants to know of a node from outside, see [`Raft::status`].
+/// A summary of a node's state, see [`Raft::status`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Status {
-    /// What the node is.
+    /// The node's role.
     pub role: RoleName,
     /// The latest term that it has seen.
     pub term: Term,
-    /// The leader of that term, as far as known.
+    /// The leader of that term, if known.
     pub leader: Option<NodeId>,
-    /// What it knows to be committed.
+    /// The commit index.
     pub commit: LogIndex,
     /// Whether it is quiescent: it has no timer, and does not watch the leader.
     #[doc(alias = "is_quiescent")]
     pub is_quiet: bool,
 }
 
-/// A node that has seen nothing.
+/// A follower in term zero, with no leader.
 impl Default for Status {
     fn default() -> Self {
         Status {
@@ -48,17 +48,17 @@ impl Default for Status {
 }
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// This life of this node.
+    /// This node's id and incarnation.
     pub fn identity(&self) -> Identity {
         self.node.vault.identity
     }
 
-    /// The group's name: what a new member needs to [`join`](Raft::join).
+    /// The group id, which a new member needs to [`join`](Raft::join).
     pub fn group(&self) -> GroupId {
         self.node.vault.group
     }
 
-    /// Role, term, leader, commit and whether it is quiet, at one glance.
+    /// A summary of role, term, leader, commit index and quiescence.
     pub fn status(&self) -> Status {
         Status {
             role: self.role(),
@@ -69,7 +69,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         }
     }
 
-    /// What this node is at the moment.
+    /// This node's current role.
     pub fn role(&self) -> RoleName {
         self.view().role_name()
     }
@@ -90,7 +90,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.view().is_quiet()
     }
 
-    /// The leader of this term, as far as known.
+    /// The leader of this term, if known.
     pub fn leader(&self) -> Option<NodeId> {
         self.node.leader
     }
@@ -105,13 +105,13 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.node.vault.hard()
     }
 
-    /// Term and vote that survive a crash now.
+    /// The term and vote that are durable.
     pub fn durable_hard_state(&self) -> HardState {
         self.node.vault.hard_durable().get()
     }
 
-    /// On a candidate: the members whose votes it has; on one that asks whether to stand: those
-    /// that would give theirs. Ascending by node; nobody otherwise.
+    /// On a candidate or pre-candidate: the members that have granted their vote, in order of node
+    /// id. Otherwise empty.
     pub fn grants(&self) -> impl Iterator<Item = Identity> + '_ {
         let granted = match &self.node.role {
             Role::PreCandidate(ballots) | Role::Candidate(ballots) => ballots.granted,
@@ -140,8 +140,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
             .filter_map(|member| Some(self.node.slots.get(member.index())?.identity))
     }
 
-    /// On a follower that has heard from the leader of its term: up to where its log, durable or
-    /// not, is known to be the leader's.
+    /// On a follower that has heard from its leader: the last index at which its log is known to
+    /// match the leader's, durable or not.
     pub fn verified(&self) -> Option<LogIndex> {
         match &self.node.role {
             Role::Follower(owed) => owed.as_ref().map(|owed| owed.verified),
@@ -154,17 +154,17 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.node.window.last()
     }
 
-    /// The last entry that is compacted: what the snapshot covers.
+    /// The last compacted entry, which is the last one that the snapshot covers.
     pub fn base(&self) -> EntryId {
         self.node.window.base()
     }
 
-    /// The snapshot that stands before the window.
+    /// The snapshot that precedes the log window.
     pub fn snapshot(&self) -> Snapshot {
         self.node.snapshot
     }
 
-    /// What is known to be committed.
+    /// The commit index.
     pub fn commit(&self) -> LogIndex {
         self.node.commit
     }
@@ -176,12 +176,12 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.node.delivered
     }
 
-    /// The last entry that is durable here.
+    /// The last index that is durable on this node.
     pub fn durable(&self) -> LogIndex {
         self.node.vault.log_durable().get()
     }
 
-    /// The members of the configuration in force, ascending by node.
+    /// The members of the active configuration, in order of node id.
     pub fn members(&self) -> impl Iterator<Item = Seat> + '_ {
         self.node.slots.iter().map(|slot| Seat {
             identity: slot.identity,
@@ -189,35 +189,35 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         })
     }
 
-    /// The entry that holds the configuration in force; at or before the base if the snapshot
-    /// does.
+    /// The index of the active configuration's entry; at or before the base if it comes from the
+    /// snapshot.
     pub fn configuration_index(&self) -> LogIndex {
         self.node.current.index
     }
 
-    /// Whether two sets of voters are in force.
+    /// Whether the active configuration is a joint one.
     pub fn is_joint(&self) -> bool {
         self.node.current.voters.is_joint()
     }
 
-    /// Whether this node votes in the configuration in force.
+    /// Whether this node is a voter in the active configuration.
     pub fn is_voter(&self) -> bool {
         self.view().is_voter()
     }
 
-    /// Whether this node is a witness: it votes and counts, but delivers nothing, leads never, and
-    /// answers no reads.
+    /// Whether this node is a witness, which votes but never applies entries, leads or serves
+    /// reads.
     pub fn is_witness(&self) -> bool {
         self.view().is_witness()
     }
 
-    /// On a leader: up to where `member`'s durable log is known to be the leader's.
+    /// On a leader: the match index of `member`.
     pub fn matched(&self, member: NodeId) -> Option<LogIndex> {
         self.progress(member).map(|progress| progress.matched)
     }
 
-    /// On a leader: how far `member` is, and how it is brought level. Of the leader itself only
-    /// `matched` means something.
+    /// On a leader: the replication progress of `member`. For the leader itself, only `matched` is
+    /// meaningful.
     pub fn progress(&self, member: NodeId) -> Option<MemberProgress> {
         if !self.is_leader() {
             return None;
@@ -241,27 +241,27 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         })
     }
 
-    /// For how long after it heard from a leader a voter helps nobody to replace it: a constant of
-    /// the group, in its configuration. Zero while no configuration is known.
+    /// How long a voter refuses to vote after hearing from a leader. It is part of the group's
+    /// configuration, and zero until one is known.
     pub fn stickiness(&self) -> Duration {
         self.node.current.stickiness
     }
 
-    /// On a leader: how much is on its way to `member`, as far as
-    /// [`in_flight`](crate::ConfigBuilder::in_flight) counts it.
+    /// On a leader: the appends in flight to `member`, as counted for
+    /// [`in_flight`](crate::ConfigBuilder::in_flight).
     pub fn in_flight(&self, member: NodeId) -> Option<InFlight> {
         self.view().in_flight(member)
     }
 
-    /// Bytes of the entries, their headers included, that are not known to be committed; zero if
-    /// the log is damaged. Work: O(1).
+    /// The size of the uncommitted entries in bytes, headers included; zero if the log is damaged.
+    /// Takes O(1).
     pub fn uncommitted_bytes(&self) -> u32 {
         let bytes = self.view().uncommitted_bytes(self.memory.as_ref());
         bytes.unwrap_or_default()
     }
 
-    /// Whom [`compact`](Raft::compact) up to `index` would outrun, and until when at the latest it
-    /// is therefore refused. Ask before you make a snapshot.
+    /// The member that holds back [`compact`](Raft::compact) up to `index`, and when the hold
+    /// expires. Check this before you create a snapshot.
     pub fn held(&self, index: LogIndex) -> Option<(NodeId, Instant)> {
         self.view().held(index)
     }
@@ -271,33 +271,37 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.node.window.entry(self.memory.as_ref(), index)
     }
 
-    /// The longest payload that window and frame allow, in bytes.
+    /// The longest payload that the log window and frame size allow, in bytes.
     pub fn payload_bytes_max(&self) -> usize {
         self.view().payload_bytes_max()
     }
 
-    /// Whether at least so much of the window is taken, or a command as long as the longest finds no room: compact at 50, on every member.
-    /// Short commands run out of places long before they run out of [bytes](Raft::log_bytes): there is one for 32 bytes.
+    /// Whether at least `percent` of the log window is used, or its longest entry would not fit
+    /// again. Compact at 50, on every member.
+    ///
+    /// This also counts entries, because the window holds at most one per 32 bytes. Short commands
+    /// reach that limit long before the [bytes](Raft::log_bytes) run out.
     pub fn is_log_filled(&self, percent: u8) -> bool {
         self.node.window.is_filled(percent)
     }
 
-    /// Bytes that the entries in the window take.
+    /// The size of the entries in the log window, in bytes.
     pub fn log_bytes(&self) -> usize {
         self.node.window.used() as usize
     }
 
-    /// Bytes that the window has for entries. The leader refuses commands somewhat below it.
+    /// The log window's capacity for entries, in bytes. A leader refuses commands somewhat below
+    /// it.
     pub fn log_bytes_max(&self) -> usize {
         self.node.window.capacity() as usize
     }
 
-    /// How many tickets of [`read`](Raft::read) have no outcome yet, or one that was not fetched.
+    /// The number of [reads](Raft::read) that are pending, or whose outcome has not been fetched.
     pub fn reads(&self) -> u64 {
         self.node.reads.count()
     }
 
-    /// On a leader that is handing over: to whom.
+    /// The target of the leadership transfer in progress.
     pub fn transferring_to(&self) -> Option<NodeId> {
         self.view().transferring_to()
     }
@@ -307,21 +311,21 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.node.fault
     }
 
-    /// Checks what must hold in every state: for tests and simulators. Work: O(window).
+    /// Checks the node's invariants, for tests and simulators. Takes O(log window).
     ///
     /// # Errors
     ///
-    /// The law that does not hold.
+    /// A description of the violated invariant.
     pub fn check_invariants(&self) -> Result<(), &'static str> {
         self.view().check_invariants(self.memory.as_ref())
     }
 
-    /// The part of [`check_invariants`](Raft::check_invariants) that does not read the log: after
-    /// each step where the whole is checked now and then. Work: O(members).
+    /// The part of [`check_invariants`](Raft::check_invariants) that does not scan the log. It
+    /// takes O(members), so it can run after every step.
     ///
     /// # Errors
     ///
-    /// The law that does not hold.
+    /// A description of the violated invariant.
     pub fn check_numbers(&self) -> Result<(), &'static str> {
         self.view().check_numbers()
     }
@@ -343,7 +347,7 @@ impl<B: Clone, const N: usize> Clone for Raft<B, N> {
         }
     }
 
-    /// Copies into the memory that is there already.
+    /// Reuses the existing buffer.
     fn clone_from(&mut self, source: &Self) {
         self.node.clone_from(&source.node);
         self.memory.clone_from(&source.memory);

@@ -9,31 +9,29 @@ use crate::node::restore::Recovered;
 use crate::types::LogIndex;
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// Forces a new cluster when the majority of the voters is lost for good, machines and storage:
-    /// bootstraps a *new group*, of which this node is the only member, with the log and the
-    /// snapshot that it holds. The others [`join`](Raft::join) it with empty storage. It keeps its
-    /// name and incarnation; messages of the old group are ignored from now on, so a majority that
-    /// comes back after all cannot commit beside the new one under the same name. It can still
-    /// serve clients as the old one: keep it switched off.
+    /// Forces a new cluster after the permanent loss of a majority of the voters. **This can lose
+    /// committed entries**, so only an operator should decide it.
     ///
-    /// This is the operator's decision, and no machine takes it by itself.
+    /// It bootstraps a *new group* with this node as its only member, keeping the node's id,
+    /// incarnation, log and snapshot. The other nodes [`join`](Raft::join) with empty storage.
+    /// Messages from the old group are ignored, so a majority that returns cannot commit under the
+    /// new group id. It could still serve clients as the old group, so keep it switched off.
     ///
-    /// - **Lost** is whatever the old group committed and this node does not hold, acknowledged to
-    ///   clients or not; what was read from it was read.
-    /// - **Resurrected** is whatever this node holds: entries that were never committed, or that the
-    ///   others have overwritten, are committed now, also those whose client was told nothing or
-    ///   was told of a loss.
-    /// - Ask every survivor for its [`survivor`](Recovered::survivor) first and recover one that
-    ///   none of them [`is_better_than`](crate::Survivor::is_better_than): it lacks nothing
-    ///   committed that any of them has. Recover no second one: that would be a second group.
-    /// - Reads, tickets and leases of the old group are gone with it. Sessions of clients are part of
-    ///   the state and stay, but for those whose registration is lost; a command that was lost is
-    ///   executed when it is repeated, one that came back is not executed again. An incarnation that
-    ///   was a member of the old group is a stranger to the new one.
+    /// - **Choose the survivor.** Call [`survivor`](Recovered::survivor) on each, and recover one
+    ///   that no other [`is_better_than`](crate::Survivor::is_better_than). It has every committed
+    ///   entry that any of them has. Recover only one, or there will be two groups.
+    /// - **Committed entries that this node lacks are lost**, even if clients saw them acknowledged
+    ///   or read them.
+    /// - **All entries that this node has become committed**, even those that the old group never
+    ///   committed or overwrote, and whose clients got no reply or were told of a loss.
+    /// - Reads, tickets and leases of the old group are void, and its other members are not members
+    ///   of the new one.
+    /// - Client sessions are part of the state and survive, unless their registration is lost. A
+    ///   retry of a lost command is executed; a retry of a surviving one is not.
     ///
-    /// `applied`, `seed` and `now` are as in [`restore`](Raft::restore). Nothing is sent or delivered
-    /// before the first write is stored; it begins anew, and older records may go then. A crash before
-    /// leaves the node in the old group, as it was.
+    /// `applied`, `seed` and `now` are as in [`restore`](Raft::restore). Nothing is sent or
+    /// delivered until the first write is durable. That is a full record, after which older records
+    /// may be deleted. A crash before then leaves the node in the old group, unchanged.
     ///
     /// # Errors
     ///

@@ -1,10 +1,12 @@
-//! Calls for a driver whose links can take longer for an append than an election timeout lasts.
+//! The API for links on which one append can take longer than an election timeout.
 //!
-//! Raft's own heartbeat names the last entry that was sent, so it is refused if it overtakes that
-//! entry. And a leader takes the answer to it as proof that all earlier frames have arrived or are
-//! lost. A driver that lets heartbeats overtake sends [these](Raft::poll_overtaking_heartbeat)
-//! instead. It also reports which peers are in the middle of a transfer, which puts off elections.
-//! That is safe because leases and reads still rest only on acknowledged rounds.
+//! An ordinary heartbeat names the last entry sent, so it is rejected if it overtakes that entry.
+//! The leader also takes its response as proof that all earlier frames have arrived or are lost. A
+//! driver that lets heartbeats overtake sends [special ones](Raft::poll_overtaking_heartbeat)
+//! instead.
+//!
+//! The driver can also report peers that are in the middle of a long frame, which postpones
+//! elections. That is safe, because leases and reads still rely only on acknowledged rounds.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -13,10 +15,12 @@ use super::Raft;
 use crate::wire;
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// On a leader: the heartbeat that is due to a member, as a frame that may overtake earlier ones
-    /// without causing a refusal or a repetition. Ask for it before [`poll_draft`](Raft::poll_draft),
-    /// and only while the transport carries much for that member and shortly after, because these
-    /// heartbeats do not discover lost entries, and say nothing of the commit index.
+    /// On a leader: the heartbeat that is due to a member, as a frame that can overtake earlier
+    /// ones without causing a rejection or a resend.
+    ///
+    /// Call it before [`poll_draft`](Raft::poll_draft), and only while the transport has a backlog
+    /// for that member or shortly after. These heartbeats do not detect lost entries or carry the
+    /// commit index.
     ///
     /// `None` if none is due, if the member is a witness, or if `buffer` is shorter than
     /// [`APPEND_HEADER_BYTES`](wire::APPEND_HEADER_BYTES).
@@ -35,9 +39,10 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.parts().0.on_partial_frame(now, from);
     }
 
-    /// On a leader: these members were in contact at these times, although they may not have answered.
-    /// The leader does not step down while a quorum has answered or been in contact within an election
-    /// timeout. Report only members that can both receive and send.
+    /// On a leader: reports when members were last in contact, even if they have not responded.
+    ///
+    /// These times count for check-quorum like responses. Report only members that can both receive
+    /// and send.
     pub fn handle_contacts(&mut self, contacts: &[(NodeId, Instant)]) {
         self.parts().0.on_contacts(contacts);
     }

@@ -1,12 +1,12 @@
-//! What a reader holds, and what becomes of it.
+//! Read tickets and their outcomes.
 
 use clocks::Instant;
 
 use crate::error::Fault;
 use crate::types::LogIndex;
 
-/// Names one read: made by the machine, never used twice, not even by two lives of a node (which
-/// draw their seeds anew).
+/// Identifies one read. Tickets are never reused, even across restarts, as long as each start has a
+/// fresh seed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -16,34 +16,34 @@ pub struct ReadTicket {
     pub(crate) number: u64,
 }
 
-/// How a read ended: each ticket ends once, in one of the two.
+/// The outcome of a read. Each ticket gets exactly one.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[repr(u8)]
 pub enum ReadOutcome {
-    /// Answer it now, from a state that contains the effect of `index`.
+    /// Serve the read now, from a state that has applied `index`.
     Ready {
-        /// Which read.
+        /// The read's ticket.
         ticket: ReadTicket,
-        /// Everything up to here was handed over by [`poll_committed`](crate::Raft::poll_committed).
+        /// The read index. [`poll_committed`](crate::Raft::poll_committed) has delivered everything
+        /// up to it.
         index: LogIndex,
-        /// Answered under a lease: look at the clock again *after* reading the state, and answer
-        /// only if it shows an earlier time than this; otherwise ask again. Without a lease the
-        /// answer does not depend on any clock.
+        /// Set for a lease read. Check the clock *after* reading the state, and reply only if it is
+        /// before this time; otherwise retry. Other reads do not depend on a clock.
         valid_until: Option<Instant>,
     },
-    /// Nothing is known of it: ask again, here or at the leader.
+    /// The read could not be confirmed. Retry here or at the leader.
     Failed {
-        /// Which read.
+        /// The read's ticket.
         ticket: ReadTicket,
-        /// Why.
+        /// Why it failed.
         reason: ReadFailure,
     },
 }
 
 impl ReadOutcome {
-    /// The read that ended.
+    /// The read's ticket.
     pub const fn ticket(&self) -> ReadTicket {
         match self {
             ReadOutcome::Ready { ticket, .. } | ReadOutcome::Failed { ticket, .. } => *ticket,
@@ -56,12 +56,12 @@ impl ReadOutcome {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReadFailure {
-    /// The leader that was asked is not known to lead any more: ask again when there is one.
+    /// The leader changed or was lost. Retry when there is one.
     LeaderChanged,
-    /// No answer within the longest election timeout, or the state machine did not get so far.
+    /// The read was not confirmed, or its index not applied, within the longest election timeout.
     TimedOut,
     /// The node has become a witness, which has no state to read: ask another member.
     Witness,
-    /// The node has stopped for good.
+    /// The node has stopped permanently.
     Faulted(Fault),
 }

@@ -1,4 +1,4 @@
-//! The table as bytes, for the snapshot of the state machine that embeds it.
+//! The encoding of the session table, for the state machine's snapshot.
 //!
 //! ```text
 //! 0..1    version (1)
@@ -9,9 +9,9 @@
 //!          the answer to number n stands at n modulo OUTSTANDING
 //! ```
 //!
-//! Little endian. Each table has one encoding, and what is read makes the very table that was
-//! written. The capacities are part of it: a table of other capacities would evict other sessions.
-//! Enlarged, a table keeps its sessions and their answers, at the places of the new capacities.
+//! Integers are little endian. Each table has exactly one encoding, which restores it exactly. The
+//! capacities are included, because a table with other capacities would evict other sessions.
+//! Enlarging a table keeps its sessions, and moves their replies to the new slots.
 
 use core::fmt;
 
@@ -25,12 +25,12 @@ const SESSION_HEADER_BYTES: usize = 32;
 const ANSWER_HEADER_BYTES: usize = 2;
 const NOT_EXECUTED: u16 = u16::MAX;
 
-/// The buffer is too short for the table; nothing of use was written.
+/// The buffer is too short for the encoded table. Its contents are unspecified.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct BufferTooSmall {
-    /// Bytes that the table takes.
+    /// The size of the encoded table in bytes.
     pub needed: usize,
 }
 
@@ -42,23 +42,23 @@ impl fmt::Display for BufferTooSmall {
 
 impl core::error::Error for BufferTooSmall {}
 
-/// Why bytes are not a table of sessions that this state machine can hold. Nothing changed.
+/// Why a session table could not be restored. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum DecodeError {
-    /// The bytes end within the table: the snapshot was cut.
+    /// The input ends inside the table, so the snapshot is truncated.
     Truncated,
-    /// Bytes follow the table: what is lent must be the table alone.
+    /// The input continues after the table. Pass the table's bytes only.
     TrailingBytes,
     /// Another version of the format: written by a later release.
     UnknownVersion(u8),
-    /// A table of other capacities, or of larger ones where smaller ones will do: the members of
-    /// the group are built differently, or the state is older than the change of the capacities.
+    /// The table has different capacities, or larger ones when enlarging. Either the members were
+    /// built differently, or the snapshot predates a change of capacities.
     OtherCapacities,
-    /// Two sessions have this nonce, where a table has one of each: the snapshot is damaged.
+    /// Two sessions have this nonce, so the snapshot is corrupt.
     NonceTwice(u64),
-    /// No table has these contents: the snapshot is damaged.
+    /// The contents are invalid, so the snapshot is corrupt.
     Malformed,
 }
 
@@ -86,7 +86,7 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
     pub const ENCODED_BYTES_MAX: usize = HEADER_BYTES
         + SESSIONS * (SESSION_HEADER_BYTES + OUTSTANDING * (ANSWER_HEADER_BYTES + ANSWER_BYTES));
 
-    /// How many bytes [`Sessions::encode`] makes of this table.
+    /// The number of bytes that [`Sessions::encode`] writes.
     pub fn encoded_len(&self) -> usize {
         self.sessions.iter().fold(HEADER_BYTES, |len, session| {
             let answers = session.answers.iter().flatten();
@@ -97,7 +97,7 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         })
     }
 
-    /// Writes the table into `bytes` and lends what it wrote; `docs/WIRE.md` has the layout.
+    /// Encodes the table into `bytes`, and returns the part written. `docs/WIRE.md` has the layout.
     ///
     /// # Errors
     ///
@@ -135,7 +135,7 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         Some(())
     }
 
-    /// Replaces the table by the one that `bytes` holds, all of them. The capacities are the same.
+    /// Replaces the table with the one encoded in `bytes`, which must have the same capacities.
     ///
     /// # Errors
     ///
@@ -144,8 +144,8 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         self.replace(bytes, |written, own| written == own)
     }
 
-    /// Replaces the table by the one that `bytes` holds, all of them, of which no capacity is larger
-    /// than here. Same bytes make the same table.
+    /// Replaces the table with the one encoded in `bytes`, whose capacities may be smaller. The
+    /// result is deterministic.
     ///
     /// Only for a change of the capacities, which all members do at the same log index: see
     /// [Capacities](super#capacities).
@@ -158,7 +158,7 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
     }
 
     fn replace(&mut self, bytes: &[u8], fits: fn(usize, usize) -> bool) -> Result<(), DecodeError> {
-        // Once to look, once to take: so no second table stands on the stack.
+        // Validate first and then load, so that no second table is needed on the stack.
         Self::read(bytes, fits, |_| ())?;
         Self::check_nonces(bytes)?;
         self.sessions.clear();
@@ -201,7 +201,7 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         }
     }
 
-    /// Each nonce against those behind it, among bytes that are well formed otherwise.
+    /// Checks that all nonces differ. The input must be otherwise valid.
     fn check_nonces(bytes: &[u8]) -> Result<(), DecodeError> {
         let (mut reader, [_, outstanding, _], count) = Reader::open(bytes)?;
         for behind in (0..count).rev() {
@@ -216,7 +216,7 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         Ok(())
     }
 
-    /// None is cut: [`Sessions::new`] does not compile for capacities beyond 16 bits.
+    /// Never truncates: [`Sessions::new`] does not compile for capacities beyond 16 bits.
     fn capacities() -> [u16; 3] {
         [SESSIONS, OUTSTANDING, ANSWER_BYTES].map(|capacity| u16::try_from(capacity).unwrap_or(0))
     }
@@ -242,7 +242,8 @@ struct Reader<'b> {
 }
 
 impl<'b> Reader<'b> {
-    /// The sessions, the three capacities with which they were written, and how many they are.
+    /// Reads the header. Returns a reader at the first session, the capacities and the session
+    /// count.
     fn open(bytes: &'b [u8]) -> Result<(Self, [usize; 3], usize), DecodeError> {
         let mut reader = Reader { rest: bytes };
         let [version] = *reader.take()?;
@@ -269,7 +270,7 @@ impl<'b> Reader<'b> {
         self.take().map(|bytes| u64::from_le_bytes(*bytes))
     }
 
-    /// A session written with room for `outstanding` answers of `answer_bytes`, at most those here.
+    /// Reads a session that was written with these capacities, which must not exceed this table's.
     fn session<const OUTSTANDING: usize, const ANSWER_BYTES: usize>(
         &mut self,
         outstanding: usize,
@@ -293,7 +294,7 @@ impl<'b> Reader<'b> {
         Ok(session)
     }
 
-    /// The nonce of a session, which is passed over.
+    /// Skips a session, and returns its nonce.
     fn nonce(&mut self, outstanding: usize) -> Result<u64, DecodeError> {
         let (_name, nonce, _used, _first) = (self.u64()?, self.u64()?, self.u64()?, self.u64()?);
         for _ in 0..outstanding {

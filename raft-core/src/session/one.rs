@@ -1,11 +1,11 @@
-//! One session: its name, its last use, and the answers that its client may still ask for.
+//! One client session: its id, its last use, and the replies that may still be requested.
 
 use core::fmt;
 
 use super::{Outcome, SessionId};
 use crate::types::LogIndex;
 
-/// What a command was answered. Bytes behind `len` are zero, so that equal answers are equal.
+/// A stored reply. Bytes after `len` are zero, so that the derived `Eq` is correct.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Answer<const ANSWER_BYTES: usize> {
@@ -40,12 +40,11 @@ pub struct Place<'a, const ANSWER_BYTES: usize> {
 }
 
 impl<const ANSWER_BYTES: usize> Place<'_, ANSWER_BYTES> {
-    /// Keeps `answer` for repetitions of the command; a second call replaces the first.
+    /// Stores `answer` for retries of the command. A second call replaces the first.
     ///
     /// # Errors
     ///
-    /// [`AnswerTooLong`]: nothing changed. Record a shorter answer, otherwise a repetition finds
-    /// an empty one.
+    /// [`AnswerTooLong`]: nothing changed. Record a shorter reply, or a retry gets an empty one.
     pub fn record(&mut self, answer: &[u8]) -> Result<(), AnswerTooLong> {
         let too_long = AnswerTooLong {
             len: answer.len(),
@@ -56,14 +55,14 @@ impl<const ANSWER_BYTES: usize> Place<'_, ANSWER_BYTES> {
     }
 }
 
-/// An answer that the table has no room for: the state machine's fault, which chose the bound.
+/// A reply is longer than the `ANSWER_BYTES` that the state machine chose.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct AnswerTooLong {
-    /// Bytes of the answer.
+    /// The reply's length in bytes.
     pub len: usize,
-    /// Bytes that an answer may have.
+    /// The maximum length in bytes.
     pub len_max: usize,
 }
 
@@ -81,7 +80,7 @@ impl core::error::Error for AnswerTooLong {}
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Session<const OUTSTANDING: usize, const ANSWER_BYTES: usize> {
     pub(super) id: SessionId,
-    /// What the client registered with.
+    /// The nonce that the client registered with.
     pub(super) nonce: u64,
     /// The index of the last entry that used the session.
     pub(super) used: LogIndex,
@@ -106,7 +105,7 @@ impl<const OUTSTANDING: usize, const ANSWER_BYTES: usize> Session<OUTSTANDING, A
         self.used = self.used.max(index);
     }
 
-    /// Drops the answers below `first`. What a late copy says was said before: it changes nothing.
+    /// Drops the replies below `first`. A delayed duplicate with a lower value has no effect.
     pub(super) fn acknowledge(&mut self, first: u64) {
         let passed = first.saturating_sub(self.first).min(OUTSTANDING as u64);
         for number in self.first..self.first.saturating_add(passed) {
@@ -117,8 +116,8 @@ impl<const OUTSTANDING: usize, const ANSWER_BYTES: usize> Session<OUTSTANDING, A
         self.first = self.first.max(first);
     }
 
-    /// Takes the answer that stood at `place` of `places`, at most as many as here. `None` if its
-    /// number lies beyond the last there is.
+    /// Stores a reply that was at index `position` in a ring of `places` slots, at most
+    /// `OUTSTANDING`. Returns `None` if its command number would overflow.
     pub(super) fn put(
         &mut self,
         place: usize,
@@ -152,7 +151,7 @@ impl<const OUTSTANDING: usize, const ANSWER_BYTES: usize> Session<OUTSTANDING, A
     }
 }
 
-/// Where the answer to `number` stands among `places`.
+/// The slot for the reply to `number`, in a ring of `places` slots.
 fn place_of(number: u64, places: usize) -> usize {
     let place = number.checked_rem(places as u64).unwrap_or(0);
     usize::try_from(place).unwrap_or(places)

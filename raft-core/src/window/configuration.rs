@@ -1,18 +1,18 @@
-//! The two configurations that are kept beside the entries: the one in force at the base, and
-//! that of a snapshot on its way in.
+//! The two configurations stored after the entries: the one active at the base, and that of an
+//! incoming snapshot.
 
 use super::{NoRoom, Window};
 use crate::slices::copy;
 use crate::types::{EntryId, LogIndex};
 
 impl Window {
-    /// The memory behind the entries, where the two stand.
+    /// The part of the buffer that holds both configurations.
     fn configurations<'m>(&self, memory: &'m [u8]) -> &'m [u8] {
         let start = self.data_at(self.data_len as usize);
         memory.get(start..).unwrap_or_default()
     }
 
-    /// The encoded configuration in force at `base`; empty before a node has joined.
+    /// The encoded configuration at `base`. Empty until the node has joined.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn base_configuration<'m>(&self, memory: &'m [u8]) -> &'m [u8] {
         let both = self.configurations(memory);
@@ -20,7 +20,7 @@ impl Window {
         both.get(..len).unwrap_or_default()
     }
 
-    /// Keeps `bytes` as the configuration in force at `base`.
+    /// Stores `bytes` as the base configuration.
     pub(crate) fn set_base_configuration(
         &mut self,
         memory: &mut [u8],
@@ -31,7 +31,7 @@ impl Window {
         Ok(())
     }
 
-    /// Keeps the configuration of the entry at `index` as the one in force at `base`.
+    /// Copies the configuration in the entry at `index` to the base configuration.
     pub(crate) fn keep_configuration(
         &mut self,
         memory: &mut [u8],
@@ -54,7 +54,7 @@ impl Window {
             .unwrap_or_default()
     }
 
-    /// Keeps `bytes` as the configuration of the snapshot that is being received.
+    /// Stores `bytes` as the configuration of the snapshot that is being received.
     pub(crate) fn stage_configuration(
         &mut self,
         memory: &mut [u8],
@@ -65,7 +65,7 @@ impl Window {
         Ok(())
     }
 
-    /// The received snapshot replaces everything: its configuration is the one at `base`.
+    /// Drops all entries, and makes the staged configuration the base configuration.
     pub(crate) fn install(&mut self, memory: &mut [u8], base: EntryId) -> Result<(), NoRoom> {
         let start = self.data_at(self.data_len as usize) + self.configuration_bytes as usize;
         let (before, staged) = memory.split_at_mut_checked(start).ok_or(NoRoom)?;
@@ -77,7 +77,7 @@ impl Window {
         Ok(())
     }
 
-    /// Writes a configuration to its place; says how long it is.
+    /// Copies a configuration to `start`, and returns its length.
     fn keep(&self, memory: &mut [u8], start: usize, bytes: &[u8]) -> Result<u16, NoRoom> {
         let place = memory.get_mut(start..).ok_or(NoRoom)?;
         let place = place.get_mut(..self.configuration_bytes as usize);

@@ -1,4 +1,4 @@
-//! Entries that stand one after the other, taken and given in one piece.
+//! Bulk access to contiguous entries, for the fast path.
 
 use super::Window;
 use crate::entry::plain_entry;
@@ -6,8 +6,10 @@ use crate::slices::copy;
 use crate::types::{EntryId, LogIndex, Term, low_half};
 
 impl Window {
-    /// Adds entries that are encoded one after the other with one copy: all of them, or none. Their terms do not fall and are
-    /// at most `most`, and none holds a configuration or lacks its payload; other runs are not for this way.
+    /// Appends concatenated encoded entries with a single copy, all or none.
+    ///
+    /// Returns `None` unless they fit contiguously, are all commands or no-ops, and have
+    /// non-decreasing terms of at most `most`.
     #[inline(always)]
     pub(crate) fn append_run(&mut self, memory: &mut [u8], run: &[u8], most: Term) -> Option<()> {
         let size = u32::try_from(run.len()).ok()?;
@@ -39,7 +41,7 @@ impl Window {
         Some(())
     }
 
-    /// The encoded entries after `after`, if there are any and they stand in one piece.
+    /// The encoded entries after `after`, if there are any and they are contiguous.
     #[inline(always)]
     pub(crate) fn run_after<'m>(&self, memory: &'m [u8], after: LogIndex) -> Option<&'m [u8]> {
         if !self.holds(after.next()) {

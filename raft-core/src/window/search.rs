@@ -1,13 +1,12 @@
-//! Finding a place in the log: what fits into a frame, where terms change, where a configuration
-//! stands.
+//! Searches in the log: the entries that fit in a frame, term boundaries, and configurations.
 
 use super::Window;
 use crate::entry::{Entries, Entry, EntryKind};
 use crate::types::{EntryId, LogIndex, Term};
 
 impl Window {
-    /// The entries after `after` that together take at most `bytes_max`, and the last of them;
-    /// `after` itself if not even one does. Takes O(log n) steps.
+    /// The longest run of entries after `after` that fits in `bytes_max`, and its last index, which
+    /// is `after` if none fits. Takes O(log n).
     pub(crate) fn fit<'m>(
         &self,
         memory: &'m [u8],
@@ -31,8 +30,8 @@ impl Window {
         Some(fits)
     }
 
-    /// The last entry at or before `index` whose term is at most `term`; at the least `base`.
-    /// Terms never fall along a log, so halving finds it.
+    /// The last entry at or before `index` whose term is at most `term`, or else `base`. Terms
+    /// never decrease along a log, so this is a binary search.
     pub(crate) fn last_with_term_at_most(
         &self,
         memory: &[u8],
@@ -59,8 +58,8 @@ impl Window {
         Some(low)
     }
 
-    /// The last configuration entry at or before `index`, if the window holds one. Looks at each
-    /// entry in turn: for truncation and restart only.
+    /// The last configuration entry at or before `index`, if the window holds one. This is a linear
+    /// scan, so keep it off hot paths.
     pub(crate) fn last_configuration(&self, memory: &[u8], index: LogIndex) -> Option<LogIndex> {
         let mut at = index.min(self.last.index);
         while at > self.base.index {
@@ -72,7 +71,8 @@ impl Window {
         None
     }
 
-    /// Everything that a log means: not where in the ring it stands.
+    /// The logical contents, independent of ring positions: base, last entry, base configuration
+    /// and entries.
     pub(crate) fn logical<'m>(
         &self,
         memory: &'m [u8],

@@ -1,4 +1,4 @@
-//! The ring against a list: whatever is done to both, they hold the same log.
+//! Property tests that compare the ring buffer with a `Vec` model.
 
 extern crate std;
 
@@ -16,7 +16,7 @@ use super::*;
 
 const MEMBERS: usize = 1;
 
-/// A log as anyone would write it who had memory to waste.
+/// The reference model: a log in a `Vec`.
 #[derive(Clone, Debug)]
 struct Model {
     base: EntryId,
@@ -67,22 +67,22 @@ fn encode((term, kind, payload): &(Term, EntryKind, Vec<u8>)) -> Vec<u8> {
 
 #[derive(Clone, Debug)]
 enum Operation {
-    /// Adds an entry, as a leader (from its parts) or as a follower (as it came).
+    /// Appends an entry, from its fields as a leader does, or encoded as a follower does.
     Append {
         entry: (u32, EntryKind, Vec<u8>),
         is_encoded: bool,
     },
-    /// Adds so many entries without payload, or as many as fit.
+    /// Appends this many empty entries, or as many as fit.
     Burst(u8),
-    /// Adds the largest entry that fits, less so many bytes.
+    /// Appends an entry that is this many bytes shorter than the largest that fits.
     Fill(u32),
     /// Adds a command if that leaves the reserve.
     Propose(usize),
-    /// Drops this part of the log at its back, in 256ths.
+    /// Truncates this fraction of the log, in 256ths.
     Truncate(u8),
-    /// Drops this part of the log at its front, in 256ths.
+    /// Compacts this fraction of the log, in 256ths.
     Compact(u8),
-    /// Begins elsewhere.
+    /// Restarts the log at a later index.
     Reset { further: u64, term: u32 },
 }
 
@@ -110,7 +110,7 @@ fn operation() -> impl Strategy<Value = Operation> {
     ]
 }
 
-/// How often the cases of interest came up.
+/// Counts how often each edge case was reached.
 #[derive(Default)]
 struct Reached {
     came_round: Cell<u32>,
@@ -234,7 +234,7 @@ impl Pair {
         count(&reached.came_round, !was_round && self.window.high != 0);
     }
 
-    /// What a proposal leaves free holds 16 entries of leaders and two configurations, in any order.
+    /// The reserve holds 16 no-op entries and two configurations, in any order.
     fn check_reserve(&self, reached: &Reached) {
         let configuration = vec![3; configuration_bytes_max(MEMBERS)];
         for place in 0..=RESERVED_ENTRIES {
@@ -257,7 +257,7 @@ impl Pair {
         }
     }
 
-    /// `room` is exact: so much fits, and not a byte more.
+    /// `room` is exact: that many bytes fit, and one more does not.
     fn check_room(&self, reached: &Reached) {
         let room = self.window.room() as usize;
         let fits = |size: usize| {
@@ -279,7 +279,7 @@ impl Pair {
         );
     }
 
-    /// Compares all that can be asked; `seed` says where.
+    /// Compares all queries with the model. `seed` picks their arguments.
     fn check(&self, seed: u64, reached: &Reached) {
         let (window, memory, model) = (&self.window, &self.memory[..], &self.model);
         let at = LogIndex::new;
@@ -376,7 +376,7 @@ fn the_ring_holds_what_a_list_holds() {
         failure_persistence: None,
         ..Config::default()
     };
-    // The same histories each time: what they reach is counted below.
+    // A fixed seed, because the coverage counters are asserted below.
     let chance = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
     let mut runner = TestRunner::new_with_rng(config, chance);
     let done = runner.run(&history, |(memory_len, operations)| {

@@ -1,4 +1,5 @@
-//! An append for several members, named by their places in the configuration.
+//! The encoding of a broadcast: an append for several members, listed by position in the
+//! configuration.
 //!
 //! ```text
 //! 0..20  header of every frame; the flags say how many bytes the set takes, 1 to 8
@@ -12,7 +13,7 @@ use super::*;
 use crate::message::{Body, Broadcast, Message};
 use quorum::MemberSet;
 
-/// What arrived on a medium that also carries broadcasts.
+/// A decoded frame from a channel that also carries broadcasts.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -25,29 +26,29 @@ pub enum Frame<'a> {
     Many(Broadcast<'a>),
 }
 
-/// Bytes that the set takes: as many as hold its highest member.
+/// The encoded size of a member set: enough bytes for its highest bit.
 const fn set_bytes(members: MemberSet) -> usize {
     let bits = u64::BITS - members.bits().leading_zeros();
     bits.div_ceil(8) as usize
 }
 
-/// Bytes of a broadcast to these members without entries: one more than an append for each eight
-/// places up to the highest.
+/// The size of an empty broadcast to these members: an append header, plus one byte per eight
+/// positions up to the highest.
 pub const fn broadcast_header_bytes(members: MemberSet) -> usize {
     APPEND_HEADER_BYTES + set_bytes(members)
 }
 
-/// How many bytes [`encode_broadcast`] makes of this broadcast.
+/// The number of bytes that [`encode_broadcast`] writes.
 pub fn encoded_broadcast_len(broadcast: &Broadcast<'_>) -> usize {
     encoded_len(&broadcast.message).saturating_add(set_bytes(broadcast.members))
 }
 
-/// Encodes a broadcast into `frame` and lends the bytes to be sent, once for all.
+/// Encodes a broadcast into `frame`, and returns the bytes to send.
 ///
 /// # Errors
 ///
 /// [`EncodeError::BufferTooSmall`] if `frame` is shorter than [`encoded_broadcast_len`];
-/// [`EncodeError::NoBroadcast`] if it names nobody or its message is no append.
+/// [`EncodeError::NoBroadcast`] if it has no recipients or is not an append.
 pub fn encode_broadcast<'f>(
     broadcast: &Broadcast<'_>,
     frame: &'f mut [u8],
@@ -71,11 +72,11 @@ pub fn encode_broadcast<'f>(
     filled.map(|bytes| &*bytes)
 }
 
-/// Reads a frame of a medium that also carries broadcasts; else as [`decode()`].
+/// As [`decode()`], but also accepts broadcasts.
 ///
 /// # Errors
 ///
-/// As [`decode()`]. A set that is empty, or longer than it need be, is no kind that there is.
+/// As [`decode()`]. An empty or overlong member set is [`DecodeError::UnknownKind`].
 pub fn decode_frame(frame: &[u8]) -> Result<Frame<'_>, DecodeError> {
     let is_broadcast = |first: &u8| *first == (VERSION << 4) | KIND_BROADCAST;
     if !frame.first().is_some_and(is_broadcast) {

@@ -1,4 +1,4 @@
-//! What each kind of message says, one field after the other, and the kinds as numbers.
+//! The field layout of each message type, used for both encoding and decoding.
 
 use super::pass::{Pass, read, write};
 use super::*;
@@ -11,16 +11,16 @@ use crate::message::{
 use crate::slices::copy;
 use crate::types::{EntryId, LogIndex, Round, Snapshot};
 
-/// How many bytes [`encode()`] makes of this message.
+/// The number of bytes that [`encode()`] writes for this message.
 pub fn encoded_len(message: &Message<'_>) -> usize {
     match encode_open(&mut { *message }, &mut []) {
         Err(EncodeError::BufferTooSmall { needed }) => needed,
-        // No frame is empty, and there is no other error.
+        // Unreachable: no frame is empty, and there is no other error.
         Ok(_) | Err(_) => 0,
     }
 }
 
-/// Encodes a message into `frame` and lends the bytes to be sent.
+/// Encodes a message into `frame`, and returns the bytes to send.
 ///
 /// # Errors
 ///
@@ -63,7 +63,7 @@ pub fn encode_chunk<'f>(
     Ok(frame)
 }
 
-/// How much data the driver has yet to supply.
+/// The number of snapshot bytes that the driver has yet to supply.
 const fn wanted(message: &Message<'_>) -> usize {
     match &message.body {
         Body::Chunk(Chunk {
@@ -74,8 +74,10 @@ const fn wanted(message: &Message<'_>) -> usize {
     }
 }
 
-/// Encodes all but the data that a chunk wants: its place, at the end of the frame, stays as it
-/// was. `message` is mutable because the same lines read and write; only a commit that is left unsaid changes, to zero.
+/// Encodes a message, leaving the space for wanted chunk data at the end untouched.
+///
+/// `message` is mutable because decoding shares this code. The only change is that an omitted
+/// commit index becomes zero.
 #[inline(never)]
 pub(crate) fn encode_open<'f>(
     message: &mut Message<'_>,
@@ -87,21 +89,20 @@ pub(crate) fn encode_open<'f>(
     })
 }
 
-/// Reads one message, which must fill `frame` exactly. Borrows; copies nothing; looks at a
-/// number of bytes that does not depend on the frame's length.
+/// Decodes one message, which must fill `frame` exactly. It borrows from the frame and takes
+/// constant time.
 ///
 /// # Errors
 ///
-/// [`DecodeError`]: the sender speaks another version, or the transport damaged the frame. Drop
-/// it and count it; a bad frame is never fatal.
+/// [`DecodeError`]: the sender uses another version, or the frame is corrupt. Drop it and count it; a bad frame is never fatal.
 pub fn decode(frame: &[u8]) -> Result<Message<'_>, DecodeError> {
     let mut message = Sender::default().blank();
     decode_into(frame, &mut message)?;
     Ok(message)
 }
 
-/// The same into a place of the caller: to move a message costs as much as to read it.
-// What it needs of the stack is free again when the message is looked at.
+/// Decodes in place, because moving a message costs as much as decoding it.
+// Not inlined, so that its stack is freed before the message is handled.
 #[inline(never)]
 pub(crate) fn decode_into<'f>(
     frame: &'f [u8],
@@ -153,7 +154,7 @@ pub(super) const fn blank_append() -> Append<'static> {
     }
 }
 
-/// A message of this kind that says nothing yet.
+/// A zeroed body of this kind, to decode into.
 fn blank(kind: u8) -> Option<Body<'static>> {
     let (none, index, round) = (EntryId::ZERO, LogIndex::ZERO, Round::ZERO);
     Some(match kind {
@@ -215,7 +216,7 @@ fn blank(kind: u8) -> Option<Body<'static>> {
 }
 
 impl<'f> Pass<'f, '_> {
-    // Where flash is plentiful, reading and writing each get a copy, in which no field asks which of the two it is.
+    // Where code size does not matter, inline it to get a branch-free copy for each direction.
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn body(&mut self, body: &mut Body<'f>) {
         match body {
@@ -226,7 +227,7 @@ impl<'f> Pass<'f, '_> {
             Body::PreVoteReply(it) => {
                 self.short(&mut it.attempt);
                 self.flag(&mut it.is_granted, FLAG_GRANTED);
-                // Nobody grants a vote to whom it says is out.
+                // A grant never carries a removal notice.
                 if (!it.is_granted || it.removed_at.is_some())
                     && let Some(at) = self.option(&mut it.removed_at, FLAG_REMOVED, EntryId::ZERO)
                 {
@@ -263,8 +264,8 @@ impl<'f> Pass<'f, '_> {
         }
     }
 
-    /// Where entries begin, and what is committed: relative to that it takes four bytes, and beyond their range it is left
-    /// unsaid.
+    /// The fields that start an append. The commit index is a four-byte distance from `prev`, and
+    /// is omitted if that overflows.
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn beginning(&mut self, prev: &mut EntryId, commit: &mut LogIndex, round: &mut Round) {
         self.entry_id(prev);

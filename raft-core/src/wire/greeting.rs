@@ -1,18 +1,18 @@
-//! The greeting, the one frame of version 2: what its sender reads and can hold.
+//! The encoding of the capability handshake, the only frame of version 2.
 
 use super::pass::{Pass, read, write};
 use super::*;
 use crate::capacity::Capacity;
 use crate::message::Sender;
 
-/// The version that the first byte of a greeting names, whatever its sender reads besides.
+/// The version in a handshake's first byte, even if its sender supports later ones.
 const GREETING_VERSION: u8 = 2;
 const KIND_GREETING: u8 = 1;
-/// The sender wants to be told the same.
+/// The sender requests a handshake in return.
 const FLAG_ASKS: u8 = 1;
 const FLAG_WITNESSES: u8 = 2;
 
-/// What a member says of itself.
+/// A member's capabilities, and whether it requests the receiver's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Greeting {
     pub(crate) capacity: Capacity,
@@ -42,7 +42,8 @@ impl Pass<'_, '_> {
     }
 }
 
-/// Who greets, and what the greeting says. Later versions may say more behind that, or with other flags.
+/// Decodes a handshake. Trailing bytes and unknown flags are ignored, so that later versions can
+/// extend it.
 pub(crate) fn decode_greeting(frame: &[u8]) -> Result<(Sender, Greeting), DecodeError> {
     let (_, sender, mut pass) = read(frame)?;
     let mut greeting = Greeting {

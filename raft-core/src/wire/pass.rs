@@ -1,31 +1,31 @@
-//! One way over a frame. Whoever says what a frame holds says it once, and the same lines read and write it.
+//! A two-way codec: a message's layout is written once, and the same code encodes and decodes it.
 //!
-//! What goes wrong on the way is noted and looked at in the end, so that no field needs a branch of its own.
+//! Errors are recorded and checked at the end, so that no field needs its own error branch.
 
 use super::*;
 use crate::message::Sender;
 use crate::slices::copy;
 use crate::types::{EntryId, GroupId, Incarnation, LogIndex, Round, Term, low_half};
 
-/// Version and kind, flags, and the high bits of the round: known only when everything else is written.
+/// Version and kind, flags, and the round's high bits. They are written last, once they are known.
 const TAG_BYTES: usize = 4;
 
 pub(super) struct Pass<'f, 'b> {
     pub(super) is_reading: bool,
-    /// What is left to be read.
+    /// When decoding: the remaining input.
     input: &'f [u8],
-    /// Where to write.
+    /// When encoding: the output buffer.
     output: &'b mut [u8],
-    /// Bytes of the frame so far, counted also where there is no room for them.
+    /// The frame's length so far, including bytes that did not fit.
     len: usize,
-    /// It ended before it was read.
+    /// The input ended early.
     pub(super) is_cut: bool,
-    /// Those that nobody has asked for yet, or those that are set.
+    /// When decoding, the flags not consumed yet. When encoding, the flags set so far.
     pub(super) flags: u8,
     round_high: u32,
 }
 
-/// Writes a frame: `fields` says what follows its header.
+/// Encodes a frame. `fields` writes everything after the header.
 #[inline(always)]
 pub(super) fn write<'f, 'b>(
     output: &'b mut [u8],
@@ -53,7 +53,7 @@ pub(super) fn write<'f, 'b>(
     Ok(frame)
 }
 
-/// Begins to read a frame: version and kind, the sender, and what follows.
+/// Decodes a frame's header. Returns version and kind, the sender, and a codec for the rest.
 pub(super) fn read(frame: &[u8]) -> Result<(u8, Sender, Pass<'_, '_>), DecodeError> {
     if frame.len() < HEADER_BYTES {
         return Err(DecodeError::Truncated);
@@ -75,7 +75,7 @@ pub(super) fn read(frame: &[u8]) -> Result<(u8, Sender, Pass<'_, '_>), DecodeErr
 }
 
 impl<'f> Pass<'f, '_> {
-    /// Whether the frame that was read is whole, and nothing more.
+    /// Checks that decoding consumed exactly the frame and all its flags.
     pub(super) fn finish(&self, version_kind: u8) -> Result<(), DecodeError> {
         if self.flags != 0 {
             Err(DecodeError::UnknownKind(version_kind))
@@ -94,7 +94,7 @@ impl<'f> Pass<'f, '_> {
             match self.input.split_at_checked(field.len()) {
                 Some((bytes, rest)) => {
                     self.input = rest;
-                    // They are equally long.
+                    // Cannot fail: the lengths are equal.
                     let _ = copy(field, bytes);
                 }
                 None => self.is_cut = true,
@@ -104,7 +104,7 @@ impl<'f> Pass<'f, '_> {
         }
     }
 
-    /// Bytes that are only written: whoever reads gets them as a [`part`](Self::part) or as the [`rest`](Self::rest).
+    /// Encodes raw bytes. The decoder reads them with [`part`](Self::part) or [`rest`](Self::rest).
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn put(&mut self, bytes: &[u8]) {
         let place = self.output.get_mut(self.len..);
@@ -114,12 +114,12 @@ impl<'f> Pass<'f, '_> {
         self.skip(bytes.len());
     }
 
-    /// Leaves out what somebody else writes.
+    /// Skips bytes that the caller fills in later.
     pub(super) const fn skip(&mut self, bytes: usize) {
         self.len = self.len.saturating_add(bytes);
     }
 
-    /// The next bytes, lent from the frame that is read.
+    /// Borrows the next `len` bytes of the input.
     pub(super) fn part(&mut self, len: usize) -> &'f [u8] {
         let (part, rest) = self.input.split_at_checked(len).unwrap_or_else(|| {
             self.is_cut = true;
@@ -129,7 +129,7 @@ impl<'f> Pass<'f, '_> {
         part
     }
 
-    /// All that is left of the frame that is read.
+    /// Borrows the remaining input.
     pub(super) fn rest(&mut self) -> &'f [u8] {
         core::mem::take(&mut self.input)
     }
@@ -167,7 +167,7 @@ impl<'f> Pass<'f, '_> {
         self.index(&mut id.index);
     }
 
-    /// Its low half stands here, the rest in the header.
+    /// A round's low 32 bits go here, and the rest in the header.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     pub(super) fn round(&mut self, round: &mut Round) {
@@ -188,7 +188,7 @@ impl<'f> Pass<'f, '_> {
         }
     }
 
-    /// The value, if a flag announces one; `blank` is one to read into.
+    /// An optional field, marked by a flag. `blank` is the value to decode into.
     pub(super) fn option<'v, T>(
         &mut self,
         value: &'v mut Option<T>,

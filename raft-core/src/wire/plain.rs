@@ -1,6 +1,7 @@
-//! The two frequent frames as they nearly always are: an append that says what is committed, an acknowledgement without a
-//! refusal and without a snapshot, both of a round below 2^32. They are read and written as one piece, where everything has its
-//! fixed place. What differs in any way is none of them (`fields.rs`).
+//! Fixed-offset encoding and decoding of the two messages on the fast path.
+//!
+//! It covers an append with a commit index, and an acknowledgement without a rejection or snapshot
+//! progress, both with a round below 2^32. All other frames go through `fields.rs`.
 
 use super::*;
 use crate::durable::Durable;
@@ -8,11 +9,11 @@ use crate::message::Sender;
 use crate::slices::copy;
 use crate::types::{EntryId, GroupId, Incarnation, LogIndex, Round, Term, low_half};
 
-/// An append, lent from the frame that carries it.
+/// An append that borrows its entries.
 pub(crate) struct PlainAppend<'f> {
     pub(crate) sender: Sender,
     pub(crate) prev: EntryId,
-    /// How far the commit lies beyond `prev`.
+    /// The commit index, relative to `prev`.
     pub(crate) commit_after_prev: i32,
     pub(crate) round: Round,
     pub(crate) entries: &'f [u8],
@@ -40,7 +41,7 @@ fn sender(frame: &[u8]) -> Sender {
     }
 }
 
-/// Writes what every frame begins with.
+/// Writes the common header.
 #[inline(always)]
 fn put_head(frame: &mut [u8], kind: u8, sender: Sender) {
     put_at(frame, 0, tag(kind).to_le_bytes());
@@ -49,7 +50,7 @@ fn put_head(frame: &mut [u8], kind: u8, sender: Sender) {
     put_at(frame, 16, sender.term.value().to_le_bytes());
 }
 
-/// Whether a plain frame can name this round.
+/// Whether the fast path can encode this round.
 const fn fits_32_bits(round: Round) -> bool {
     round.value() >> 32 == 0
 }
@@ -73,7 +74,7 @@ impl<'f> PlainAppend<'f> {
         })
     }
 
-    /// Writes it, if it fits and can be said in a plain frame; says how long it is.
+    /// Encodes the append and returns its length. `None` if the buffer or the round does not fit.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     pub(crate) fn write(&self, frame: &mut [u8]) -> Option<usize> {
@@ -103,7 +104,8 @@ impl PlainAck {
         })
     }
 
-    /// Writes one, if it fits; says how long it is.
+    /// Encodes an acknowledgement and returns its length. `None` if the buffer or the round does
+    /// not fit.
     #[inline(always)]
     pub(crate) fn write(
         sender: Sender,
@@ -124,7 +126,7 @@ impl PlainAck {
     }
 }
 
-/// Four bytes at a place that the caller knows to exist: the check disappears in compilation.
+/// Reads a `u32` at an offset that is known to be in bounds, so the check is optimised away.
 #[inline(always)]
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
     let place = bytes.get(at..).and_then(|bytes| bytes.first_chunk());

@@ -1,4 +1,4 @@
-//! The straight way beside the general one: whatever happens in a group, both do the same.
+//! Differential tests: the fast path must behave exactly like the general path.
 
 extern crate std;
 
@@ -19,17 +19,17 @@ type Machine = Raft<Vec<u8>, 3>;
 
 const FRAME_BYTES: usize = 160;
 
-/// Three nodes, and frames on their way: from whom, to whom.
+/// Three nodes, and the frames in flight as (sender, receiver, bytes).
 struct Group {
     nodes: Vec<Machine>,
     frames: Vec<(NodeId, NodeId, Vec<u8>)>,
     now: Instant,
     chance: Jitter,
-    /// Frames that went the straight way: taken, and written.
+    /// The number of frames received and sent on the fast path.
     usual: [u32; 2],
 }
 
-/// Where lending is left out, asking for it must change nothing: nobody here lends.
+/// If lending is compiled out, enabling it must have no effect: this driver never answers a fetch.
 fn config(id: u64) -> Config {
     let builder = Config::builder(NodeId::new(id)).frame_bytes_max(FRAME_BYTES);
     let builder = if parts::LENDING {
@@ -73,7 +73,7 @@ impl Group {
         usize::try_from(self.chance.next_u64() % most).expect("a small number")
     }
 
-    /// Everything arrives, and time goes on, until nobody has anything to say.
+    /// Delivers all frames and advances time until the group is idle.
     fn settle(&mut self) {
         for _ in 0..20 {
             self.now = self.now.saturating_add(Duration::from_millis(40));
@@ -115,7 +115,7 @@ impl Group {
         }
     }
 
-    /// Takes the next frame both ways.
+    /// Polls the next frame on both paths and compares the results.
     fn speak(&mut self, at: usize) -> bool {
         let some = [NodeId::new(1 + self.chance.next_u64() % 3)];
         let ready = match self.below(8) {
@@ -144,7 +144,7 @@ impl Group {
             .map(|draft| draft.fill(0, &[]).expect("an empty snapshot"));
         assert_eq!(frame, expected, "silent: {was_silent}");
         let frame = frame.map(|frame| (frame.to, frame.bytes.to_vec()));
-        // Whoever knows that there is nothing to say does not look at the clock.
+        // A node that knows it has nothing to send does not record the time.
         assert!(was_silent || *node == general, "{node:#?}\n{general:#?}");
         let from = node.identity().node;
         let Some((to, bytes)) = frame else {
@@ -154,7 +154,7 @@ impl Group {
         true
     }
 
-    /// Hands over a frame both ways.
+    /// Delivers a frame on both paths and compares the results.
     fn deliver(&mut self, place: usize) {
         let (from, to, frame) = self.frames.remove(place);
         let Some(node) = self
@@ -183,7 +183,7 @@ impl Group {
         }
     }
 
-    /// Something happens to somebody.
+    /// Performs one random action on a random node.
     fn step(&mut self) {
         let at = self.below(self.nodes.len() as u64);
         let now = self.now;
@@ -191,7 +191,7 @@ impl Group {
             0..12 => {
                 let payload = vec![7; self.below(60)];
                 for node in &mut self.nodes {
-                    // Refused by those that do not lead, and where there is no room.
+                    // Followers and full leaders refuse it.
                     let _ = node.propose(&payload);
                 }
             }
@@ -281,7 +281,7 @@ fn every_frame_of_a_steady_group_takes_the_fast_path() {
     }
 }
 
-/// The gate also runs this with the flags of `parts.rs`.
+/// CI also runs this with the flags of `compiled.rs`.
 #[test]
 fn group_works_with_a_part_and_without_it() {
     let mut group = Group::new(1);

@@ -1,10 +1,10 @@
-//! What a window says of itself: how little memory it takes, what fits, and when two are equal.
+//! Tests of the window's size limits and equality.
 
 use std::vec;
 
 use super::*;
 
-/// Every memory from the smallest on has a reserve, and takes an entry as large as it says when it is empty.
+/// At every size from the minimum on, an empty window accepts exactly `entry_bytes_max`.
 #[test]
 fn every_window_keeps_its_promises_when_empty() {
     for members in [1, 2, 3, 5, 7, 16, 17, 33, 64] {
@@ -70,7 +70,7 @@ fn configurations_are_kept_beside_the_entries() {
     );
 }
 
-/// The smallest memory is that: the reserve twice, the fewest places, and not a byte more.
+/// The minimum size holds exactly twice the reserve and the fewest offsets.
 #[test]
 fn the_smallest_window_has_nothing_to_spare() {
     for members in [1, 5, 64] {
@@ -81,7 +81,7 @@ fn the_smallest_window_has_nothing_to_spare() {
     }
 }
 
-/// What a leader needs first fits when the window says so, and not if a byte less is free.
+/// `has_room_to_lead` is true exactly when a leader's first entries fit.
 #[test]
 fn room_for_office_is_exact_in_a_window_that_has_not_come_round() {
     let longest = vec![3; configuration_bytes_max(MEMBERS)];
@@ -101,7 +101,7 @@ fn room_for_office_is_exact_in_a_window_that_has_not_come_round() {
         (has_room, has_none) = (has_room + u32::from(said), has_none + u32::from(!said));
     }
     assert!(has_room > 0 && has_none > 0);
-    // Places run out as bytes do.
+    // The same holds when offsets run out.
     let mut pair = Pair::new(Window::bytes_min(MEMBERS));
     for used in 1..=pair.window.offsets {
         let entry = (Term::new(1), EntryKind::NoOp, Vec::new());
