@@ -10,8 +10,8 @@ use core::num::NonZeroU8;
 use clocks::Duration;
 use quorum::NodeId;
 
+use crate::compiled;
 use crate::flight::InFlight;
-use crate::parts;
 use crate::wire;
 
 /// The validated settings of one node.
@@ -326,7 +326,7 @@ impl ConfigBuilder {
         if c.lease_share == Some(0) {
             return Err(ConfigError::DriftTooLarge);
         }
-        if !parts::QUIET && self.quiet_after.is_some() {
+        if !compiled::QUIET && self.quiet_after.is_some() {
             return Err(ConfigError::QuietLeftOut);
         }
         if self

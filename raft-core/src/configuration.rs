@@ -21,9 +21,9 @@ use clocks::Duration;
 use quorum::NodeId;
 use serde::{Deserialize, Serialize};
 
-use crate::numbers::{NumberReader, Numbers};
-use crate::parts;
+use crate::compiled;
 use crate::types::Identity;
+use crate::varint::{NumberReader, Numbers};
 
 const VERSION: u8 = 1;
 /// Version, stickiness and count.
@@ -216,7 +216,7 @@ pub(crate) fn is_witness_quorum(
     seats: impl Iterator<Item = Seat>,
     is_in: fn(Standing) -> bool,
 ) -> bool {
-    if !parts::WITNESSES {
+    if !compiled::WITNESSES {
         return false;
     }
     let (mut voters, mut witnesses) = (0_usize, 0_usize);
@@ -241,7 +241,7 @@ pub(crate) struct Encoded<'a> {
 pub(crate) enum Refused {
     Malformed,
     TooLarge,
-    /// It has witnesses, and [`parts::WITNESSES`] is off.
+    /// It has witnesses, and [`compiled::WITNESSES`] is off.
     Witnesses,
 }
 
@@ -283,7 +283,7 @@ impl<'a> Encoded<'a> {
                 return Err(Refused::Malformed);
             }
             previous = Some(seat.identity.node);
-            if !parts::WITNESSES && seat.standing.is_witness() {
+            if !compiled::WITNESSES && seat.standing.is_witness() {
                 return Err(Refused::Witnesses);
             }
             votes |= seat.standing.is_in_incoming();

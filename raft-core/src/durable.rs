@@ -13,18 +13,18 @@
 //! the driver replays at the next start.
 
 mod canonical;
-mod head;
+mod header;
 mod record;
 
 use core::fmt;
 
 use quorum::NodeId;
 
-pub(crate) use head::{Beginning, RecordHeader};
+pub(crate) use header::{Beginning, RecordHeader};
 pub use record::Record;
 
+use crate::compiled;
 use crate::entry::{Entries, EntryIter};
-use crate::parts;
 use crate::types::{GroupId, HardState, Identity, LogIndex, Snapshot, Term};
 
 /// The maximum size of a record header, see [`Write::record`].
@@ -150,7 +150,7 @@ impl Vault {
     }
 
     pub(crate) const fn is_witness(&self) -> bool {
-        parts::WITNESSES && self.is_witness
+        compiled::WITNESSES && self.is_witness
     }
 
     /// Makes this incarnation a witness. The next write is a full record, so the flag and the first

@@ -6,8 +6,8 @@
 
 use quorum::NodeId;
 
+use crate::compiled;
 use crate::error::Fault;
-use crate::parts;
 use crate::slices::move_to_end;
 use crate::types::{LogIndex, RoleName, Term};
 
@@ -165,7 +165,7 @@ pub(crate) struct Events {
 
 impl Events {
     pub(crate) fn push(&mut self, event: Event) {
-        if !parts::EVENTS {
+        if !compiled::EVENTS {
             return;
         }
         let kind = self.keep(event);
@@ -227,7 +227,7 @@ impl Events {
 
     #[inline]
     pub(crate) fn pop(&mut self) -> Option<Event> {
-        if !parts::EVENTS || self.waiting.is_empty() {
+        if !compiled::EVENTS || self.waiting.is_empty() {
             return None;
         }
         self.give_oldest()

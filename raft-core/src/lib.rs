@@ -108,6 +108,7 @@
 pub mod adapter;
 pub mod canonical;
 mod capacity;
+mod compiled;
 mod config;
 mod configuration;
 mod durable;
@@ -118,11 +119,9 @@ mod flight;
 mod hollow;
 mod lend;
 #[cfg(feature = "defmt")]
-mod log;
+mod logging;
 mod message;
 mod node;
-mod numbers;
-mod parts;
 mod progress;
 mod raft;
 mod read;
@@ -135,6 +134,7 @@ mod snapshot;
 #[cfg(feature = "status")]
 pub mod status;
 mod types;
+mod varint;
 mod window;
 pub mod wire;
 
@@ -152,7 +152,7 @@ pub use message::{
     Ack, Append, Body, Broadcast, Chunk, ChunkAck, ChunkData, Hollow, Message, PreVote,
     PreVoteReply, Quiet, QuietReply, ReadReply, ReadRequest, Reject, Transmit, Vote, VoteReply,
 };
-pub use node::outlet::{Draft, Outgoing, Ready, Wanted};
+pub use node::outbox::{Draft, Outgoing, Ready, Wanted};
 pub use node::poll::Committed;
 pub use node::recover::Survivor;
 pub use node::restore::Recovered;

@@ -16,34 +16,34 @@
 
 mod broadcast;
 mod canonical;
+mod capabilities;
 mod change;
+mod clock_correction;
 pub(crate) mod command;
-mod due;
+mod compaction_hold;
 mod election;
+mod fast_path;
 mod flow;
-mod follow;
-mod greeting;
+mod follower;
 mod handle;
-mod hold;
 mod invariant;
-mod lane;
-mod lead;
+mod leader;
 mod lend;
 mod membership;
-pub(crate) mod outlet;
+mod next_members;
+pub(crate) mod outbox;
+mod pending;
 pub(crate) mod poll;
-mod quiet;
+mod quiescence;
 mod read;
 pub(crate) mod recover;
 pub(crate) mod restore;
 mod rounds;
-mod seats;
-mod setback;
 mod slow_link;
 mod snapshot;
 mod timeout;
 mod transfer;
-pub(crate) mod vacant;
+pub(crate) mod uninit;
 mod witness;
 
 use clocks::{Duration, Instant, Jitter, Latest, TimerKey, TimerTable};
@@ -411,7 +411,7 @@ impl Node {
         }
         // A leader that was not quiescent already has this timer.
         if !self.timers.is_set(Timer::Quorum) {
-            self.rouse(quiet::Waking::Time);
+            self.rouse(quiescence::Waking::Time);
         }
     }
 

@@ -15,14 +15,14 @@ use clocks::Instant;
 use heapless::Vec;
 
 use crate::canonical::Form;
-use crate::parts;
+use crate::compiled;
 use crate::slices::move_to_end;
 use crate::types::{LogIndex, Round};
 
 pub use outcome::{ReadFailure, ReadOutcome, ReadTicket};
 
 /// The number of batches: two in flight, and one that collects new reads.
-pub(crate) const BATCHES: usize = if parts::READS { 3 } else { 0 };
+pub(crate) const BATCHES: usize = if compiled::READS { 3 } else { 0 };
 
 /// What a batch of reads is waiting for.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -122,19 +122,19 @@ impl Reads {
     }
 
     pub(crate) const fn is_waiting(&self) -> bool {
-        parts::READS && self.is_waiting
+        compiled::READS && self.is_waiting
     }
 
     pub(crate) const fn ask_due(&self) -> bool {
-        parts::READS && self.ask_due
+        compiled::READS && self.ask_due
     }
 
     pub(crate) fn batches(&self) -> &[Batch] {
-        if parts::READS { &self.batches } else { &[] }
+        if compiled::READS { &self.batches } else { &[] }
     }
 
     pub(crate) fn batches_mut(&mut self) -> &mut [Batch] {
-        if parts::READS {
+        if compiled::READS {
             &mut self.batches
         } else {
             &mut []

@@ -149,19 +149,19 @@
 //! [`Sessions::register`] is linear in the number of sessions, and [`Sessions::restore`] is
 //! quadratic.
 
-mod bytes;
-mod one;
+mod client;
+mod encoding;
 
 use core::fmt;
 
 use heapless::Vec;
 use serde::{Deserialize, Serialize};
 
-pub use bytes::{BufferTooSmall, DecodeError};
-pub use one::{AnswerTooLong, Place};
+pub use client::{AnswerTooLong, Place};
+pub use encoding::{BufferTooSmall, DecodeError};
 
 use crate::types::LogIndex;
-use one::Session;
+use client::Session;
 
 /// A session's id: the log index of the entry that registered it.
 ///

@@ -8,9 +8,9 @@ use clocks::Instant;
 use quorum::{Member, NodeId};
 
 use crate::capacity::Capacity;
+use crate::compiled;
 use crate::configuration::Standing;
 use crate::flight::Flight;
-use crate::parts;
 use crate::types::{Identity, LogIndex, Round, low_half};
 
 /// The replies pending for one node.
@@ -113,7 +113,7 @@ pub(crate) struct Asked {
 
 /// Holds a member's latest ReadIndex request. It is zero-sized without the feature `reads`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
-pub(crate) struct Question([Option<Asked>; parts::READS as usize]);
+pub(crate) struct Question([Option<Asked>; compiled::READS as usize]);
 
 impl Question {
     pub(crate) fn get(&self) -> Option<&Asked> {
@@ -224,7 +224,7 @@ pub(crate) struct Slot {
 impl Slot {
     /// Whether it is a witness.
     pub(crate) const fn is_witness(&self) -> bool {
-        parts::WITNESSES && self.standing.is_witness()
+        compiled::WITNESSES && self.standing.is_witness()
     }
 }
 

@@ -20,20 +20,20 @@
 //! ```
 
 mod broadcast;
+mod capabilities;
+mod codec;
+mod fast_path;
 mod fields;
-mod greeting;
-mod pass;
-mod plain;
 
 use core::fmt;
 
 pub use broadcast::{
     Frame, broadcast_header_bytes, decode_frame, encode_broadcast, encoded_broadcast_len,
 };
+pub(crate) use capabilities::{Greeting, decode_greeting, encode_greeting, is_greeting};
+pub(crate) use fast_path::{PlainAck, PlainAppend};
 pub use fields::{decode, encode, encode_chunk, encoded_len};
 pub(crate) use fields::{decode_into, encode_open};
-pub(crate) use greeting::{Greeting, decode_greeting, encode_greeting, is_greeting};
-pub(crate) use plain::{PlainAck, PlainAppend};
 
 /// The format version in the first byte of a frame.
 pub const VERSION: u8 = 1;

@@ -3,7 +3,7 @@
 //! The group of a Cortex-M4, a Cortex-M0, a RISC-V and a process of this machine has to have the history of four such processes, bit by
 //! bit, and one with another seed has to have another.
 //!
-//! The boards leave out what they do not need of the protocol (`raft-core/src/parts.rs`), the processes nothing.
+//! The boards leave out what they do not need of the protocol (`raft-core/src/compiled.rs`), the processes nothing.
 
 use std::path::Path;
 use std::process::Command;

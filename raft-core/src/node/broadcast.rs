@@ -21,7 +21,7 @@ use clocks::Instant;
 use quorum::{Member, MemberSet, NodeId};
 
 use super::flow::Leaving;
-use super::outlet::Ready;
+use super::outbox::Ready;
 use super::{Node, Role};
 use crate::entry::Entries;
 use crate::error::Fault;

@@ -12,7 +12,7 @@ use clocks::{Duration, Instant};
 use quorum::NodeId;
 
 use super::Node;
-use super::seats::Seats;
+use super::next_members::Seats;
 use crate::capacity::Capacity;
 use crate::configuration::{Change, Seat, Standing};
 use crate::entry::ENTRY_HEADER_BYTES;

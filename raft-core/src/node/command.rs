@@ -3,7 +3,7 @@
 use clocks::Instant;
 use quorum::MemberSet;
 
-use super::quiet::Waking;
+use super::quiescence::Waking;
 use super::{Node, Role};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryKind};
 use crate::error::{CampaignError, ProposeError};

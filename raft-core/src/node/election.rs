@@ -27,7 +27,7 @@
 use quorum::{Member, MemberSet};
 
 use super::handle::Refusal;
-use super::outlet::Ready;
+use super::outbox::Ready;
 use super::{Ballots, Guest, Guests, Node, Owed, Role, Timer};
 use crate::error::Fault;
 use crate::event::{DropReason, Event};

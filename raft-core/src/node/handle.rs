@@ -3,7 +3,7 @@
 use clocks::Instant;
 use quorum::NodeId;
 
-use super::quiet::Waking;
+use super::quiescence::Waking;
 use super::{Node, Role};
 use crate::durable::Ticket;
 use crate::error::{Fault, FrameError, HandleError};

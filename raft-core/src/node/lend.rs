@@ -27,12 +27,12 @@ use clocks::Instant;
 use quorum::{Member, NodeId};
 
 use super::{Node, Role};
+use crate::compiled;
 use crate::configuration::Encoded;
 use crate::entry::{ENTRY_HEADER_BYTES, Entries, EntryKind, split_entry};
 use crate::error::LendError;
 use crate::lend::Fetch;
 use crate::message::{Append, Body, Chunk, ChunkData, Transmit};
-use crate::parts;
 use crate::slot::{Flow, find, find_identity};
 use crate::types::{EntryId, LogIndex, Snapshot};
 use crate::wire::{APPEND_HEADER_BYTES, encode};
@@ -40,7 +40,7 @@ use crate::wire::{APPEND_HEADER_BYTES, encode};
 impl Node {
     /// The request for the next follower that needs compacted entries.
     pub(crate) fn poll_fetch(&mut self) -> Option<Fetch> {
-        if !(parts::LENDING && self.config.lends) || self.fault.is_some() || !self.is_leader() {
+        if !(compiled::LENDING && self.config.lends) || self.fault.is_some() || !self.is_leader() {
             return None;
         }
         let (base, term) = (self.window.base().index, self.term());
@@ -140,7 +140,7 @@ impl Node {
         data: &[u8],
         buffer: &'f mut [u8],
     ) -> Option<&'f [u8]> {
-        let lends = parts::LENDING && self.config.lends;
+        let lends = compiled::LENDING && self.config.lends;
         if !lends || self.fault.is_some() || !self.vault.is_term_durable() {
             return None;
         }
@@ -200,7 +200,7 @@ impl Node {
         if !self.is_leader() || self.term() != fetch.term || !self.vault.is_term_durable() {
             return None;
         }
-        let member = find_identity(&self.slots, fetch.to).filter(|_| parts::LENDING)?;
+        let member = find_identity(&self.slots, fetch.to).filter(|_| compiled::LENDING)?;
         let progress = &self.slot(member)?.progress;
         let is_wanted =
             matches!(progress.flow, Flow::Lend { .. }) && progress.next.previous() == fetch.after;

@@ -13,15 +13,15 @@ use quorum::{Joint, Member, MemberSet};
 
 use super::change::After;
 use super::election::push_guest;
-use super::quiet::Waking;
-use super::seats::Seats;
+use super::next_members::Seats;
+use super::quiescence::Waking;
 use super::{Current, Guest, Node, Role, Timer};
 use crate::capacity::Capacity;
+use crate::compiled;
 use crate::configuration::{Change, Encoded, Seat, Standing, configuration_bytes_max, encode};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryKind};
 use crate::error::{Fault, ReconfigureError};
 use crate::event::Event;
-use crate::parts;
 use crate::slices::move_to_end;
 use crate::slot::{Progress, Replies, Slot, find_identity};
 use crate::types::{EntryId, LogIndex};
@@ -272,7 +272,7 @@ impl Node {
             }
             let slot = self.slots.iter().find(|slot| slot.identity.node == node);
             match (change, slot.map(|slot| slot.standing)) {
-                (Change::AddWitness(_), _) if !parts::WITNESSES => {
+                (Change::AddWitness(_), _) if !compiled::WITNESSES => {
                     return Err(ReconfigureError::WitnessesLeftOut);
                 }
                 (Change::AddLearner(_) | Change::AddVoter(_) | Change::AddWitness(_), Some(_)) => {

@@ -14,8 +14,9 @@
 use quorum::Member;
 
 use super::flow::Leaving;
-use super::outlet::Ready;
+use super::outbox::Ready;
 use super::{Node, Role};
+use crate::compiled;
 use crate::durable::{Beginning, RECORD_VERSION, RecordHeader, Write};
 use crate::entry::{Entries, Entry, EntryKind};
 use crate::error::Fault;
@@ -23,7 +24,6 @@ use crate::event::Event;
 use crate::message::{
     Ack, Append, Body, Chunk, ChunkData, PreVote, PreVoteReply, Sender, Transmit, Vote, VoteReply,
 };
-use crate::parts;
 use crate::slot::{Flow, Replies};
 use crate::types::{EntryId, LogIndex, Snapshot};
 use crate::window::Window;
@@ -237,7 +237,7 @@ impl Node {
         let (is_witness, entry_bytes_max) = (slot.is_witness(), slot.capacity.entry_bytes_max);
         let progress = &mut slot.progress;
         if !is_witness {
-            progress.fall_behind(base.index, parts::LENDING && self.config.lends);
+            progress.fall_behind(base.index, compiled::LENDING && self.config.lends);
         }
         if is_witness || matches!(progress.flow, Flow::Snapshot { .. } | Flow::Lend { .. }) {
             return self.other_to(memory, member, frame_bytes, out);

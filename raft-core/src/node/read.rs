@@ -36,12 +36,12 @@
 use clocks::{Duration, Instant};
 use quorum::Member;
 
-use super::quiet::Waking;
+use super::quiescence::Waking;
 use super::{Node, Office, Role, Timer};
+use crate::compiled;
 use crate::error::ReadError;
 use crate::event::DropReason;
 use crate::message::{ReadReply, ReadRequest};
-use crate::parts;
 use crate::read::{BATCHES, ReadFailure, ReadOutcome, ReadTicket, Stage};
 use crate::slot::{Asked, Asking, Slot, find_identity};
 use crate::types::{Identity, Round};
@@ -51,11 +51,11 @@ use crate::types::{Identity, Round};
 pub(super) const ROUNDS_AHEAD_MAX: u64 = 2;
 
 // One batch for each of those rounds, and one to collect new reads.
-const _: () = assert!(!parts::READS || BATCHES as u64 > ROUNDS_AHEAD_MAX);
+const _: () = assert!(!compiled::READS || BATCHES as u64 > ROUNDS_AHEAD_MAX);
 
 impl Node {
     pub(crate) fn read(&mut self, now: Instant) -> Result<ReadTicket, ReadError> {
-        if !parts::READS {
+        if !compiled::READS {
             return Err(ReadError::LeftOut);
         }
         self.live().map_err(ReadError::Faulted)?;
@@ -286,7 +286,7 @@ impl Node {
         sender: Identity,
         request: &ReadRequest,
     ) -> Option<DropReason> {
-        if !parts::READS {
+        if !compiled::READS {
             return None;
         }
         if !self.is_leader() {
@@ -319,7 +319,7 @@ impl Node {
         sender: Identity,
         reply: &ReadReply,
     ) -> Option<DropReason> {
-        if !parts::READS {
+        if !compiled::READS {
             return None;
         }
         let is_leader = matches!(&self.role, Role::Follower(Some(owed)) if owed.leader == sender);
@@ -340,7 +340,7 @@ impl Node {
 
     /// Expires reads that have timed out, and resends the ReadIndex request.
     pub(super) fn on_read_timeout(&mut self) {
-        if !parts::READS {
+        if !compiled::READS {
             return;
         }
         self.reads.expire(self.now, self.delivered);
@@ -376,7 +376,7 @@ impl Node {
 
     /// When the lease expires, if leases are enabled and this leader holds one.
     fn lease_end(&self) -> Option<Instant> {
-        if !parts::READS {
+        if !compiled::READS {
             return None;
         }
         let share = self.config.lease_share?;

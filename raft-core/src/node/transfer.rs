@@ -17,13 +17,13 @@
 use clocks::Instant;
 use quorum::{Member, NodeId};
 
-use super::quiet::Waking;
+use super::quiescence::Waking;
 use super::{Node, Role, Timer};
+use crate::compiled;
 use crate::configuration::Standing;
 use crate::error::TransferError;
 use crate::event::{DropReason, Event};
 use crate::message::Vote;
-use crate::parts;
 use crate::slot::Slot;
 use crate::types::Identity;
 
@@ -56,7 +56,7 @@ impl Node {
         if !seat.is_some_and(|slot| slot.standing.is_in_incoming()) {
             return Err(TransferError::NotAVoter(to));
         }
-        if !parts::TRANSFER {
+        if !compiled::TRANSFER {
             self.events.push(Event::TransferFailed { to });
             return Ok(());
         }
@@ -79,7 +79,9 @@ impl Node {
     /// The target of the leadership transfer in progress.
     pub(crate) fn transferring_to(&self) -> Option<NodeId> {
         match &self.role {
-            Role::Leader(office) if parts::TRANSFER => office.transfer.map(|transfer| transfer.to),
+            Role::Leader(office) if compiled::TRANSFER => {
+                office.transfer.map(|transfer| transfer.to)
+            }
             Role::Leader(_) | Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => {
                 None
             }
@@ -93,7 +95,7 @@ impl Node {
         };
         let transfer = office
             .transfer
-            .filter(|transfer| parts::TRANSFER && !transfer.sent)?;
+            .filter(|transfer| compiled::TRANSFER && !transfer.sent)?;
         let is_it = |slot: &crate::slot::Slot| {
             slot.identity.node == transfer.to
                 && slot.progress.matched >= self.window.last().index
@@ -142,7 +144,7 @@ impl Node {
         }
         let is_leader = matches!(&self.role, Role::Follower(Some(owed)) if owed.leader == sender);
         let is_late = !self.is_sticky() && !self.is_quiet();
-        if parts::TRANSFER
+        if compiled::TRANSFER
             && is_leader
             && !is_late
             && !self.is_stalled

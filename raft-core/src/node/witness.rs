@@ -34,12 +34,12 @@ use quorum::Member;
 use super::flow::Leaving;
 use super::handle::Refusal;
 use super::{Node, Role};
+use crate::compiled;
 use crate::entry::{ENTRY_HEADER_BYTES, EntryKind};
 use crate::error::Fault;
 use crate::event::{DropReason, Event};
 use crate::hollow::{HollowEntries, HollowIter, HollowRun};
 use crate::message::{Body, Chunk, ChunkData, Hollow, Transmit};
-use crate::parts;
 use crate::read::ReadFailure;
 use crate::slot::{Flow, Slot};
 use crate::types::{EntryId, Identity, LogIndex, Snapshot};
@@ -55,7 +55,7 @@ impl Node {
 
     /// Whether this node is a witness, or is still empty and can become one.
     pub(super) fn can_witness(&self) -> bool {
-        if !parts::WITNESSES {
+        if !compiled::WITNESSES {
             return false;
         }
         let is_blank = self.window.last().index == LogIndex::ZERO && self.slots.is_empty();

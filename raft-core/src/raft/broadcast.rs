@@ -6,7 +6,7 @@ use quorum::NodeId;
 use super::Raft;
 use crate::error::HandleError;
 use crate::message::Broadcast;
-use crate::node::outlet::Ready;
+use crate::node::outbox::Ready;
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// The next append that serves two or more members at once, for a shared channel such as radio.

@@ -4,9 +4,9 @@
 use clocks::Instant;
 
 use super::Raft;
+use crate::compiled;
 use crate::node::Node;
-use crate::node::outlet::{Draft, Ready};
-use crate::parts;
+use crate::node::outbox::{Draft, Ready};
 use crate::wire::EncodeError;
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
@@ -62,7 +62,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
             return Ok(None);
         }
         let memory = self.memory.as_mut();
-        let written = if parts::LANES
+        let written = if compiled::LANES
             && let Some(written) = node.say_usual(memory, now, ready, buffer)
         {
             Some(written)

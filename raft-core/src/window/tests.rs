@@ -2,7 +2,7 @@
 
 extern crate std;
 
-mod promises;
+mod limits;
 
 use core::cell::Cell;
 use std::vec;

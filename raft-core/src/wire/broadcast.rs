@@ -7,8 +7,8 @@
 //! then   an append, as in a frame of its own
 //! ```
 
+use super::codec::{read, write};
 use super::fields::blank_append;
-use super::pass::{read, write};
 use super::*;
 use crate::message::{Body, Broadcast, Message};
 use quorum::MemberSet;

@@ -1,6 +1,6 @@
 //! The field layout of each message type, used for both encoding and decoding.
 
-use super::pass::{Pass, read, write};
+use super::codec::{Pass, read, write};
 use super::*;
 use crate::entry::Entries;
 use crate::hollow::{HollowEntries, HollowRun};

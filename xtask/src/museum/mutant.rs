@@ -8,7 +8,7 @@
 //! Missed: hostile, because ... (a checker that need not notice)
 //! Equivalent: ... (the argument why nobody can notice)
 //!
-//! raft-core/src/node/lead.rs, fn advance_commit
+//! raft-core/src/node/leader.rs, fn advance_commit
 //! - if agreed <= self.commit || agreed < first {
 //! + if agreed <= self.commit {
 //! ```

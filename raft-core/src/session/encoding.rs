@@ -15,7 +15,7 @@
 
 use core::fmt;
 
-use super::one::{Answer, Session};
+use super::client::{Answer, Session};
 use super::{SessionId, Sessions};
 use crate::types::LogIndex;
 

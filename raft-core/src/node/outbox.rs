@@ -8,9 +8,9 @@ use core::mem::replace;
 use quorum::NodeId;
 
 use super::{Hint, Node};
+use crate::compiled;
 use crate::configuration::configuration_bytes_max;
 use crate::message::{Body, Chunk, ChunkData, Transmit};
-use crate::parts;
 use crate::slices::copy;
 use crate::wire::{
     APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, EncodeError, FRAME_BYTES_MIN, encode_greeting,
@@ -235,7 +235,7 @@ impl Node {
                 _ => None,
             };
             // This only speeds up the next call, so builds without the fast path skip it.
-            self.nothing_to_send = Hint(parts::LANES && greeted_before && !self.owes_message());
+            self.nothing_to_send = Hint(compiled::LANES && greeted_before && !self.owes_message());
             return Ok(Some(Written { to, len, wanted }));
         }
         if greeted_before

@@ -26,11 +26,11 @@ use core::mem::take;
 use quorum::{Member, NodeId};
 
 use super::Node;
-use super::outlet::Ready;
+use super::outbox::Ready;
 use crate::capacity::{Capacity, VERSION_LATEST};
+use crate::compiled;
 use crate::configuration::Standing;
 use crate::entry::{ENTRY_HEADER_BYTES, PAYLOAD_BYTES_MAX};
-use crate::parts;
 use crate::slot::{Asks, Slot, find_identity};
 use crate::types::Identity;
 use crate::wire::{APPEND_HEADER_BYTES, Greeting};
@@ -67,7 +67,7 @@ impl Node {
             version: VERSION_LATEST,
             commands_version: self.config.commands_version,
             members_max: u8::try_from(self.slots.capacity()).unwrap_or(u8::MAX),
-            has_witnesses: parts::WITNESSES,
+            has_witnesses: compiled::WITNESSES,
             entry_bytes_max: window.min(self.frame_room()),
             uncommitted_bytes_max: window,
         }

@@ -1,6 +1,6 @@
 //! The encoding of the capability handshake, the only frame of version 2.
 
-use super::pass::{Pass, read, write};
+use super::codec::{Pass, read, write};
 use super::*;
 use crate::capacity::Capacity;
 use crate::message::Sender;

@@ -18,7 +18,7 @@ use clocks::{Duration, Instant};
 use quorum::{Member, NodeId};
 
 use super::{Node, Role};
-use crate::parts;
+use crate::compiled;
 use crate::types::LogIndex;
 
 impl Node {
@@ -29,7 +29,7 @@ impl Node {
         };
         let until = office
             .sending_since
-            .filter(|_| parts::LENDING)?
+            .filter(|_| compiled::LENDING)?
             .saturating_add(self.config.hold_longest);
         if self.now >= until || self.window.is_filled(self.config.hold_percent) {
             return None;
@@ -43,7 +43,7 @@ impl Node {
 
     /// Records that a snapshot chunk is being sent to this member.
     pub(super) fn note_piece(&mut self, member: Member) {
-        if !parts::LENDING || self.config.hold_longest == Duration::ZERO {
+        if !compiled::LENDING || self.config.hold_longest == Duration::ZERO {
             return;
         }
         let now = self.now;
@@ -57,7 +57,7 @@ impl Node {
 
     /// Ends the hold, because the snapshot was replaced.
     pub(super) fn release_hold(&mut self) {
-        if parts::LENDING
+        if compiled::LENDING
             && let Role::Leader(office) = &mut self.role
             && office.sending_since.take().is_some()
         {

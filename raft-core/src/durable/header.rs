@@ -9,8 +9,8 @@
 //! compaction rewrites the remaining entries, at most one window.
 
 use super::RECORD_HEADER_BYTES_MAX;
-use crate::numbers::{NumberReader, Numbers};
 use crate::types::{EntryId, GroupId, HardState, Identity, LogIndex, Snapshot};
+use crate::varint::{NumberReader, Numbers};
 
 /// The header of a stored record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

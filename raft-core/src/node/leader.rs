@@ -14,15 +14,15 @@ use clocks::Duration;
 use quorum::{Joint, Member, MemberSet};
 
 use super::handle::Refusal;
-use super::quiet::Waking;
+use super::quiescence::Waking;
 use super::witness::hollow_flight;
 use super::{Node, Office, Role, Timer};
+use crate::compiled;
 use crate::entry::EntryKind;
 use crate::error::Fault;
 use crate::event::{DropReason, Event};
 use crate::flight::Flight;
 use crate::message::{Ack, Reject};
-use crate::parts;
 use crate::slot::{Flow, Progress, Slot, Slots, find, find_identity};
 use crate::types::{Identity, LogIndex, Term};
 
@@ -215,7 +215,7 @@ impl Node {
     }
 
     fn tell_witnesses(&mut self) {
-        if parts::WITNESSES && !self.current.witnesses.is_empty() && !self.is_quiet() {
+        if compiled::WITNESSES && !self.current.witnesses.is_empty() && !self.is_quiet() {
             let witnesses = self.current.witnesses.intersection(self.peers());
             self.append_due = self.append_due.union(witnesses);
         }
@@ -368,7 +368,7 @@ impl Node {
 
     pub(super) fn matched_by_quorum(&self) -> LogIndex {
         // The common case: with three voters, the median.
-        if parts::LANES
+        if compiled::LANES
             && let [one, two, three] = &self.slots[..]
             && self.current.voters == Joint::simple(MemberSet::first(3))
         {

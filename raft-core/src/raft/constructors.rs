@@ -6,7 +6,7 @@ use super::Raft;
 use crate::config::Config;
 use crate::error::RestoreError;
 use crate::node::restore::Recovered;
-use crate::node::vacant::vacant;
+use crate::node::uninit::vacant;
 use crate::types::{GroupId, LogIndex, Snapshot};
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {

@@ -45,10 +45,10 @@ use clocks::Instant;
 use quorum::{Member, MemberSet};
 
 use super::{Node, Role, Timer};
+use crate::compiled;
 use crate::error::Fault;
 use crate::event::{DropReason, Event};
 use crate::message::{Body, PreVote, Quiet, QuietReply, Transmit};
-use crate::parts;
 use crate::slot::{Flow, QuietWord, Slot, find_identity};
 use crate::types::{Identity, LogIndex, Round, low_half};
 
@@ -85,7 +85,7 @@ impl Node {
     #[inline(never)]
     pub(super) fn rouse(&mut self, waking: Waking) {
         let is_quiet = self.is_quiet();
-        if !parts::QUIET || (!is_quiet && matches!(waking, Waking::News | Waking::Command)) {
+        if !compiled::QUIET || (!is_quiet && matches!(waking, Waking::News | Waking::Command)) {
             return;
         }
         match (&mut self.role, waking) {
@@ -117,7 +117,7 @@ impl Node {
 
     /// Whether this node is quiescent.
     pub(crate) const fn is_quiet(&self) -> bool {
-        parts::QUIET && self.is_quiet
+        compiled::QUIET && self.is_quiet
     }
 
     /// Wakes for a pre-vote from a member, or from a non-member with an up-to-date log, which may
@@ -160,7 +160,7 @@ impl Node {
 
     /// Builds the pending quiescence message for a member, if it still applies.
     pub(super) fn take_quiet_word(&mut self, member: Member, out: &mut Transmit<'_>) -> Option<()> {
-        if !parts::QUIET {
+        if !compiled::QUIET {
             return None;
         }
         let place = &mut self.slot_mut(member)?.replies.quiet;
@@ -202,7 +202,7 @@ impl Node {
     /// Requests quiescence in place of a heartbeat, if the group has been idle for long enough.
     /// Returns whether it did.
     pub(super) fn ask_for_quiet(&mut self) -> bool {
-        if !parts::QUIET {
+        if !compiled::QUIET {
             return false;
         }
         let Some(after) = self.config.quiet_after else {
@@ -317,7 +317,7 @@ impl Node {
         sender: Identity,
         reply: &QuietReply,
     ) -> Option<DropReason> {
-        if !parts::QUIET {
+        if !compiled::QUIET {
             return None;
         }
         let Some(member) = find_identity(&self.slots, sender) else {
@@ -362,7 +362,7 @@ impl Node {
         if !self.is_following(sender) {
             return None;
         }
-        if !parts::QUIET {
+        if !compiled::QUIET {
             // It was sent in place of a heartbeat.
             self.mark_heard();
             return None;
@@ -412,7 +412,7 @@ impl Node {
     /// Notifies the leader that this node is awake. A node that knows no leader, or could not
     /// replace it, notifies all voters.
     pub(super) fn mark_awake_words(&mut self) {
-        if !parts::QUIET {
+        if !compiled::QUIET {
             return;
         }
         let can_stand =

@@ -9,11 +9,11 @@ use clocks::{Duration, Instant, Jitter};
 use quorum::NodeId;
 
 use crate::configuration::Change;
-use crate::node::outlet::{Draft, Ready};
+use crate::node::outbox::{Draft, Ready};
 use crate::node::poll::Committed;
 use crate::node::{Node, Timer};
 use crate::raft::Raft;
-use crate::{Config, Event, Term, parts};
+use crate::{Config, Event, Term, compiled};
 
 type Machine = Raft<Vec<u8>, 3>;
 
@@ -32,7 +32,7 @@ struct Group {
 /// If lending is compiled out, enabling it must have no effect: this driver never answers a fetch.
 fn config(id: u64) -> Config {
     let builder = Config::builder(NodeId::new(id)).frame_bytes_max(FRAME_BYTES);
-    let builder = if parts::LENDING {
+    let builder = if compiled::LENDING {
         builder
     } else {
         builder.lending()
@@ -288,10 +288,10 @@ fn group_works_with_a_part_and_without_it() {
     let (now, successor) = (group.now, NodeId::new(2));
     group.nodes[0].transfer(now, successor).expect("a voter");
     let failed = Event::TransferFailed { to: successor };
-    let is_told = parts::EVENTS && !parts::TRANSFER;
+    let is_told = compiled::EVENTS && !compiled::TRANSFER;
     assert_eq!(group.nodes[0].poll_event(), is_told.then_some(failed));
     group.settle();
-    let leader = usize::from(parts::TRANSFER);
+    let leader = usize::from(compiled::TRANSFER);
     assert!(group.nodes[leader].is_leader());
 
     // The third node misses an entry that is compacted.
@@ -307,5 +307,5 @@ fn group_works_with_a_part_and_without_it() {
 
     let third = &mut group.nodes[2];
     third.campaign(Instant::MAX).expect("a live node");
-    assert_eq!(third.poll_event().is_some(), parts::EVENTS);
+    assert_eq!(third.poll_event().is_some(), compiled::EVENTS);
 }

@@ -11,10 +11,10 @@
 use clocks::Instant;
 use quorum::{Member, MemberSet, NodeId};
 
-use super::outlet::{Ready, Written};
+use super::outbox::{Ready, Written};
 use super::{Hint, Node, Role, Timer};
+use crate::compiled;
 use crate::flight::Flight;
-use crate::parts;
 use crate::slot::Flow;
 use crate::types::{EntryId, Identity};
 use crate::wire::{PlainAck, PlainAppend};
@@ -227,7 +227,7 @@ impl Node {
             return None;
         };
         let (prev, last) = (progress.next.previous(), self.window.last().index);
-        let is_witness = parts::WITNESSES && slot.standing.is_witness();
+        let is_witness = compiled::WITNESSES && slot.standing.is_witness();
         if is_witness || prev < office.first || !ready.has(slot.identity.node) {
             return None;
         }
