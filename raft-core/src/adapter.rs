@@ -27,7 +27,7 @@ pub struct Common {
 
 impl Common {
     pub const fn usual(id: NodeId) -> Self {
-        Self::of(&Config::usual(id))
+        Self::of(&Config::defaults(id))
     }
 
     pub const fn of(config: &Config) -> Self {

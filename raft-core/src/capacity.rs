@@ -64,14 +64,18 @@ impl Capacity {
     }
 
     pub(crate) fn canonical(&self, form: &mut Form<'_>) {
-        form.option(self.is_known().then_some(self), |form, said| {
-            let small = [said.version, said.commands_version, said.members_max];
+        form.option(self.is_known().then_some(self), |form, reported| {
+            let small = [
+                reported.version,
+                reported.commands_version,
+                reported.members_max,
+            ];
             for number in small {
                 form.put(u64::from(number));
             }
-            form.flag(said.has_witnesses);
-            form.room(said.entry_bytes_max);
-            form.room(said.uncommitted_bytes_max);
+            form.flag(reported.has_witnesses);
+            form.room(reported.entry_bytes_max);
+            form.room(reported.uncommitted_bytes_max);
         });
     }
 }

@@ -49,12 +49,12 @@ impl Config {
     /// timeout 10 s. Frames are at most 1 MiB, with at most 4,096 in flight to one member.
     pub const fn builder(id: NodeId) -> ConfigBuilder {
         ConfigBuilder {
-            config: Config::usual(id),
+            config: Config::defaults(id),
             quiet_after: None,
         }
     }
 
-    pub(crate) const fn usual(id: NodeId) -> Self {
+    pub(crate) const fn defaults(id: NodeId) -> Self {
         Config {
             id,
             election_timeout_min: Duration::from_millis(500),

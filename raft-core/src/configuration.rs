@@ -23,16 +23,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::compiled;
 use crate::types::Identity;
-use crate::varint::{NumberReader, Numbers};
+use crate::varint::{VarintReader, VarintWriter};
 
 const VERSION: u8 = 1;
 /// Version, stickiness and count.
 const PROLOGUE_BYTES_MAX: usize = 1 + 10 + 2;
-const SEAT_BYTES_MAX: usize = 10 + 5 + 1;
+const MEMBER_BYTES_MAX: usize = 10 + 5 + 1;
 
 /// The longest encoding of a configuration of `members` members.
 pub(crate) const fn configuration_bytes_max(members: usize) -> usize {
-    PROLOGUE_BYTES_MAX + members * SEAT_BYTES_MAX
+    PROLOGUE_BYTES_MAX + members * MEMBER_BYTES_MAX
 }
 
 /// A member's role in the configuration: whether it votes, and whether it stores payloads.
@@ -198,8 +198,8 @@ pub(crate) fn encode<'a>(
     stickiness: Duration,
     count: usize,
     seats: impl Iterator<Item = Seat>,
-) -> Numbers<'a> {
-    let mut numbers = Numbers::new(bytes);
+) -> VarintWriter<'a> {
+    let mut numbers = VarintWriter::new(bytes);
     numbers.byte(VERSION);
     numbers.number(stickiness.as_micros());
     // No member table is large enough to saturate this, and the decoder checks the count.
@@ -255,7 +255,7 @@ impl<'a> Encoded<'a> {
                 seats: &[],
             });
         }
-        let mut reader = NumberReader(bytes);
+        let mut reader = VarintReader(bytes);
         let prologue = (reader.byte(), reader.number(), reader.short());
         let (Some(version), Some(stickiness), Some(count)) = prologue else {
             return Err(Refused::Malformed);
@@ -278,7 +278,7 @@ impl<'a> Encoded<'a> {
         }
         let (mut previous, mut votes) = (None, false);
         for _ in 0..count {
-            let seat = take_seat(&mut reader).ok_or(Refused::Malformed)?;
+            let seat = read_member(&mut reader).ok_or(Refused::Malformed)?;
             if previous.is_some_and(|node| node >= seat.identity.node) {
                 return Err(Refused::Malformed);
             }
@@ -288,11 +288,11 @@ impl<'a> Encoded<'a> {
             }
             votes |= seat.standing.is_in_incoming();
         }
-        let is_kept_by_nobody = |is_in| is_witness_quorum(encoded.seats(), is_in);
+        let has_witness_majority = |is_in| is_witness_quorum(encoded.seats(), is_in);
         if votes
             && reader.0.is_empty()
-            && !is_kept_by_nobody(Standing::is_in_incoming)
-            && !is_kept_by_nobody(Standing::is_in_outgoing)
+            && !has_witness_majority(Standing::is_in_incoming)
+            && !has_witness_majority(Standing::is_in_outgoing)
         {
             Ok(encoded)
         } else {
@@ -301,12 +301,12 @@ impl<'a> Encoded<'a> {
     }
 
     pub(crate) fn seats(&self) -> impl Iterator<Item = Seat> + 'a {
-        let mut reader = NumberReader(self.seats);
-        (0..self.count).map_while(move |_| take_seat(&mut reader))
+        let mut reader = VarintReader(self.seats);
+        (0..self.count).map_while(move |_| read_member(&mut reader))
     }
 }
 
-fn take_seat(reader: &mut NumberReader<'_>) -> Option<Seat> {
+fn read_member(reader: &mut VarintReader<'_>) -> Option<Seat> {
     Some(Seat {
         identity: reader.identity()?,
         standing: Standing::from_number(reader.byte()?)?,
@@ -321,7 +321,7 @@ mod tests {
     use crate::types::Incarnation;
 
     #[test]
-    fn a_configuration_is_what_postcard_makes_of_it() {
+    fn configuration_encoding_matches_postcard() {
         let jitter = &mut Jitter::new(7);
         let standings = [
             Standing::Learner,
@@ -349,10 +349,10 @@ mod tests {
             let count = u16::try_from(round).unwrap();
             let all = (VERSION, stickiness.as_micros(), count, seat);
             assert_eq!(postcard::to_slice(&all, other).as_deref(), Ok(&one[..len]));
-            let mut reader = NumberReader(&one[..len]);
+            let mut reader = VarintReader(&one[..len]);
             let prologue = (reader.byte(), reader.number(), reader.short());
             assert_eq!(prologue, (Some(all.0), Some(all.1), Some(u32::from(all.2))));
-            assert_eq!(take_seat(&mut reader), Some(seat));
+            assert_eq!(read_member(&mut reader), Some(seat));
             assert_eq!(reader.0, b"");
         }
     }

@@ -20,7 +20,7 @@ use core::fmt;
 
 use quorum::NodeId;
 
-pub(crate) use header::{Beginning, RecordHeader};
+pub(crate) use header::{FullRecord, RecordHeader};
 pub use record::Record;
 
 use crate::compiled;
@@ -86,12 +86,12 @@ struct Outstanding {
     hard: HardState,
     log: LogIndex,
     covers_truncation: bool,
-    covers_beginning: bool,
+    covers_full_record: bool,
 }
 
 /// The hard state in memory, and how much of it and of the log is durable.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Vault {
+pub(crate) struct StorageState {
     pub(crate) identity: Identity,
     pub(crate) group: GroupId,
     /// This incarnation is permanently a witness.
@@ -106,16 +106,16 @@ pub(crate) struct Vault {
     /// Storage may hold entries that the log has since dropped or replaced.
     truncated: bool,
     /// The snapshot and configuration at the window's base are not durable yet.
-    beginning: bool,
+    full_record: bool,
     outstanding: Option<Outstanding>,
 }
 
-impl Vault {
+impl StorageState {
     /// The state of a node that has stored nothing yet.
     pub(crate) fn fresh(identity: Identity, group: GroupId, nonce: u64) -> Self {
-        Vault {
-            beginning: true,
-            ..Vault::restored(identity, group, nonce, HardState::default())
+        StorageState {
+            full_record: true,
+            ..StorageState::restored(identity, group, nonce, HardState::default())
         }
     }
 
@@ -126,7 +126,7 @@ impl Vault {
         nonce: u64,
         hard: HardState,
     ) -> Self {
-        Vault {
+        StorageState {
             identity,
             group,
             is_witness: false,
@@ -137,7 +137,7 @@ impl Vault {
             hard_changed: false,
             log_durable: Durable(LogIndex::ZERO),
             truncated: false,
-            beginning: false,
+            full_record: false,
             outstanding: None,
         }
     }
@@ -203,7 +203,7 @@ impl Vault {
     /// Whether storage matches memory exactly: the hard state, and a log that ends at `last`.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn is_settled(&self, last: LogIndex) -> bool {
-        self.log_durable.0 == last && !(self.hard_changed | self.truncated | self.beginning)
+        self.log_durable.0 == last && !(self.hard_changed | self.truncated | self.full_record)
     }
 
     /// Advances to a later term and clears the vote.
@@ -234,9 +234,9 @@ impl Vault {
 
     /// Makes the next write a full record, for example after a compaction.
     pub(crate) fn rebase(&mut self) {
-        self.beginning = true;
+        self.full_record = true;
         if let Some(outstanding) = &mut self.outstanding {
-            outstanding.covers_beginning = false;
+            outstanding.covers_full_record = false;
         }
     }
 
@@ -257,8 +257,8 @@ impl Vault {
     }
 
     /// Whether the next write must be a full record.
-    pub(crate) const fn is_beginning(&self) -> bool {
-        self.beginning
+    pub(crate) const fn needs_full_record(&self) -> bool {
+        self.full_record
     }
 
     fn take(&mut self, last: LogIndex) -> Ticket {
@@ -267,7 +267,7 @@ impl Vault {
             hard: self.hard,
             log: last,
             covers_truncation: true,
-            covers_beginning: true,
+            covers_full_record: true,
         });
         Ticket {
             node: self.identity.node,
@@ -304,7 +304,7 @@ impl Vault {
         }
         self.log_durable = Durable(self.log_durable.0.max(done.log));
         self.truncated &= !done.covers_truncation;
-        self.beginning &= !done.covers_beginning;
+        self.full_record &= !done.covers_full_record;
         self.outstanding = None;
         Ok(true)
     }
@@ -318,7 +318,7 @@ impl Vault {
     /// Gives up on the write in flight. Any part of it may be in storage, so the next write is a
     /// full record.
     pub(crate) fn abandon(&mut self) {
-        self.beginning |= self.outstanding.take().is_some();
+        self.full_record |= self.outstanding.take().is_some();
     }
 }
 
@@ -341,7 +341,7 @@ impl Vault {
 #[doc(alias = "WAL")]
 #[must_use = "store it, then call into_ticket"]
 pub struct Write<'a> {
-    pub(crate) vault: &'a mut Vault,
+    pub(crate) storage: &'a mut StorageState,
     pub(crate) header: RecordHeader,
     pub(crate) last: LogIndex,
     pub(crate) configuration: &'a [u8],
@@ -384,7 +384,7 @@ impl<'a> Write<'a> {
     /// records may be deleted.
     #[doc(alias = "is_full_record")]
     pub const fn begins_anew(&self) -> bool {
-        self.header.beginning.is_some()
+        self.header.full_record.is_some()
     }
 
     /// The snapshot that precedes the entries, if this is a full record.
@@ -392,7 +392,9 @@ impl<'a> Write<'a> {
     /// It has no data if its last index is zero, as in a new group or member, or if this node is a
     /// witness.
     pub fn snapshot(&self) -> Option<Snapshot> {
-        self.header.beginning.map(|beginning| beginning.snapshot)
+        self.header
+            .full_record
+            .map(|full_record| full_record.snapshot)
     }
 
     /// The record's bytes, as four slices to be stored in order. `scratch` receives the header.
@@ -408,7 +410,7 @@ impl<'a> Write<'a> {
 
     /// Marks the write as in flight. The driver must report its result with the ticket.
     pub fn into_ticket(self) -> Ticket {
-        self.vault.take(self.last)
+        self.storage.take(self.last)
     }
 }
 
@@ -441,7 +443,7 @@ mod tests {
                 vote: Some(identity),
             },
             commit: LogIndex::new(u64::MAX),
-            beginning: Some(Beginning {
+            full_record: Some(FullRecord {
                 snapshot: Snapshot {
                     last,
                     size: u64::MAX,

@@ -166,7 +166,7 @@ impl<'a> Entries<'a> {
 }
 
 /// The term and size of a command or no-op. `None` for other kinds, which the fast path skips.
-pub(crate) fn plain_entry(head: [u8; ENTRY_HEADER_BYTES]) -> Option<(Term, u32)> {
+pub(crate) fn fast_entry_header(head: [u8; ENTRY_HEADER_BYTES]) -> Option<(Term, u32)> {
     let both = u64::from_le_bytes(head);
     let word = low_half(both >> 32);
     let size = (word & LENGTH_MASK) + low_half(ENTRY_HEADER_BYTES as u64);

@@ -230,11 +230,11 @@ impl Events {
         if !compiled::EVENTS || self.waiting.is_empty() {
             return None;
         }
-        self.give_oldest()
+        self.pop_oldest()
     }
 
     #[inline(never)]
-    fn give_oldest(&mut self) -> Option<Event> {
+    fn pop_oldest(&mut self) -> Option<Event> {
         use core::mem::take;
         move_to_end(&mut self.waiting, 0);
         match self.waiting.pop()? {
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn later_events_join_earlier_ones_of_their_kind() {
+    fn events_of_one_kind_are_merged() {
         let mut events = Events::default();
         let lost = |from, below| Event::Lost {
             from: LogIndex::new(from),

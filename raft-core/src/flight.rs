@@ -55,9 +55,9 @@ impl Flight {
     }
 
     /// How many bytes of entries the next append may carry.
-    pub(crate) fn left(&self, most: InFlight) -> u32 {
-        if self.sum().messages < most.messages {
-            most.bytes.saturating_sub(self.bytes)
+    pub(crate) fn left(&self, limit: InFlight) -> u32 {
+        if self.sum().messages < limit.messages {
+            limit.bytes.saturating_sub(self.bytes)
         } else {
             0
         }
@@ -96,7 +96,7 @@ impl Flight {
 mod tests {
     use super::*;
 
-    const MOST: InFlight = InFlight {
+    const LIMIT: InFlight = InFlight {
         messages: 4,
         bytes: 1000,
     };
@@ -109,7 +109,7 @@ mod tests {
     fn sent(last: u64) -> Flight {
         let mut flight = Flight::NONE;
         for end in 1..=last {
-            assert!(flight.left(MOST) > 0);
+            assert!(flight.left(LIMIT) > 0);
             flight.on_sent(index(end), 100);
         }
         flight
@@ -117,20 +117,20 @@ mod tests {
 
     #[test]
     fn number_of_appends_is_bounded() {
-        assert_eq!(sent(3).left(MOST), 700);
-        assert_eq!(sent(4).left(MOST), 0);
+        assert_eq!(sent(3).left(LIMIT), 700);
+        assert_eq!(sent(4).left(LIMIT), 0);
     }
 
     #[test]
     fn bytes_are_bounded() {
         let mut flight = Flight::NONE;
         flight.on_sent(index(1), 1000);
-        assert_eq!(flight.left(MOST), 0);
+        assert_eq!(flight.left(LIMIT), 0);
     }
 
     /// An acknowledgement never frees more than it covers.
     #[test]
-    fn never_fewer_are_counted_than_are_under_way() {
+    fn count_is_never_below_the_appends_in_flight() {
         for acked in 0..=4 {
             for then in acked..=4 {
                 let mut flight = sent(4);
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn mark_that_is_reached_frees_the_first_part() {
+    fn reaching_the_mark_frees_the_older_group() {
         let mut flight = sent(4);
         flight.on_acked(index(1), index(4), Some(300));
         assert_eq!(flight.sum().messages, 3, "the first was a part by itself");

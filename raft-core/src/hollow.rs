@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_of_nothing_and_a_command_are_no_runs() {
+    fn empty_runs_commands_and_truncated_runs_are_invalid() {
         let none = HollowRun::Entries {
             term: Term::new(1),
             count: 0,

@@ -48,7 +48,7 @@ pub(crate) struct Sender {
 }
 
 impl Sender {
-    pub(crate) const fn says(self, body: Body<'_>) -> Message<'_> {
+    pub(crate) const fn with_body(self, body: Body<'_>) -> Message<'_> {
         Message {
             group: self.group,
             incarnation: self.incarnation,
@@ -59,7 +59,7 @@ impl Sender {
 
     /// A placeholder message, whose body the caller replaces.
     pub(crate) const fn blank<'a>(self) -> Message<'a> {
-        self.says(Body::TimeoutNow)
+        self.with_body(Body::TimeoutNow)
     }
 }
 

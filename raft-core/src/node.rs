@@ -51,7 +51,7 @@ use heapless::Vec;
 use quorum::{Joint, Member, MemberSet, NodeId};
 
 use crate::config::Config;
-use crate::durable::Vault;
+use crate::durable::StorageState;
 use crate::error::Fault;
 use crate::event::{DropReason, Event, Events};
 use crate::message::{ChunkAck, Reject};
@@ -67,15 +67,15 @@ use transfer::Transfer;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[repr(u8)]
 pub(crate) enum Role {
-    Follower(Option<Owed>),
-    PreCandidate(Ballots),
-    Candidate(Ballots),
-    Leader(Office),
+    Follower(Option<FollowerState>),
+    PreCandidate(Votes),
+    Candidate(Votes),
+    Leader(LeaderState),
 }
 
 /// The votes or pre-votes received so far.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
-pub(crate) struct Ballots {
+pub(crate) struct Votes {
     pub(crate) granted: MemberSet,
     pub(crate) refused: MemberSet,
     /// The election began with a leadership transfer (`TimeoutNow`).
@@ -87,7 +87,7 @@ pub(crate) struct Ballots {
 /// The response is kept here so that no other message can displace it. The leader may be missing
 /// from this node's configuration.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Owed {
+pub(crate) struct FollowerState {
     pub(crate) leader: Identity,
     /// The log matches the leader's up to this index, though it may not be durable yet.
     pub(crate) verified: LogIndex,
@@ -106,18 +106,18 @@ pub(crate) struct Owed {
 
 /// State that a leader keeps for the length of its term.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Office {
+pub(crate) struct LeaderState {
     /// The index of this leader's first entry. Earlier entries are never committed by counting
     /// replicas, `[Ongaro14 §3.6.2]`.
-    pub(crate) first: LogIndex,
+    pub(crate) term_start: LogIndex,
     pub(crate) round: Round,
     /// The latest round that was sent to any member.
-    pub(crate) handed: Round,
+    pub(crate) round_sent_max: Round,
     /// The start times of recent rounds.
     opened: Rounds,
     /// Set once this leader is no longer a voter. It steps down when a majority has acknowledged
     /// this round, and so knows that the change is committed.
-    pub(crate) leaving: Option<Round>,
+    pub(crate) step_down_round: Option<Round>,
     pub(crate) transfer: Option<Transfer>,
     /// The transfer target may campaign at any time, so leases are off for the rest of the term.
     pub(crate) has_sent_timeout_now: bool,
@@ -131,14 +131,14 @@ pub(crate) struct Office {
     pub(crate) is_asking: bool,
 }
 
-impl Office {
-    fn new(first: LogIndex, now: Instant) -> Self {
-        let mut office = Office {
-            first,
+impl LeaderState {
+    fn new(term_start: LogIndex, now: Instant) -> Self {
+        let mut leader = LeaderState {
+            term_start,
             round: Round::ZERO,
-            handed: Round::ZERO,
+            round_sent_max: Round::ZERO,
             opened: Rounds::new(),
-            leaving: None,
+            step_down_round: None,
             transfer: None,
             has_sent_timeout_now: false,
             sending_since: None,
@@ -146,8 +146,8 @@ impl Office {
             idle_beats: 0,
             is_asking: false,
         };
-        office.open_round(now);
-        office
+        leader.open_round(now);
+        leader
     }
 
     /// Starts the next round and records its start time.
@@ -159,16 +159,16 @@ impl Office {
 
 /// A non-member with a pending reply.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Guest {
+pub(crate) struct NonMember {
     pub(crate) identity: Identity,
     pub(crate) replies: Replies,
 }
 
-pub(crate) type Guests = Vec<Guest, 2>;
+pub(crate) type NonMembers = Vec<NonMember, 2>;
 
 /// The active configuration: the latest in the log, committed or not.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Current {
+pub(crate) struct Membership {
     /// The index of its entry; at or before the window's base if it comes from the snapshot.
     pub(crate) index: LogIndex,
     pub(crate) voters: Joint,
@@ -269,7 +269,7 @@ pub(crate) struct Node<S: ?Sized = Slots> {
     /// Lets `poll_draft` return at once. Every call that may produce a message clears it.
     pub(crate) nothing_to_send: Hint,
     /// The driver uses an API that can send capability handshakes.
-    pub(crate) greets: bool,
+    pub(crate) sends_handshakes: bool,
     /// The member to serve first. Sends go round-robin, so that no member is starved.
     pub(crate) cursor: u8,
     /// Identifies the current pre-vote attempt.
@@ -281,7 +281,7 @@ pub(crate) struct Node<S: ?Sized = Slots> {
     /// Members that may need an append or a snapshot chunk.
     pub(crate) append_due: MemberSet,
     /// Voters that still have to be sent a vote or pre-vote request.
-    pub(crate) ask_due: MemberSet,
+    pub(crate) vote_request_due: MemberSet,
     /// Members with a pending reply.
     pub(crate) reply_due: MemberSet,
     pub(crate) now: Instant,
@@ -290,8 +290,8 @@ pub(crate) struct Node<S: ?Sized = Slots> {
     pub(crate) delivered: LogIndex,
     pub(crate) window: Window,
     pub(crate) role: Role,
-    pub(crate) vault: Vault,
-    pub(crate) current: Current,
+    pub(crate) storage: StorageState,
+    pub(crate) membership: Membership,
     pub(crate) timers: TimerTable<Timer, TIMERS>,
     pub(crate) leader: Option<NodeId>,
     /// Leader stickiness: this node refuses votes and pre-votes until then.
@@ -303,12 +303,12 @@ pub(crate) struct Node<S: ?Sized = Slots> {
     /// Since when there is unpersisted state. No write is offered while this is `None`.
     pub(crate) dirty_since: Option<Instant>,
     /// A clock reading far before `now`, see [`clock_correction`]. Stale once `now` advances.
-    pub(crate) setback: Latest,
+    pub(crate) clock_check: Latest,
     /// An upper bound on `sticky_until` before the last clock correction.
-    pub(crate) sticky_until_before: Instant,
+    pub(crate) sticky_until_by_old_clock: Instant,
     pub(crate) jitter: Jitter,
     pub(crate) incoming: Option<Incoming>,
-    pub(crate) guests: Guests,
+    pub(crate) non_members: NonMembers,
     pub(crate) config: Config,
     /// The snapshot that precedes the log window.
     pub(crate) snapshot: Snapshot,
@@ -319,7 +319,7 @@ pub(crate) struct Node<S: ?Sized = Slots> {
 
 impl Node {
     pub(crate) fn term(&self) -> Term {
-        self.vault.term()
+        self.storage.term()
     }
 
     pub(crate) fn role_name(&self) -> RoleName {
@@ -337,9 +337,9 @@ impl Node {
 
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn is_voter(&self) -> bool {
-        self.current
+        self.membership
             .me
-            .is_some_and(|me| self.current.voters.members().contains(me))
+            .is_some_and(|me| self.membership.voters.members().contains(me))
     }
 
     /// Whether this node may campaign.
@@ -349,11 +349,12 @@ impl Node {
     /// have the only log that can win, and never campaign. A node that was told of its removal
     /// cannot win, and stays passive until it receives a new configuration.
     pub(crate) fn is_electable(&self) -> bool {
-        let votes = self.is_voter() || (self.current.was_voter && self.current.index > self.commit);
+        let votes =
+            self.is_voter() || (self.membership.was_voter && self.membership.index > self.commit);
         let is_out = !self
             .window
             .last()
-            .is_up_to_date_with(self.current.removed_below);
+            .is_up_to_date_with(self.membership.removed_below);
         votes && !is_out && !self.is_witness()
     }
 
@@ -361,7 +362,7 @@ impl Node {
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn peers(&self) -> MemberSet {
         let all = MemberSet::first(self.slots.len());
-        match self.current.me {
+        match self.membership.me {
             Some(me) => all.difference(MemberSet::single(me)),
             None => all,
         }
@@ -377,7 +378,7 @@ impl Node {
 
     /// The last index that is both committed and durable on this node.
     pub(crate) fn deliverable(&self) -> LogIndex {
-        self.commit.min(self.vault.log_durable().get())
+        self.commit.min(self.storage.log_durable().get())
     }
 
     /// `observe` for hot paths. Drivers pass one clock reading to several calls, so it often
@@ -398,20 +399,20 @@ impl Node {
             self.now = now;
         }
         if self.is_dirty_untimed {
-            self.time_dirty();
+            self.finish_untimed_call();
         }
     }
 
     /// Completes a call that had no `now` argument: starts the timeout of its write, and resumes
     /// leadership if the call woke a quiescent leader.
-    fn time_dirty(&mut self) {
+    fn finish_untimed_call(&mut self) {
         self.is_dirty_untimed = false;
         if let Some(since) = &mut self.dirty_since {
             *since = self.now;
         }
         // A leader that was not quiescent already has this timer.
         if !self.timers.is_set(Timer::Quorum) {
-            self.rouse(quiescence::Waking::Time);
+            self.wake_up(quiescence::WakeReason::Time);
         }
     }
 
@@ -438,9 +439,9 @@ impl Node {
         self.mark_awake();
         self.events.push(Event::Faulted(fault));
         self.clear_timers();
-        (self.append_due, self.ask_due) = (MemberSet::EMPTY, MemberSet::EMPTY);
+        (self.append_due, self.vote_request_due) = (MemberSet::EMPTY, MemberSet::EMPTY);
         self.reply_due = MemberSet::EMPTY;
-        self.guests.clear();
+        self.non_members.clear();
         self.reads.fail_all(ReadFailure::Faulted(fault));
         fault
     }

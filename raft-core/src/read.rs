@@ -62,7 +62,7 @@ pub(crate) struct Reads {
     /// On a leader: a local read or a member's request is waiting for a round.
     pub(crate) is_waiting: bool,
     /// On a follower: a ReadIndex request has to be sent.
-    pub(crate) ask_due: bool,
+    pub(crate) request_due: bool,
     /// Only rounds started after this time count for a lease, because the clock went back.
     pub(crate) lease_after: Instant,
 }
@@ -116,7 +116,7 @@ impl Reads {
             batches: Vec::new(),
             next: 0,
             is_waiting: false,
-            ask_due: false,
+            request_due: false,
             lease_after: Instant::ZERO,
         }
     }
@@ -125,8 +125,8 @@ impl Reads {
         compiled::READS && self.is_waiting
     }
 
-    pub(crate) const fn ask_due(&self) -> bool {
-        compiled::READS && self.ask_due
+    pub(crate) const fn request_due(&self) -> bool {
+        compiled::READS && self.request_due
     }
 
     pub(crate) fn batches(&self) -> &[Batch] {
@@ -148,13 +148,15 @@ impl Reads {
         }
         // Merge from the back, so that a stream of new reads does not keep delaying the first
         // batch.
-        for place in (1..self.batches.len()).rev() {
-            let later = self.batches.get(place).copied();
-            let earlier = place.checked_sub(1).and_then(|at| self.batches.get_mut(at));
+        for position in (1..self.batches.len()).rev() {
+            let later = self.batches.get(position).copied();
+            let earlier = position
+                .checked_sub(1)
+                .and_then(|at| self.batches.get_mut(at));
             if let (Some(earlier), Some(later)) = (earlier, later)
                 && earlier.absorb(&later)
             {
-                self.drop_batch(place);
+                self.drop_batch(position);
                 return true;
             }
         }
@@ -174,10 +176,10 @@ impl Reads {
     }
 
     /// Reopens the last batch for new reads, if its round has not been sent yet.
-    pub(crate) fn regather(&mut self, unhanded: Round) {
+    pub(crate) fn regather(&mut self, unsent: Round) {
         if let Some(last) = self.batches.last_mut()
             && let Stage::Round { round, .. } = last.stage
-            && round == unhanded
+            && round == unsent
             && last.end() == self.next
         {
             last.stage = Stage::Gathering;
@@ -219,7 +221,7 @@ impl Reads {
 
     /// Whether a slot is free, or will be once outcomes are fetched. If not, the last batch stays
     /// open, so that new reads always have one to join.
-    pub(crate) fn has_place(&self, delivered: LogIndex) -> bool {
+    pub(crate) fn has_free_slot(&self, delivered: LogIndex) -> bool {
         !self.is_full() || self.batches().iter().any(|batch| !batch.is_open(delivered))
     }
 
@@ -233,7 +235,7 @@ impl Reads {
                 Stage::Confirmed { .. } | Stage::Failed(_) => {}
             }
         }
-        (self.is_waiting, self.ask_due) = (false, false);
+        (self.is_waiting, self.request_due) = (false, false);
     }
 
     /// Fails all reads.
@@ -242,7 +244,7 @@ impl Reads {
         for batch in self.batches_mut() {
             batch.stage = Stage::Failed(reason);
         }
-        (self.is_waiting, self.ask_due) = (false, false);
+        (self.is_waiting, self.request_due) = (false, false);
     }
 
     /// Fails the reads that have timed out.
@@ -266,8 +268,8 @@ impl Reads {
     /// The next outcome.
     pub(crate) fn pop(&mut self, nonce: u64, delivered: LogIndex) -> Option<ReadOutcome> {
         let is_over = |batch: &Batch| !batch.is_open(delivered);
-        let place = self.batches().iter().position(is_over)?;
-        let batch = self.batches.get_mut(place)?;
+        let position = self.batches().iter().position(is_over)?;
+        let batch = self.batches.get_mut(position)?;
         let number = batch.first;
         let ticket = ReadTicket { nonce, number };
         let outcome = match batch.stage {
@@ -282,13 +284,13 @@ impl Reads {
         batch.first = number.saturating_add(1);
         batch.count = batch.count.saturating_sub(1);
         if batch.count == 0 {
-            self.drop_batch(place);
+            self.drop_batch(position);
         }
         Some(outcome)
     }
 
-    fn drop_batch(&mut self, place: usize) {
-        move_to_end(&mut self.batches, place);
+    fn drop_batch(&mut self, position: usize) {
+        move_to_end(&mut self.batches, position);
         self.batches.pop();
     }
 
@@ -307,7 +309,7 @@ impl Reads {
     /// consecutive and what replies are compared with. Deadlines are durations only if `is_timed`.
     pub(crate) fn canonical(&self, now: Instant, nonce: u64, is_timed: bool, form: &mut Form<'_>) {
         form.flag(self.is_waiting);
-        form.flag(self.ask_due);
+        form.flag(self.request_due);
         form.own_question(nonce, self.next);
         let mut end = None;
         for batch in &self.batches {
@@ -368,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_that_come_together_share_a_record_and_end_one_by_one() {
+    fn concurrent_reads_share_a_batch_and_complete_one_by_one() {
         let mut reads = Reads::new();
         let ticket = |number| ReadTicket { nonce: 7, number };
         for number in 0..1000 {
@@ -389,7 +391,7 @@ mod tests {
 
     /// Found by hostile input: the configuration changed to shorter timeouts between two reads.
     #[test]
-    fn read_joined_a_record_that_waits_longer_than_it_may() {
+    fn batch_takes_the_earliest_deadline_of_its_reads() {
         let mut reads = Reads::new();
         for deadline in [900, 50] {
             let _ = reads.add(7, Stage::Gathering, Instant::from_micros(deadline));
@@ -407,7 +409,7 @@ mod tests {
     /// Found by simulation: a later batch completed first, so a read that joined the earlier batch
     /// got a number that was not consecutive with it.
     #[test]
-    fn record_from_before_one_that_ended_took_in_a_read() {
+    fn read_joins_a_batch_only_with_a_consecutive_number() {
         let mut reads = Reads::new();
         let _ = reads.add(7, Stage::Gathering, Instant::MAX);
         let _ = reads.add(7, confirmed(1), Instant::MAX);
@@ -424,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_say_the_same_make_room_for_another() {
+    fn batches_in_the_same_stage_merge_to_make_room() {
         let mut reads = Reads::new();
         for index in 1..=BATCHES as u64 {
             assert!(reads.reserve());
@@ -444,7 +446,7 @@ mod tests {
     /// Found by review: each new read raised the first batch's index beyond the delivered one,
     /// until the whole batch timed out.
     #[test]
-    fn first_record_was_put_off_for_as_long_as_reads_came() {
+    fn new_reads_do_not_delay_the_first_batch() {
         let mut reads = Reads::new();
         for index in 1..1000 {
             assert!(reads.reserve());

@@ -15,10 +15,10 @@ pub(crate) fn copy(to: &mut [u8], from: &[u8]) -> Option<()> {
 }
 
 /// Moves an element to the end, and keeps the order of the others. Meant for short lists.
-pub(crate) fn move_to_end<T>(slice: &mut [T], mut place: usize) {
-    while let Some([here, next]) = slice.get_mut(place..).and_then(<[T]>::first_chunk_mut) {
+pub(crate) fn move_to_end<T>(slice: &mut [T], mut position: usize) {
+    while let Some([here, next]) = slice.get_mut(position..).and_then(<[T]>::first_chunk_mut) {
         core::mem::swap(here, next);
-        place += 1;
+        position += 1;
     }
 }
 
@@ -28,10 +28,10 @@ mod tests {
 
     #[test]
     fn moved_element_is_the_last_and_the_others_keep_their_order() {
-        let moved = |place| {
-            let mut letters = *b"abcd";
-            move_to_end(&mut letters, place);
-            letters
+        let moved = |position| {
+            let mut items = *b"abcd";
+            move_to_end(&mut items, position);
+            items
         };
         assert_eq!(
             [0, 2, 3, 9].map(moved),

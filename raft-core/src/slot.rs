@@ -23,21 +23,21 @@ pub(crate) struct Replies {
     /// The attempt that the pre-vote reply answers.
     pub(crate) attempt: u32,
     /// A quiescence message. For members only.
-    pub(crate) quiet: Option<QuietWord>,
+    pub(crate) quiet: Option<QuietSignal>,
     /// A capability handshake. For members only.
-    pub(crate) greeting: Option<Asks>,
+    pub(crate) handshake: Option<WantsReply>,
 }
 
 /// Whether a handshake requests one in return.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum Asks {
+pub(crate) enum WantsReply {
     No,
     Yes,
 }
 
 /// The state of the quiescence exchange with one member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum QuietWord {
+pub(crate) enum QuietSignal {
     /// The leader has to send a request to quiesce.
     Ask,
     /// A follower has to send its agreement.
@@ -50,23 +50,23 @@ pub(crate) enum QuietWord {
 
 impl Replies {
     /// The notice to a removed member: an unsolicited pre-vote refusal.
-    pub(crate) const FAREWELL: Replies = Replies {
+    pub(crate) const REMOVAL_NOTICE: Replies = Replies {
         vote: false,
         pre_vote: Some(false),
         attempt: 0,
-        greeting: None,
+        handshake: None,
         quiet: None,
     };
 
-    pub(crate) const fn is_owed(&self) -> bool {
+    pub(crate) const fn is_pending(&self) -> bool {
         self.vote || self.pre_vote.is_some()
     }
 
     /// Whether a quiescence message is pending.
-    pub(crate) const fn has_quiet_word(&self) -> bool {
+    pub(crate) const fn has_quiet_signal(&self) -> bool {
         matches!(
             self.quiet,
-            Some(QuietWord::Ask | QuietWord::Agree | QuietWord::Awake)
+            Some(QuietSignal::Ask | QuietSignal::Agree | QuietSignal::Awake)
         )
     }
 }
@@ -105,26 +105,26 @@ impl Flow {
 
 /// A member's ReadIndex request, as the leader tracks it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct ForwardedRead {
     pub(crate) nonce: u64,
     pub(crate) number: u64,
-    pub(crate) stage: Asking,
+    pub(crate) stage: ForwardedStage,
 }
 
 /// Holds a member's latest ReadIndex request. It is zero-sized without the feature `reads`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
-pub(crate) struct Question([Option<Asked>; compiled::READS as usize]);
+pub(crate) struct ForwardedReadSlot([Option<ForwardedRead>; compiled::READS as usize]);
 
-impl Question {
-    pub(crate) fn get(&self) -> Option<&Asked> {
+impl ForwardedReadSlot {
+    pub(crate) fn get(&self) -> Option<&ForwardedRead> {
         self.0.first()?.as_ref()
     }
 
-    pub(crate) fn place(&mut self) -> Option<&mut Option<Asked>> {
+    pub(crate) fn get_mut(&mut self) -> Option<&mut Option<ForwardedRead>> {
         self.0.first_mut()
     }
 
-    pub(crate) fn stage(&self) -> Option<Asking> {
+    pub(crate) fn stage(&self) -> Option<ForwardedStage> {
         self.get().map(|asked| asked.stage)
     }
 }
@@ -132,7 +132,7 @@ impl Question {
 /// What a member's ReadIndex request is waiting for.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[repr(u8)]
-pub(crate) enum Asking {
+pub(crate) enum ForwardedStage {
     /// Waiting for a round that had not been sent when the request arrived.
     Gathering,
     /// Waiting for a quorum to acknowledge this round.
@@ -158,9 +158,9 @@ pub(crate) struct Progress {
     /// The start time of the latest acknowledged round.
     pub(crate) contact: Instant,
     /// The member's latest ReadIndex request.
-    pub(crate) asked: Question,
+    pub(crate) forwarded_read: ForwardedReadSlot,
     /// It was sent chunks of the current snapshot. Tracked only if compaction can be held.
-    pub(crate) got_pieces: bool,
+    pub(crate) got_chunks: bool,
     /// It has acknowledged a new round since the last heartbeat.
     pub(crate) has_answered: bool,
     /// Counts acknowledged heartbeats, to schedule capability handshakes.
@@ -179,8 +179,8 @@ impl Progress {
             round_sent: Round::ZERO,
             round_acked: Round::ZERO,
             contact: now,
-            asked: Question::default(),
-            got_pieces: false,
+            forwarded_read: ForwardedReadSlot::default(),
+            got_chunks: false,
             has_answered: false,
             beats: 0,
         }

@@ -134,8 +134,8 @@ impl StatusWriter<'_> {
         // A reader that sees any word stored below also sees the previous counter value, and so
         // detects that the copy it is reading is no longer current.
         fence(Ordering::Release);
-        for (place, word) in self.cell.copy(self.published).iter().zip(to_words(status)) {
-            place.store(word, Ordering::Relaxed);
+        for (atomic, word) in self.cell.copy(self.published).iter().zip(to_words(status)) {
+            atomic.store(word, Ordering::Relaxed);
         }
         // A reader that sees this counter value also sees all words of its copy.
         let number = self.published;
@@ -162,8 +162,8 @@ impl StatusReader<'_> {
     fn attempt(&self) -> Option<Status> {
         let number = self.cell.published.load(Ordering::Acquire);
         let mut words: Words = [0; WORDS];
-        for (word, place) in words.iter_mut().zip(self.cell.copy(number)) {
-            *word = place.load(Ordering::Relaxed);
+        for (word, atomic) in words.iter_mut().zip(self.cell.copy(number)) {
+            *word = atomic.load(Ordering::Relaxed);
         }
         // Pairs with the writer's fence: if any word is from a later write, so is the counter.
         fence(Ordering::Acquire);
@@ -282,7 +282,7 @@ mod tests {
     const _: StatusCell = StatusCell::new();
 
     #[test]
-    fn the_counter_comes_round() {
+    fn counter_wraps_around() {
         let mut cell = StatusCell::new();
         cell.published = AtomicU32::new(u32::MAX);
         let (mut writer, reader) = cell.split();
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cell_takes_as_much_as_its_page_says() {
+    fn cell_has_its_documented_size() {
         assert_eq!(size_of::<StatusCell>(), 52);
     }
 }

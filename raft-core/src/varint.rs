@@ -9,14 +9,14 @@ use quorum::NodeId;
 use crate::types::{EntryId, Identity, Incarnation, LogIndex, Term};
 
 /// Writes into a buffer. Bytes that do not fit are still counted.
-pub(crate) struct Numbers<'s> {
+pub(crate) struct VarintWriter<'s> {
     bytes: &'s mut [u8],
     len: usize,
 }
 
-impl<'s> Numbers<'s> {
+impl<'s> VarintWriter<'s> {
     pub(crate) const fn new(bytes: &'s mut [u8]) -> Self {
-        Numbers { bytes, len: 0 }
+        VarintWriter { bytes, len: 0 }
     }
 
     /// The total length, including bytes that did not fit.
@@ -30,8 +30,8 @@ impl<'s> Numbers<'s> {
     }
 
     pub(crate) fn byte(&mut self, byte: u8) {
-        if let Some(place) = self.bytes.get_mut(self.len) {
-            *place = byte;
+        if let Some(dest) = self.bytes.get_mut(self.len) {
+            *dest = byte;
         }
         self.len += 1;
     }
@@ -67,9 +67,9 @@ impl<'s> Numbers<'s> {
 
 /// Reads from a buffer. Methods return `None` if the input ends early or a value overflows its
 /// type.
-pub(crate) struct NumberReader<'s>(pub(crate) &'s [u8]);
+pub(crate) struct VarintReader<'s>(pub(crate) &'s [u8]);
 
-impl<'s> NumberReader<'s> {
+impl<'s> VarintReader<'s> {
     pub(crate) fn byte(&mut self) -> Option<u8> {
         let (byte, rest) = self.0.split_first()?;
         self.0 = rest;
@@ -85,19 +85,19 @@ impl<'s> NumberReader<'s> {
     }
 
     pub(crate) fn number(&mut self) -> Option<u64> {
-        let (mut number, mut place) = (0, 0);
+        let (mut number, mut shift) = (0, 0);
         loop {
             let byte = self.byte()?;
             let group = u64::from(byte & 0x7f);
-            let placed = group.checked_shl(place)?;
-            if placed >> place != group {
+            let placed = group.checked_shl(shift)?;
+            if placed >> shift != group {
                 return None;
             }
             number |= placed;
             if byte < 0x80 {
                 return Some(number);
             }
-            place += 7;
+            shift += 7;
         }
     }
 

@@ -42,7 +42,7 @@ const RESERVED_CONFIGURATIONS: usize = 2;
 const BYTES_PER_OFFSET: usize = 32;
 /// The offset count is rounded down to a power of two, so there is at least one per this many
 /// bytes.
-pub(crate) const BYTES_PER_PLACE_MAX: u64 = 2 * BYTES_PER_OFFSET as u64;
+pub(crate) const BYTES_PER_OFFSET_MAX: u64 = 2 * BYTES_PER_OFFSET as u64;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Window {
@@ -197,7 +197,7 @@ impl Window {
     }
 
     /// The maximum number of entries.
-    pub(crate) const fn places(&self) -> u32 {
+    pub(crate) const fn entries_max(&self) -> u32 {
         self.offsets
     }
 
@@ -209,8 +209,8 @@ impl Window {
     /// Whether an entry of `size` bytes fits and leaves the reserve, in any window of this size. It
     /// assumes the largest possible gap, because followers' rings are at other positions.
     pub(crate) fn has_room_for_proposal(&self, size: usize) -> bool {
-        let places = self.offsets.saturating_sub(self.len());
-        if places as usize <= RESERVED_ENTRIES + RESERVED_CONFIGURATIONS {
+        let free_offsets = self.offsets.saturating_sub(self.len());
+        if free_offsets as usize <= RESERVED_ENTRIES + RESERVED_CONFIGURATIONS {
             return false;
         }
         let Ok(size) = u32::try_from(size) else {
@@ -233,7 +233,7 @@ impl Window {
     }
 
     /// The start and end of a new entry of `size` bytes, and whether the ring has wrapped by then.
-    fn place(&self, size: u32) -> Option<(u32, u32, bool)> {
+    fn next_position(&self, size: u32) -> Option<(u32, u32, bool)> {
         if self.high != 0 {
             let free = self.head.checked_sub(self.tail)?;
             return (size <= free).then(|| (self.tail, self.tail + size, true));
@@ -280,7 +280,7 @@ impl Window {
             return Err(NoRoom);
         }
         let size = u32::try_from(size).map_err(|_| NoRoom)?;
-        let (start, end, wrapped) = self.place(size).ok_or(NoRoom)?;
+        let (start, end, wrapped) = self.next_position(size).ok_or(NoRoom)?;
         let index = self.last.index.next();
         let slot = self.offset_slot(index);
         *memory
@@ -288,14 +288,14 @@ impl Window {
             .and_then(|m| m.first_chunk_mut())
             .ok_or(NoRoom)? = start.to_le_bytes();
         let at = self.data_at(start as usize);
-        let place = memory.get_mut(at..at + size as usize).ok_or(NoRoom)?;
+        let dest = memory.get_mut(at..at + size as usize).ok_or(NoRoom)?;
         if wrapped && self.high == 0 {
             self.high = self.tail;
         }
         self.tail = end;
         self.largest = self.largest.max(size);
         self.last = EntryId::new(index, term);
-        Ok(place)
+        Ok(dest)
     }
 
     /// Encodes and appends an entry.
@@ -328,8 +328,8 @@ impl Window {
             kind,
             payload_len,
         };
-        let place = self.push(memory, header.size(), term)?;
-        let (head, body) = place
+        let dest = self.push(memory, header.size(), term)?;
+        let (head, body) = dest
             .split_at_mut_checked(ENTRY_HEADER_BYTES)
             .ok_or(NoRoom)?;
         copy(head, &header.encode()).ok_or(NoRoom)?;
@@ -348,7 +348,7 @@ impl Window {
     }
 
     /// Whether a new leader could append its first entry and end a joint configuration.
-    pub(crate) fn has_room_for_office(&self) -> bool {
+    pub(crate) fn has_room_to_lead(&self) -> bool {
         self.len() + 2 <= self.offsets
             && self.room() as usize >= 2 * ENTRY_HEADER_BYTES + self.configuration_bytes as usize
     }

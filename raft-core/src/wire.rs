@@ -30,10 +30,10 @@ use core::fmt;
 pub use broadcast::{
     Frame, broadcast_header_bytes, decode_frame, encode_broadcast, encoded_broadcast_len,
 };
-pub(crate) use capabilities::{Greeting, decode_greeting, encode_greeting, is_greeting};
-pub(crate) use fast_path::{PlainAck, PlainAppend};
+pub(crate) use capabilities::{Handshake, decode_handshake, encode_handshake, is_handshake};
+pub(crate) use fast_path::{FastAck, FastAppend};
 pub use fields::{decode, encode, encode_chunk, encoded_len};
-pub(crate) use fields::{decode_into, encode_open};
+pub(crate) use fields::{decode_into, encode_without_chunk_data};
 
 /// The format version in the first byte of a frame.
 pub const VERSION: u8 = 1;

@@ -10,7 +10,7 @@
 
 use super::RECORD_HEADER_BYTES_MAX;
 use crate::types::{EntryId, GroupId, HardState, Identity, LogIndex, Snapshot};
-use crate::varint::{NumberReader, Numbers};
+use crate::varint::{VarintReader, VarintWriter};
 
 /// The header of a stored record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,7 +22,7 @@ pub(crate) struct RecordHeader {
     pub(crate) hard: HardState,
     pub(crate) commit: LogIndex,
     /// Present in a full record.
-    pub(crate) beginning: Option<Beginning>,
+    pub(crate) full_record: Option<FullRecord>,
     /// The index that this record's entries follow. Stored entries beyond it are replaced.
     pub(crate) after: LogIndex,
     pub(crate) entries_len: u32,
@@ -31,7 +31,7 @@ pub(crate) struct RecordHeader {
 /// The extra fields of a full record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(test, derive(serde::Serialize))]
-pub(crate) struct Beginning {
+pub(crate) struct FullRecord {
     /// The snapshot that precedes the entries.
     pub(crate) snapshot: Snapshot,
     /// How many bytes of configuration follow the header.
@@ -43,7 +43,7 @@ pub(crate) struct Beginning {
 impl RecordHeader {
     /// Encodes the header into `scratch`, which is always large enough.
     pub(crate) fn encode<'s>(&self, scratch: &'s mut [u8; RECORD_HEADER_BYTES_MAX]) -> &'s [u8] {
-        let mut head = Numbers::new(scratch);
+        let mut head = VarintWriter::new(scratch);
         head.byte(self.version);
         head.number(self.group.value());
         head.identity(self.identity);
@@ -53,13 +53,13 @@ impl RecordHeader {
             head.identity(vote);
         }
         head.number(self.commit.value());
-        head.byte(u8::from(self.beginning.is_some()));
-        if let Some(beginning) = self.beginning {
-            head.entry(beginning.snapshot.last);
-            head.number(beginning.snapshot.size);
-            head.number(u64::from(beginning.snapshot.checksum));
-            head.number(u64::from(beginning.configuration_len));
-            head.byte(u8::from(beginning.is_witness));
+        head.byte(u8::from(self.full_record.is_some()));
+        if let Some(full_record) = self.full_record {
+            head.entry(full_record.snapshot.last);
+            head.number(full_record.snapshot.size);
+            head.number(u64::from(full_record.snapshot.checksum));
+            head.number(u64::from(full_record.configuration_len));
+            head.byte(u8::from(full_record.is_witness));
         }
         head.number(self.after.value());
         head.number(u64::from(self.entries_len));
@@ -68,7 +68,7 @@ impl RecordHeader {
 
     /// Decodes the header at the start of a record, and returns it with the remaining bytes.
     pub(crate) fn decode(record: &[u8]) -> Option<(Self, &[u8])> {
-        let mut head = NumberReader(record);
+        let mut head = VarintReader(record);
         let header = RecordHeader {
             version: head.byte()?,
             group: GroupId::new(head.number()?),
@@ -81,8 +81,8 @@ impl RecordHeader {
                 },
             },
             commit: head.index()?,
-            beginning: match head.flag()? {
-                true => Some(Beginning {
+            full_record: match head.flag()? {
+                true => Some(FullRecord {
                     snapshot: Snapshot {
                         last: EntryId::new(head.index()?, head.term()?),
                         size: head.number()?,
@@ -106,7 +106,7 @@ mod tests {
     use quorum::NodeId;
 
     use super::*;
-    use crate::durable::{Beginning, RECORD_VERSION};
+    use crate::durable::{FullRecord, RECORD_VERSION};
     use crate::types::{EntryId, GroupId, Incarnation, LogIndex, Term};
 
     /// A random number, with all bit lengths equally likely.
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_head_is_what_postcard_makes_of_it() {
+    fn header_encoding_matches_postcard() {
         let jitter = &mut Jitter::new(7);
         for round in 0..10_000 {
             let incarnation = Incarnation::new(short(jitter));
@@ -140,7 +140,7 @@ mod tests {
                     vote: (round % 2 == 0).then_some(identity),
                 },
                 commit: LogIndex::new(long(jitter)),
-                beginning: (round % 3 == 0).then_some(Beginning {
+                full_record: (round % 3 == 0).then_some(FullRecord {
                     snapshot,
                     configuration_len,
                     is_witness: round % 2 == 0,

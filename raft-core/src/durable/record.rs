@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use super::{Beginning, RECORD_HEADER_BYTES_MAX, RECORD_VERSION, RecordHeader};
+use super::{FullRecord, RECORD_HEADER_BYTES_MAX, RECORD_VERSION, RecordHeader};
 use crate::entry::{Entries, EntryIter, split_entry};
 use crate::types::{LogIndex, Snapshot};
 
@@ -23,7 +23,7 @@ impl<'a> Record<'a> {
     /// consistent.
     pub fn decode(bytes: &'a [u8]) -> Option<Self> {
         let (header, rest) = RecordHeader::decode(bytes)?;
-        let configuration_len = header.beginning.map_or(0, |full| full.configuration_len);
+        let configuration_len = header.full_record.map_or(0, |full| full.configuration_len);
         let (configuration, entries) = rest.split_at_checked(usize::from(configuration_len))?;
         if header.version != RECORD_VERSION || entries.len() as u64 != u64::from(header.entries_len)
         {
@@ -47,7 +47,7 @@ impl<'a> Record<'a> {
 
     /// The snapshot before the entries, if this is a [full record](crate::Write::begins_anew).
     pub fn snapshot(&self) -> Option<Snapshot> {
-        self.header.beginning.map(|full| full.snapshot)
+        self.header.full_record.map(|full| full.snapshot)
     }
 
     /// The encoded configuration at the snapshot, as [`lend_chunk`](crate::Raft::lend_chunk) takes
@@ -80,12 +80,12 @@ impl<'a> Record<'a> {
         'a: 's,
     {
         let mut header = self.header;
-        let renamed = header.beginning.zip(snapshot);
+        let renamed = header.full_record.zip(snapshot);
         if renamed.is_some_and(|(full, snapshot)| full.snapshot.last != snapshot.last) {
             // Make replay refuse the record: no entries have this length.
             header.entries_len = u32::MAX;
         }
-        header.beginning = renamed.map(|(full, snapshot)| Beginning { snapshot, ..full });
+        header.full_record = renamed.map(|(full, snapshot)| FullRecord { snapshot, ..full });
         let configuration = renamed.map_or(&[][..], |_| self.configuration);
         [header.encode(scratch), configuration, self.entries]
     }

@@ -20,7 +20,7 @@
 use clocks::Instant;
 use quorum::{Member, MemberSet, NodeId};
 
-use super::flow::Leaving;
+use super::flow::SentAppend;
 use super::outbox::Ready;
 use super::{Node, Role};
 use crate::entry::Entries;
@@ -41,23 +41,23 @@ impl Node {
     ) -> Option<Broadcast<'m>> {
         self.observe(now);
         // No further checks: a leader's term is durable, and a stopped node has nothing pending.
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader) = &self.role else {
             return None;
         };
-        let (round, first) = (office.round, office.first);
-        let (next, level) = self.level(round, ready)?;
+        let (round, first) = (leader.round, leader.term_start);
+        let (next, caught_up) = self.caught_up(round, ready)?;
         let (prev, last) = (next.previous(), self.window.last().index);
         // Positions identify members only if the active configuration is at or before `prev`.
-        if prev < self.window.base().index || prev < self.current.index {
+        if prev < self.window.base().index || prev < self.membership.index {
             return None;
         }
         let prev_term = if prev < first {
             self.window.term(memory, prev)?
         } else {
-            self.vault.term()
+            self.storage.term()
         };
         let (end, entries) = if prev < last {
-            let (end, entries) = self.fit_all(memory, prev, level)?;
+            let (end, entries) = self.fit_all(memory, prev, caught_up)?;
             if end == prev {
                 // A follower has no room. Leave that to unicast.
                 return None;
@@ -67,7 +67,7 @@ impl Node {
             (prev, Entries::EMPTY)
         };
         let commit = self.commit.min(end);
-        let members: MemberSet = level
+        let members: MemberSet = caught_up
             .iter()
             .filter(|member| end > prev || self.lacks(*member, commit, round))
             .collect();
@@ -82,26 +82,26 @@ impl Node {
             entries,
         };
         self.mark_sent(members, &append, end);
-        let message = self.sender().says(Body::Append(append));
+        let message = self.sender().with_body(Body::Append(append));
         Some(Broadcast { members, message })
     }
 
     /// The highest `next` index among ready, responsive followers with a pending append, and the
     /// followers that are at it.
-    fn level(&self, round: Round, ready: Ready<'_>) -> Option<(LogIndex, MemberSet)> {
+    fn caught_up(&self, round: Round, ready: Ready<'_>) -> Option<(LogIndex, MemberSet)> {
         let progress = |member: Member| {
             let slot = self.slot(member)?;
             let acked = slot.progress.round_acked;
             // A round that requests quiescence is never acknowledged.
             let answers = acked.next() >= round || acked >= slot.progress.round_sent;
-            let is_level = matches!(slot.progress.flow, Flow::Replicate(_)) && answers;
-            (is_level && ready.has(slot.identity.node)).then_some(slot.progress.next)
+            let is_caught_up = matches!(slot.progress.flow, Flow::Replicate(_)) && answers;
+            (is_caught_up && ready.has(slot.identity.node)).then_some(slot.progress.next)
         };
         // Witnesses get their own appends, without payloads.
-        let due = self.append_due.difference(self.current.witnesses);
+        let due = self.append_due.difference(self.membership.witnesses);
         let next = due.iter().filter_map(progress).max()?;
-        let level = due.iter().filter(|member| progress(*member) == Some(next));
-        Some((next, level.collect()))
+        let caught_up = due.iter().filter(|member| progress(*member) == Some(next));
+        Some((next, caught_up.collect()))
     }
 
     /// The entries after `prev` that fit in one frame and within every recipient's free space and
@@ -140,7 +140,7 @@ impl Node {
             let Some(slot) = self.slot_mut(member) else {
                 continue;
             };
-            slot.progress.on_sent(&Leaving {
+            slot.progress.on_sent(&SentAppend {
                 prev: append.prev.index,
                 end,
                 commit: append.commit,
@@ -152,8 +152,8 @@ impl Node {
             // The whole log has been sent.
             self.append_due = self.append_due.difference(members);
         }
-        if let Role::Leader(office) = &mut self.role {
-            office.handed = append.round;
+        if let Role::Leader(leader) = &mut self.role {
+            leader.round_sent_max = append.round;
         }
     }
 
@@ -180,7 +180,7 @@ impl Node {
         if message.term > self.term() && !self.on_higher_term(sender, message) {
             return Ok(());
         }
-        if !self.is_meant(memory, broadcast.members, append)? {
+        if !self.is_recipient(memory, broadcast.members, append)? {
             // Do not respond, but the frame still shows that the leader is alive.
             if message.term == self.term() && self.is_following(sender) {
                 self.mark_heard();
@@ -197,14 +197,14 @@ impl Node {
 
     /// Whether this node is a recipient and its log matches at `prev`. Its configuration must
     /// precede the frame's entries, as the sender's does, so that both are the same.
-    fn is_meant(
+    fn is_recipient(
         &self,
         memory: &[u8],
         members: MemberSet,
         append: &Append<'_>,
     ) -> Result<bool, Fault> {
-        let is_named = self.current.me.is_some_and(|me| members.contains(me));
-        let knows_all = self.current.index <= append.prev.index;
+        let is_named = self.membership.me.is_some_and(|me| members.contains(me));
+        let knows_all = self.membership.index <= append.prev.index;
         Ok(is_named && knows_all && self.mismatch(memory, append.prev)?.is_none())
     }
 }

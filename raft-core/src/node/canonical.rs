@@ -4,41 +4,41 @@ use core::num::NonZeroU32;
 
 use clocks::Duration;
 
-use super::{Ballots, Incoming, Node, Office, Owed, Role, Timer};
+use super::{FollowerState, Incoming, LeaderState, Node, Role, Timer, Votes};
 use crate::canonical::{Detail, Form, next_by_name};
 use crate::flight::{Flight, InFlight};
-use crate::slot::{Asking, Flow, Replies};
+use crate::slot::{Flow, ForwardedStage, Replies};
 use crate::types::{RoleName, Round, low_half};
 use quorum::{Member, MemberSet, NodeId};
 
 impl Node {
     pub(crate) fn canonical(&self, memory: &[u8], form: &mut Form<'_>) {
         self.canonical_config(form);
-        self.vault.canonical(form);
+        self.storage.canonical(form);
         self.canonical_log(memory, form);
         form.index(self.commit);
         form.index(self.delivered);
         form.deadline(self.sticky_until, self.now);
-        form.flag(self.is_sticky_as_before());
+        form.flag(self.is_sticky_by_old_clock());
         form.flag(self.dirty_since.is_some());
         form.flag(self.is_stalled);
         form.flag(self.is_quiet());
         form.option(self.leader, Form::node);
         form.option(self.fault, |form, fault| form.put(fault as u64));
         self.canonical_members(form);
-        form.index(self.current.index);
-        form.flag(self.current.was_voter);
-        form.entry_id(self.current.removed_below);
-        form.time(self.current.stickiness);
+        form.index(self.membership.index);
+        form.flag(self.membership.was_voter);
+        form.entry_id(self.membership.removed_below);
+        form.time(self.membership.stickiness);
         let is_open = matches!(self.role, Role::PreCandidate(_));
         form.put(u64::from(form.names.own_attempt(self.attempt, is_open)));
         form.option(self.incoming.as_ref(), |form, incoming| {
             incoming.canonical(form);
             form.configuration(self.window.staged_configuration(memory));
         });
-        for guest in &self.guests {
-            form.identity(guest.identity);
-            guest.replies.canonical(guest.identity.node, form);
+        for non_member in &self.non_members {
+            form.identity(non_member.identity);
+            non_member.replies.canonical(non_member.identity.node, form);
         }
         self.canonical_reads(form);
         self.canonical_role(form);
@@ -96,10 +96,10 @@ impl Node {
     /// The member that follows `previous` in the order of the renamed ids.
     fn next_member(&self, form: &Form<'_>, previous: &mut Option<NodeId>) -> Option<Member> {
         let slots = (0..).zip(self.slots.iter());
-        let slots = slots.map(|(place, slot)| (place, slot.identity.node));
-        let (place, node) = next_by_name(form.names, *previous, slots, |(_, node)| *node)?;
+        let slots = slots.map(|(position, slot)| (position, slot.identity.node));
+        let (position, node) = next_by_name(form.names, *previous, slots, |(_, node)| *node)?;
         *previous = Some(form.names.node(node));
-        Member::new(place)
+        Member::new(position)
     }
 
     /// Writes one value per member, with a bit for each of the sets.
@@ -122,27 +122,27 @@ impl Node {
         }
         form.put(self.role_name() as u64);
         match &self.role {
-            Role::Follower(owed) => {
+            Role::Follower(follower) => {
                 self.canonical_wait(form);
-                form.option(owed.as_ref(), |form, owed| owed.canonical(form));
+                form.option(follower.as_ref(), |form, follower| follower.canonical(form));
             }
-            Role::PreCandidate(ballots) | Role::Candidate(ballots) => {
+            Role::PreCandidate(votes) | Role::Candidate(votes) => {
                 self.canonical_wait(form);
                 form.option(self.timers.deadline(Timer::Heartbeat), |form, deadline| {
                     if form.names.is_timed() {
                         form.deadline(deadline, self.now);
                     }
                 });
-                let Ballots {
+                let Votes {
                     granted,
                     refused,
                     is_transfer,
-                } = *ballots;
+                } = *votes;
                 form.flag(is_transfer);
-                self.canonical_sets(&[granted, refused, self.ask_due], form);
+                self.canonical_sets(&[granted, refused, self.vote_request_due], form);
             }
-            Role::Leader(office) => {
-                self.canonical_office(office, form);
+            Role::Leader(leader) => {
+                self.canonical_leader(leader, form);
                 self.canonical_sets(&[self.append_due], form);
                 self.canonical_progress(form);
             }
@@ -157,7 +157,7 @@ impl Node {
             if form.names.is_timed() {
                 // Leave out the random part of the timeout.
                 let shortest = self.config.election_timeout_min;
-                let least = shortest.max(self.current.stickiness);
+                let least = shortest.max(self.membership.stickiness);
                 form.deadline(self.election_base.saturating_add(least), self.now);
             } else {
                 form.flag(self.now < deadline.max(end));
@@ -168,7 +168,7 @@ impl Node {
     /// Pending reads, and the time from which acknowledgements count towards a lease.
     fn canonical_reads(&self, form: &mut Form<'_>) {
         let is_timed = form.names.is_timed() || self.is_leader();
-        let nonce = self.vault.nonce();
+        let nonce = self.storage.nonce();
         self.reads.canonical(self.now, nonce, is_timed, form);
         if is_timed && !self.reads.batches().is_empty() {
             form.option(self.timers.deadline(Timer::Read), |form, deadline| {
@@ -181,24 +181,24 @@ impl Node {
         }
     }
 
-    fn canonical_office(&self, office: &Office, form: &mut Form<'_>) {
-        form.index(office.first);
-        form.round(office.round);
-        form.flag(office.handed < office.round);
-        form.option(office.leaving, Form::round);
-        form.option(office.transfer, |form, transfer| {
+    fn canonical_leader(&self, leader: &LeaderState, form: &mut Form<'_>) {
+        form.index(leader.term_start);
+        form.round(leader.round);
+        form.flag(leader.round_sent_max < leader.round);
+        form.option(leader.step_down_round, Form::round);
+        form.option(leader.transfer, |form, transfer| {
             form.node(transfer.to);
             form.flag(transfer.sent);
         });
-        form.flag(office.has_sent_timeout_now);
-        form.option(office.sending_since, |form, since| {
+        form.flag(leader.has_sent_timeout_now);
+        form.option(leader.sending_since, |form, since| {
             let end = since.saturating_add(self.config.hold_longest);
             form.time(end.saturating_since(self.now));
         });
         if let Some(after) = self.config.quiet_after {
-            form.flag(office.seen == self.activity());
-            form.put(u64::from(office.idle_beats.min(after.get())));
-            form.flag(office.is_asking);
+            form.flag(leader.seen == self.activity());
+            form.put(u64::from(leader.idle_beats.min(after.get())));
+            form.flag(leader.is_asking);
         }
         for timer in [Timer::Heartbeat, Timer::Quorum, Timer::Transfer] {
             form.option(self.timers.deadline(timer), |form, deadline| {
@@ -207,12 +207,12 @@ impl Node {
         }
         // A round's start time matters until all peers have acknowledged a later round.
         let peers = self.peers();
-        let acked = (0..).zip(self.slots.iter()).filter_map(|(place, slot)| {
-            let is_peer = Member::new(place).is_some_and(|member| peers.contains(member));
+        let acked = (0..).zip(self.slots.iter()).filter_map(|(position, slot)| {
+            let is_peer = Member::new(position).is_some_and(|member| peers.contains(member));
             is_peer.then_some(slot.progress.round_acked)
         });
-        let mut round = acked.min().unwrap_or(office.round);
-        while let Some((noted, at)) = office.opened.noted_after(round) {
+        let mut round = acked.min().unwrap_or(leader.round);
+        while let Some((noted, at)) = leader.opened.noted_after(round) {
             round = noted;
             form.round(noted);
             self.age(at, form);
@@ -222,7 +222,7 @@ impl Node {
     /// The time since `at`, capped where it no longer matters.
     fn age(&self, at: clocks::Instant, form: &mut Form<'_>) {
         let age: Duration = self.now.saturating_since(at);
-        form.time(age.min(self.authority_timeout()));
+        form.time(age.min(self.quorum_timeout()));
     }
 
     /// The remaining in-flight budget, and which acknowledgement frees more. The message count is
@@ -232,7 +232,7 @@ impl Node {
             messages: u16::MAX,
             ..self.config.in_flight
         }));
-        if u32::from(self.config.in_flight.messages) < self.window.places() {
+        if u32::from(self.config.in_flight.messages) < self.window.entries_max() {
             let (mark, older, newer) = flight.parts();
             form.index(mark);
             form.put(u64::from(older));
@@ -242,11 +242,11 @@ impl Node {
 
     /// Writes the full round number, of which `overdue` holds the low 32 bits.
     fn canonical_overdue(&self, overdue: Option<NonZeroU32>, form: &mut Form<'_>) {
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader) = &self.role else {
             return;
         };
         form.option(overdue, |form, overdue| {
-            let latest = office.round.value();
+            let latest = leader.round.value();
             let ago = low_half(latest).wrapping_sub(overdue.get());
             form.round(Round::new(latest.saturating_sub(u64::from(ago))));
         });
@@ -259,7 +259,7 @@ impl Node {
             let progress = &slot.progress;
             form.index(progress.matched);
             // For itself, a leader tracks only its durable index.
-            if Some(member) == self.current.me {
+            if Some(member) == self.membership.me {
                 continue;
             }
             form.index(progress.next);
@@ -286,16 +286,16 @@ impl Node {
                 }
             }
             form.room(progress.room);
-            form.flag(progress.got_pieces);
+            form.flag(progress.got_chunks);
             form.index(progress.commit_sent);
             form.round(progress.round_sent);
             form.round(progress.round_acked);
-            form.option(progress.asked.get(), |form, asked| {
+            form.option(progress.forwarded_read.get(), |form, asked| {
                 form.question(slot.identity.node, asked.nonce, asked.number);
                 match asked.stage {
-                    Asking::Gathering => form.put(0),
-                    Asking::Round(round) => form.round(round),
-                    Asking::Confirmed => form.put(u64::MAX),
+                    ForwardedStage::Gathering => form.put(0),
+                    ForwardedStage::Round(round) => form.round(round),
+                    ForwardedStage::Confirmed => form.put(u64::MAX),
                 }
             });
             self.age(progress.contact, form);
@@ -310,8 +310,11 @@ impl Replies {
             form.put(u64::from(form.names.attempt(to, self.attempt)));
             form.flag(is_granted);
         });
-        form.put(self.quiet.map_or(0, |word| 1 + word as u64));
-        form.put(self.greeting.map_or(0, |asks| 1 + asks as u64));
+        form.put(self.quiet.map_or(0, |signal| 1 + signal as u64));
+        form.put(
+            self.handshake
+                .map_or(0, |wants_reply| 1 + wants_reply as u64),
+        );
     }
 }
 
@@ -324,7 +327,7 @@ impl Incoming {
     }
 }
 
-impl Owed {
+impl FollowerState {
     fn canonical(&self, form: &mut Form<'_>) {
         form.identity(self.leader);
         form.index(self.verified);

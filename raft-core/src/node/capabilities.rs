@@ -31,9 +31,9 @@ use crate::capacity::{Capacity, VERSION_LATEST};
 use crate::compiled;
 use crate::configuration::Standing;
 use crate::entry::{ENTRY_HEADER_BYTES, PAYLOAD_BYTES_MAX};
-use crate::slot::{Asks, Slot, find_identity};
+use crate::slot::{Slot, WantsReply, find_identity};
 use crate::types::Identity;
-use crate::wire::{APPEND_HEADER_BYTES, Greeting};
+use crate::wire::{APPEND_HEADER_BYTES, Handshake};
 
 /// A member that ignores this many handshakes is assumed to run the first version.
 const UNANSWERED_MIN: u8 = 32;
@@ -49,11 +49,11 @@ impl Slot {
         let next = beats.checked_add(1);
         // Do not wrap to zero: a member on the first version stays classified as such.
         *beats = next.unwrap_or(UNANSWERED_MIN);
-        next.is_none() || !self.is_introduced()
+        next.is_none() || !self.is_handshake_done()
     }
 
     /// Whether the member has sent its capabilities, or runs the first version and never will.
-    pub(super) const fn is_introduced(&self) -> bool {
+    pub(super) const fn is_handshake_done(&self) -> bool {
         self.capacity.is_known() || self.progress.beats >= UNANSWERED_MIN
     }
 }
@@ -85,7 +85,7 @@ impl Node {
 
     /// The capabilities common to all members, as far as they are known.
     pub(crate) fn common_capacity(&self) -> Capacity {
-        let me = self.vault.identity;
+        let me = self.storage.identity;
         let others = self.slots.iter().filter(|slot| slot.identity != me);
         others.fold(self.own_capacity(), |common, slot| {
             common.common(&slot.capacity)
@@ -98,7 +98,7 @@ impl Node {
     /// A voter's window limits the uncommitted bytes only if it is smaller than this node's, which
     /// every proposal is checked against anyway.
     #[inline(never)]
-    pub(super) fn weigh_entries(&mut self) {
+    pub(super) fn update_entry_limits(&mut self) {
         let own = self.own_capacity();
         let mut common = own;
         for slot in self
@@ -106,12 +106,12 @@ impl Node {
             .iter()
             .filter(|slot| slot.standing != Standing::Learner)
         {
-            let mut said = slot.capacity;
+            let mut reported = slot.capacity;
             if slot.is_witness() {
                 // A witness neither sends entries nor stores their payloads.
-                said.entry_bytes_max = u32::MAX;
+                reported.entry_bytes_max = u32::MAX;
             }
-            common = common.common(&said);
+            common = common.common(&reported);
         }
         self.entry_bytes_max = common.entry_bytes_max;
         self.uncommitted_bytes_max = self.config.uncommitted_bytes_max;
@@ -122,27 +122,27 @@ impl Node {
     }
 
     /// Queues a handshake to each member whose capabilities are unknown.
-    pub(super) fn greet_unknown(&mut self) {
-        self.greet(|slot| !slot.capacity.is_known());
+    pub(super) fn handshake_with_unknown(&mut self) {
+        self.queue_handshakes(|slot| !slot.capacity.is_known());
     }
 
     /// Queues the handshakes that are due with this heartbeat.
-    pub(super) fn greet_in_turn(&mut self) {
-        self.greet(Slot::on_next_heartbeat);
+    pub(super) fn handshake_when_due(&mut self) {
+        self.queue_handshakes(Slot::on_next_heartbeat);
     }
 
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
-    fn greet(&mut self, is_turn: fn(&mut Slot) -> bool) {
-        if !self.greets {
+    fn queue_handshakes(&mut self, is_turn: fn(&mut Slot) -> bool) {
+        if !self.sends_handshakes {
             return;
         }
-        for (place, slot) in self.slots.iter_mut().enumerate() {
+        for (position, slot) in self.slots.iter_mut().enumerate() {
             if is_turn(slot)
-                && let Some(member) = Member::new(place)
-                && Some(member) != self.current.me
+                && let Some(member) = Member::new(position)
+                && Some(member) != self.membership.me
             {
-                slot.replies.greeting = Some(Asks::Yes);
+                slot.replies.handshake = Some(WantsReply::Yes);
                 self.reply_due.insert(member);
             }
         }
@@ -150,18 +150,24 @@ impl Node {
 
     /// The next pending handshake.
     #[inline(never)]
-    pub(super) fn next_greeting(&mut self, ready: Ready<'_>) -> Option<(NodeId, Greeting)> {
+    pub(super) fn next_handshake(&mut self, ready: Ready<'_>) -> Option<(NodeId, Handshake)> {
         for member in self.reply_due.iter() {
             let Some(slot) = self.slots.get_mut(member.index()) else {
                 continue;
             };
             let to = slot.identity.node;
             if ready.has(to)
-                && let Some(asks) = slot.replies.greeting.take()
+                && let Some(wants_reply) = slot.replies.handshake.take()
             {
-                let asks = asks == Asks::Yes;
+                let wants_reply = wants_reply == WantsReply::Yes;
                 let capacity = self.own_capacity();
-                return Some((to, Greeting { capacity, asks }));
+                return Some((
+                    to,
+                    Handshake {
+                        capacity,
+                        wants_reply,
+                    },
+                ));
             }
         }
         None
@@ -169,20 +175,23 @@ impl Node {
 
     /// Records a member's capabilities. Handshakes from non-members are ignored.
     #[inline(never)]
-    pub(super) fn on_greeting(&mut self, sender: Identity, greeting: &Greeting) {
+    pub(super) fn on_handshake(&mut self, sender: Identity, handshake: &Handshake) {
         let Some(member) = find_identity(&self.slots, sender) else {
             return;
         };
-        let (room, answers) = (self.frame_room(), greeting.asks && self.greets);
+        let (room, answers) = (
+            self.frame_room(),
+            handshake.wants_reply && self.sends_handshakes,
+        );
         if let Some(slot) = self.slot_mut(member) {
-            slot.capacity = greeting.capacity;
-            slot.capacity.entry_bytes_max = greeting.capacity.entry_bytes_max.min(room);
+            slot.capacity = handshake.capacity;
+            slot.capacity.entry_bytes_max = handshake.capacity.entry_bytes_max.min(room);
             if answers {
-                slot.replies.greeting = Some(Asks::No);
+                slot.replies.handshake = Some(WantsReply::No);
                 self.reply_due.insert(member);
             }
         }
-        self.weigh_entries();
+        self.update_entry_limits();
     }
 
     /// A member's capabilities, if they are known.

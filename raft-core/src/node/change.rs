@@ -12,7 +12,7 @@ use clocks::{Duration, Instant};
 use quorum::NodeId;
 
 use super::Node;
-use super::next_members::Seats;
+use super::next_members::NextMembers;
 use crate::capacity::Capacity;
 use crate::configuration::{Change, Seat, Standing};
 use crate::entry::ENTRY_HEADER_BYTES;
@@ -30,11 +30,11 @@ pub(super) struct After {
     heard: usize,
     /// A new voter that is not ready, or an existing voter whose member limit is unknown while the
     /// group grows.
-    stranger: Option<NodeId>,
+    unready_voter: Option<NodeId>,
     /// The capabilities common to all voters, as far as they are known.
     pub(super) common: Capacity,
     /// The lowest match index among the voters that store payloads.
-    level: LogIndex,
+    matched_min: LogIndex,
     /// The longest entry, header included, that all of those voters can receive and send.
     entry_bytes_max: u32,
 }
@@ -46,26 +46,26 @@ impl Node {
         now: Instant,
         changes: &[Change],
     ) -> Result<EntryId, ChangeError> {
-        self.check_time()?;
+        self.check_may_change()?;
         let after = self.after(now.max(self.now), changes);
         let room = self.check_room(changes, &after)?;
         let (heard, needed) = (after.heard, after.voters / 2 + 1);
         if heard < needed {
             return Err(ChangeError::Unheard { heard, needed });
         }
-        if let Some(node) = after.stranger {
+        if let Some(node) = after.unready_voter {
             return Err(ChangeError::Stranger(node));
         }
         // A voter would never get an entry that is too long for it, or for a later leader to send.
         // Uncommitted entries would never commit if they did not fit in a voter's window.
-        let most = after.common.uncommitted_bytes_max;
-        if self.has_longer(memory, after.level, after.entry_bytes_max)
-            || ((most as usize) < self.window.entry_bytes_max()
-                && self.check_uncommitted(memory, room, most).is_err())
+        let limit = after.common.uncommitted_bytes_max;
+        if self.has_longer(memory, after.matched_min, after.entry_bytes_max)
+            || ((limit as usize) < self.window.entry_bytes_max()
+                && self.check_uncommitted(memory, room, limit).is_err())
         {
             return Err(ReconfigureError::Pending.into());
         }
-        Ok(self.append_change(memory, self.current.stickiness, changes)?)
+        Ok(self.append_change(memory, self.membership.stickiness, changes)?)
     }
 
     pub(crate) fn force_change(
@@ -73,9 +73,9 @@ impl Node {
         memory: &mut [u8],
         changes: &[Change],
     ) -> Result<EntryId, ChangeError> {
-        self.check_time()?;
+        self.check_may_change()?;
         self.check_room(changes, &self.after(self.now, changes))?;
-        Ok(self.append_change(memory, self.current.stickiness, changes)?)
+        Ok(self.append_change(memory, self.membership.stickiness, changes)?)
     }
 
     /// Checks that the change is valid and that snapshots can still be sent afterwards. Returns the
@@ -90,13 +90,14 @@ impl Node {
         Ok(ENTRY_HEADER_BYTES + len)
     }
 
-    /// Whether the window holds an entry after `index` that is longer than `most`, header included.
-    fn has_longer(&self, memory: &[u8], index: LogIndex, most: u32) -> bool {
+    /// Whether the window holds an entry after `index` that is longer than `limit`, header
+    /// included.
+    fn has_longer(&self, memory: &[u8], index: LogIndex, limit: u32) -> bool {
         let mut at = self.window.last().index;
         while at > index
             && let Some(entry) = self.window.entry(memory, at)
         {
-            if ENTRY_HEADER_BYTES + entry.payload.len() > most as usize {
+            if ENTRY_HEADER_BYTES + entry.payload.len() > limit as usize {
                 return true;
             }
             at = at.previous();
@@ -107,7 +108,7 @@ impl Node {
     /// Evaluates the configuration that `changes` would produce.
     #[inline(never)]
     pub(super) fn after(&self, now: Instant, changes: &[Change]) -> After {
-        let authority = self.authority_timeout();
+        let timeout = self.quorum_timeout();
         // If the group grows, each voter's member limit must be known.
         let grows = changes.iter().any(Change::adds);
         let mut after = After {
@@ -115,12 +116,12 @@ impl Node {
             voters: 0,
             witnesses: 0,
             heard: 0,
-            stranger: None,
+            unready_voter: None,
             common: self.own_capacity(),
-            level: self.window.last().index,
+            matched_min: self.window.last().index,
             entry_bytes_max: u32::MAX,
         };
-        for Seat { identity, standing } in Seats::new(&self.slots, changes) {
+        for Seat { identity, standing } in NextMembers::new(&self.slots, changes) {
             after.members += 1;
             if !standing.is_in_incoming() {
                 continue;
@@ -128,42 +129,42 @@ impl Node {
             after.voters += 1;
             let is_witness = standing.is_witness();
             after.witnesses += usize::from(is_witness);
-            if identity == self.vault.identity {
+            if identity == self.storage.identity {
                 after.heard += 1;
                 continue;
             }
             let Some(slot) = self.slots.iter().find(|slot| slot.identity == identity) else {
                 // A witness has almost nothing to catch up on, and cannot be a learner first.
                 if standing == Standing::Incoming {
-                    after.stranger = Some(identity.node);
+                    after.unready_voter = Some(identity.node);
                 }
                 continue;
             };
             after.common = after.common.common(&slot.capacity);
             let progress = &slot.progress;
             if !is_witness {
-                after.level = after.level.min(progress.matched);
-                let most = slot.capacity.entry_bytes_max;
-                after.entry_bytes_max = after.entry_bytes_max.min(most);
+                after.matched_min = after.matched_min.min(progress.matched);
+                let limit = slot.capacity.entry_bytes_max;
+                after.entry_bytes_max = after.entry_bytes_max.min(limit);
             }
             let has_answered = progress.round_acked > Round::ZERO;
             // The members of a quiescent group were responsive when it quiesced.
-            let is_fresh = now < progress.contact.saturating_add(authority) || self.is_quiet();
+            let is_fresh = now < progress.contact.saturating_add(timeout) || self.is_quiet();
             // A group quiesces only after all members have sent their capabilities, except those on
             // the first version, which never do.
-            let is_known = slot.is_introduced()
-                || !self.greets
+            let is_known = slot.is_handshake_done()
+                || !self.sends_handshakes
                 || self.config.are_members_alike
                 || (has_answered && self.is_quiet());
             // A new voter cannot respond to anyone until it has the configuration. It also needs
             // the entries compacted here, because another leader may have no snapshot that covers
             // them.
-            let needed = self.current.index.max(self.window.base().index);
-            let is_level = standing != Standing::Incoming || progress.matched >= needed;
-            if is_level && has_answered && is_fresh && is_known {
+            let needed = self.membership.index.max(self.window.base().index);
+            let is_caught_up = standing != Standing::Incoming || progress.matched >= needed;
+            if is_caught_up && has_answered && is_fresh && is_known {
                 after.heard += 1;
             } else if standing == Standing::Incoming || (grows && !is_known) {
-                after.stranger = Some(identity.node);
+                after.unready_voter = Some(identity.node);
             }
         }
         after
@@ -174,7 +175,7 @@ impl Node {
         memory: &mut [u8],
         stickiness: Duration,
     ) -> Result<EntryId, ChangeError> {
-        self.check_time()?;
+        self.check_may_change()?;
         let needed = self.config.heartbeat_interval.saturating_mul(2);
         if stickiness < needed {
             return Err(ChangeError::StickinessTooShort { needed });

@@ -21,16 +21,16 @@ impl Node {
     #[inline(never)]
     pub(super) fn on_earlier_time(&mut self, now: Instant) {
         self.on_time_running_back();
-        let mut latest = self.setback;
+        let mut latest = self.clock_check;
         if latest.now() != self.now {
             latest = Latest::new(self.now);
         }
         if latest.observe(now) == Reading::Behind {
             // A reading that is only slightly behind is not remembered.
             let is_far = latest.poll_timeout().is_some();
-            self.setback = if is_far { latest } else { Latest::default() };
+            self.clock_check = if is_far { latest } else { Latest::default() };
         }
-        if let Some(recheck) = self.setback.poll_timeout() {
+        if let Some(recheck) = self.clock_check.poll_timeout() {
             // The other deadlines were set by the suspect time, and may be far in the future.
             self.timers.set(Timer::Read, recheck);
         }
@@ -41,13 +41,13 @@ impl Node {
     #[cold]
     #[inline(never)]
     pub(super) fn on_earlier_timeout(&mut self, now: Instant) {
-        let Some(recheck) = self.setback.poll_timeout() else {
+        let Some(recheck) = self.clock_check.poll_timeout() else {
             return;
         };
-        if self.setback.observe(now) == Reading::Behind {
+        if self.clock_check.observe(now) == Reading::Behind {
             return self.timers.set(Timer::Read, recheck);
         }
-        self.sticky_until_before = self.now.saturating_add(self.current.stickiness);
+        self.sticky_until_by_old_clock = self.now.saturating_add(self.membership.stickiness);
         self.now = now;
         // Leases restart as well.
         self.on_time_running_back();
@@ -64,8 +64,8 @@ impl Node {
 
     /// Whether the stickiness period from before the correction would still run by the old clock.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
-    pub(super) fn is_sticky_as_before(&self) -> bool {
-        let rest = self.sticky_until_before.saturating_since(self.now);
-        Duration::ZERO < rest && rest <= self.current.stickiness
+    pub(super) fn is_sticky_by_old_clock(&self) -> bool {
+        let rest = self.sticky_until_by_old_clock.saturating_since(self.now);
+        Duration::ZERO < rest && rest <= self.membership.stickiness
     }
 }

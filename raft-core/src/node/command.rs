@@ -3,7 +3,7 @@
 use clocks::Instant;
 use quorum::MemberSet;
 
-use super::quiescence::Waking;
+use super::quiescence::WakeReason;
 use super::{Node, Role};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryKind};
 use crate::error::{CampaignError, ProposeError};
@@ -44,7 +44,7 @@ impl Node {
         self.mark_dirty_untimed();
         self.append_due = self.peers();
         if self.is_quiet() {
-            self.rouse(Waking::Command);
+            self.wake_up(WakeReason::Command);
         }
         Ok(self.window.last())
     }
@@ -72,26 +72,26 @@ impl Node {
             return Err(CampaignError::Witness);
         }
         self.observe(now);
-        if let Role::PreCandidate(ballots) | Role::Candidate(ballots) = &mut self.role {
+        if let Role::PreCandidate(votes) | Role::Candidate(votes) = &mut self.role {
             // A voter that refused may have timed out on its leader since.
-            ballots.refused = MemberSet::EMPTY;
-            self.ask_again();
+            votes.refused = MemberSet::EMPTY;
+            self.resend_vote_requests();
             return Ok(());
         }
         // Stickiness also applies to the node's own vote, because the leader's lease relies on it.
-        let may_stand = self.is_electable() && !self.is_sticky();
-        if may_stand && !self.is_stalled {
+        let may_campaign = self.is_electable() && !self.is_sticky();
+        if may_campaign && !self.is_stalled {
             self.arm_election();
             self.become_pre_candidate();
             // If the log has no room for a leader's first entry, it is still a follower. Wake it.
-            self.rouse(Waking::News);
+            self.wake_up(WakeReason::Activity);
         }
         Ok(())
     }
 
     pub(crate) fn is_established(&self) -> bool {
         match &self.role {
-            Role::Leader(office) => self.commit >= office.first,
+            Role::Leader(leader) => self.commit >= leader.term_start,
             Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => false,
         }
     }

@@ -24,10 +24,10 @@ use crate::types::LogIndex;
 impl Node {
     /// The follower that holds back compaction up to `index`, and when the hold expires.
     pub(crate) fn held(&self, index: LogIndex) -> Option<(NodeId, Instant)> {
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader) = &self.role else {
             return None;
         };
-        let until = office
+        let until = leader
             .sending_since
             .filter(|_| compiled::LENDING)?
             .saturating_add(self.config.hold_longest);
@@ -37,32 +37,32 @@ impl Node {
         let outrun = self
             .slots
             .iter()
-            .find(|slot| slot.progress.got_pieces && slot.progress.matched < index)?;
+            .find(|slot| slot.progress.got_chunks && slot.progress.matched < index)?;
         Some((outrun.identity.node, until))
     }
 
     /// Records that a snapshot chunk is being sent to this member.
-    pub(super) fn note_piece(&mut self, member: Member) {
+    pub(super) fn note_chunk_sent(&mut self, member: Member) {
         if !compiled::LENDING || self.config.hold_longest == Duration::ZERO {
             return;
         }
         let now = self.now;
-        if let Role::Leader(office) = &mut self.role {
-            office.sending_since.get_or_insert(now);
+        if let Role::Leader(leader) = &mut self.role {
+            leader.sending_since.get_or_insert(now);
         }
         if let Some(slot) = self.slot_mut(member) {
-            slot.progress.got_pieces = true;
+            slot.progress.got_chunks = true;
         }
     }
 
     /// Ends the hold, because the snapshot was replaced.
     pub(super) fn release_hold(&mut self) {
         if compiled::LENDING
-            && let Role::Leader(office) = &mut self.role
-            && office.sending_since.take().is_some()
+            && let Role::Leader(leader) = &mut self.role
+            && leader.sending_since.take().is_some()
         {
             for slot in self.slots.iter_mut() {
-                slot.progress.got_pieces = false;
+                slot.progress.got_chunks = false;
             }
         }
     }

@@ -28,7 +28,7 @@ use quorum::{Member, MemberSet};
 
 use super::handle::Refusal;
 use super::outbox::Ready;
-use super::{Ballots, Guest, Guests, Node, Owed, Role, Timer};
+use super::{FollowerState, Node, NonMember, NonMembers, Role, Timer, Votes};
 use crate::error::Fault;
 use crate::event::{DropReason, Event};
 use crate::message::{Body, PreVote, PreVoteReply, Transmit, Vote, VoteReply};
@@ -40,12 +40,12 @@ impl Node {
     /// Whether this node leads, or has heard from a leader within the stickiness period.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn is_sticky(&self) -> bool {
-        self.is_leader() || self.now < self.sticky_until || self.is_sticky_as_before()
+        self.is_leader() || self.now < self.sticky_until || self.is_sticky_by_old_clock()
     }
 
     /// Records contact with the leader: restarts the stickiness period and the election timeout.
     pub(super) fn mark_heard(&mut self) {
-        self.sticky_until = self.now.saturating_add(self.current.stickiness);
+        self.sticky_until = self.now.saturating_add(self.membership.stickiness);
         self.election_base = self.now;
         if !self.timers.is_set(Timer::Election) {
             self.mark_awake();
@@ -62,7 +62,7 @@ impl Node {
         let min = self
             .config
             .election_timeout_min
-            .max(self.current.stickiness)
+            .max(self.membership.stickiness)
             .saturating_add(self.config.lag());
         let spread = self
             .config
@@ -75,7 +75,7 @@ impl Node {
     }
 
     pub(super) fn enter_term(&mut self, term: Term) {
-        self.vault.enter_term(term);
+        self.storage.enter_term(term);
         self.mark_dirty();
         self.become_follower();
     }
@@ -87,7 +87,7 @@ impl Node {
         self.timers.clear(Timer::Heartbeat);
         self.timers.clear(Timer::Quorum);
         self.timers.clear(Timer::Transfer);
-        (self.append_due, self.ask_due) = (MemberSet::EMPTY, MemberSet::EMPTY);
+        (self.append_due, self.vote_request_due) = (MemberSet::EMPTY, MemberSet::EMPTY);
         self.set_leader(None);
         if !self.timers.is_set(Timer::Election) {
             self.arm_election();
@@ -96,7 +96,7 @@ impl Node {
 
     pub(super) fn follow(&mut self, leader: Identity) {
         self.become_follower();
-        self.role = Role::Follower(Some(Owed {
+        self.role = Role::Follower(Some(FollowerState {
             leader,
             verified: LogIndex::ZERO,
             verified_sent: LogIndex::ZERO,
@@ -109,7 +109,7 @@ impl Node {
             quiet_round: Round::ZERO,
         }));
         self.set_leader(Some(leader.node));
-        self.greet_unknown();
+        self.handshake_with_unknown();
     }
 
     #[cfg_attr(target_pointer_width = "32", inline(never))]
@@ -145,9 +145,9 @@ impl Node {
         }
         self.arm_election();
         // While the node's own vote is being written, a new term would only restart that wait.
-        let is_waiting = self.is_role(RoleName::Candidate) && !self.may_ask();
+        let is_waiting = self.is_role(RoleName::Candidate) && !self.may_request_votes();
         // The timer may have been armed before this node's removal was committed.
-        let is_promised = self.is_sticky_as_before();
+        let is_promised = self.is_sticky_by_old_clock();
         if !self.is_stalled && !is_waiting && !is_promised && self.is_electable() {
             self.become_pre_candidate();
         }
@@ -155,25 +155,29 @@ impl Node {
 
     /// Starts a pre-vote.
     pub(super) fn become_pre_candidate(&mut self) {
-        if !self.may_take_office() {
+        if !self.may_become_leader() {
             return;
         }
         self.attempt = self.attempt.wrapping_add(1);
         self.become_follower();
-        let granted = self.current.me.map(MemberSet::single).unwrap_or_default();
-        self.change_role(Role::PreCandidate(Ballots {
+        let granted = self
+            .membership
+            .me
+            .map(MemberSet::single)
+            .unwrap_or_default();
+        self.change_role(Role::PreCandidate(Votes {
             granted,
             refused: MemberSet::EMPTY,
             is_transfer: false,
         }));
-        self.ask_voters();
+        self.request_votes();
         self.count_pre_votes();
     }
 
     /// Whether the log has room for a leader's first entry and a next term exists. Emits an event
     /// if not.
-    pub(super) fn may_take_office(&mut self) -> bool {
-        if !self.window.has_room_for_office() {
+    pub(super) fn may_become_leader(&mut self) -> bool {
+        if !self.window.has_room_to_lead() {
             self.events.push(Event::NoRoomToCampaign);
             return false;
         }
@@ -185,40 +189,40 @@ impl Node {
     }
 
     /// Campaigns without a pre-vote, as the target of a leadership transfer.
-    pub(super) fn become_successor(&mut self) {
+    pub(super) fn campaign_for_transfer(&mut self) {
         self.become_follower();
         self.become_candidate();
-        if let Role::Candidate(ballots) = &mut self.role {
-            ballots.is_transfer = true;
+        if let Role::Candidate(votes) = &mut self.role {
+            votes.is_transfer = true;
         }
     }
 
-    fn ask_voters(&mut self) {
-        self.ask_due = self.current.voters.members().intersection(self.peers());
-        self.greet_unknown();
+    fn request_votes(&mut self) {
+        self.vote_request_due = self.membership.voters.members().intersection(self.peers());
+        self.handshake_with_unknown();
         let interval = self.config.heartbeat_interval;
         self.timers
             .set(Timer::Heartbeat, self.now.saturating_add(interval));
     }
 
     /// Resends the request to voters that have not responded, in case a message was lost.
-    pub(super) fn ask_again(&mut self) {
-        let (Role::PreCandidate(ballots) | Role::Candidate(ballots)) = &self.role else {
+    pub(super) fn resend_vote_requests(&mut self) {
+        let (Role::PreCandidate(votes) | Role::Candidate(votes)) = &self.role else {
             return;
         };
-        let answered = ballots.granted.union(ballots.refused);
-        if self.may_ask() {
-            self.ask_voters();
-            self.ask_due = self.ask_due.difference(answered);
+        let answered = votes.granted.union(votes.refused);
+        if self.may_request_votes() {
+            self.request_votes();
+            self.vote_request_due = self.vote_request_due.difference(answered);
         }
     }
 
     /// Whether requests may be sent. A pre-vote binds no one, but a vote request needs the term,
     /// the node's own vote and the log to be durable.
-    fn may_ask(&self) -> bool {
+    fn may_request_votes(&self) -> bool {
         match self.role {
             Role::PreCandidate(_) => true,
-            Role::Candidate(_) => self.vault.is_settled(self.window.last().index),
+            Role::Candidate(_) => self.storage.is_settled(self.window.last().index),
             Role::Follower(_) | Role::Leader(_) => false,
         }
     }
@@ -227,47 +231,51 @@ impl Node {
         let Some(term) = self.term().next() else {
             return;
         };
-        self.vault.enter_term(term);
-        let me = self.vault.identity;
-        self.vault.vote_for(me);
+        self.storage.enter_term(term);
+        let me = self.storage.identity;
+        self.storage.vote_for(me);
         self.mark_dirty();
         self.timers.clear(Timer::Heartbeat);
-        self.ask_due = MemberSet::EMPTY;
-        self.change_role(Role::Candidate(Ballots::default()));
+        self.vote_request_due = MemberSet::EMPTY;
+        self.change_role(Role::Candidate(Votes::default()));
         self.arm_election();
     }
 
     /// Counts the candidate's own vote and sends its requests, now that term and vote are durable.
     pub(super) fn on_own_vote_durable(&mut self, memory: &mut [u8]) -> Result<(), Fault> {
-        let me = self.current.me.map(MemberSet::single).unwrap_or_default();
-        if !self.may_ask() {
+        let me = self
+            .membership
+            .me
+            .map(MemberSet::single)
+            .unwrap_or_default();
+        if !self.may_request_votes() {
             return Ok(());
         }
-        if let Role::Candidate(ballots) = &mut self.role {
-            ballots.granted = ballots.granted.union(me);
+        if let Role::Candidate(votes) = &mut self.role {
+            votes.granted = votes.granted.union(me);
             // The election timeout starts when the requests can be sent.
             self.arm_election();
-            self.ask_again();
+            self.resend_vote_requests();
         }
         self.count_votes(memory)
     }
 
     fn count_votes(&mut self, memory: &mut [u8]) -> Result<(), Fault> {
-        let Role::Candidate(ballots) = &self.role else {
+        let Role::Candidate(votes) = &self.role else {
             return Ok(());
         };
-        let has_won = self.current.voters.is_quorum(ballots.granted);
-        if has_won && self.vault.is_settled(self.window.last().index) {
+        let has_won = self.membership.voters.is_quorum(votes.granted);
+        if has_won && self.storage.is_settled(self.window.last().index) {
             self.become_leader(memory)?;
         }
         Ok(())
     }
 
     fn count_pre_votes(&mut self) {
-        let Role::PreCandidate(ballots) = &self.role else {
+        let Role::PreCandidate(votes) = &self.role else {
             return;
         };
-        if self.current.voters.is_quorum(ballots.granted) {
+        if self.membership.voters.is_quorum(votes.granted) {
             self.become_candidate();
         }
     }
@@ -288,7 +296,7 @@ impl Node {
     /// The only side effect is that a quiescent node wakes. It then waits for its leader before it
     /// grants anything.
     pub(super) fn consider_pre_vote(&mut self, sender: Identity, term: Term, request: &PreVote) {
-        self.rouse_for(sender, request);
+        self.wake_for_pre_vote(sender, request);
         let granted = !self.is_sticky()
             && term >= self.term()
             && request.last.term <= term
@@ -310,21 +318,21 @@ impl Node {
         let last = self.window.last();
         // Accept a removal notice only if its entry is beyond this log, so this node cannot win.
         let removed_at = reply.removed_at;
-        let removed_at = removed_at.filter(|place| !last.is_up_to_date_with(*place));
+        let removed_at = removed_at.filter(|removal| !last.is_up_to_date_with(*removal));
         let is_following = self.is_following(sender);
         match &mut self.role {
-            Role::PreCandidate(ballots) if reply.attempt == self.attempt => {
-                if let Some(place) = removed_at {
-                    self.become_removed(place);
+            Role::PreCandidate(votes) if reply.attempt == self.attempt => {
+                if let Some(removal) = removed_at {
+                    self.become_removed(removal);
                 } else {
-                    ballots.count(member, reply.is_granted);
+                    votes.count(member, reply.is_granted);
                     self.count_pre_votes();
                 }
             }
             // An unsolicited notice from this node's leader.
             Role::Follower(_) if is_following => {
-                if let Some(place) = removed_at {
-                    self.become_removed(place);
+                if let Some(removal) = removed_at {
+                    self.become_removed(removal);
                 }
             }
             Role::PreCandidate(_) | Role::Follower(_) | Role::Candidate(_) | Role::Leader(_) => {}
@@ -334,8 +342,8 @@ impl Node {
 
     /// Stops campaigning after a removal notice. Once the log reaches the given entry, the
     /// configurations in the log decide again.
-    fn become_removed(&mut self, place: EntryId) {
-        self.current.removed_below = place;
+    fn become_removed(&mut self, removal: EntryId) {
+        self.membership.removed_below = removal;
         self.become_follower();
         self.arm_election();
         self.events.push(Event::Removed);
@@ -343,28 +351,33 @@ impl Node {
 
     /// Builds a pending reply to a non-member. A refused pre-vote carries the removal notice.
     #[inline(never)]
-    pub(super) fn reply_to_guest(
+    pub(super) fn reply_to_non_member(
         &mut self,
         memory: &[u8],
         ready: Ready<'_>,
         out: &mut Transmit<'_>,
     ) -> Option<()> {
         let removed_at = self.removed_at(memory);
-        for guest in self.guests.iter_mut() {
-            let to = guest.identity;
+        for non_member in self.non_members.iter_mut() {
+            let to = non_member.identity;
             // An unsolicited removal notice waits until the removal is committed.
-            let is_early = removed_at.is_none() && guest.replies == Replies::FAREWELL;
+            let is_early = removed_at.is_none() && non_member.replies == Replies::REMOVAL_NOTICE;
             if is_early || !ready.has(to.node) {
                 continue;
             }
             out.to = to.node;
-            if self.vault.reply(&mut guest.replies, to, out).is_some() {
+            if self
+                .storage
+                .reply(&mut non_member.replies, to, out)
+                .is_some()
+            {
                 if let Body::PreVoteReply(reply) = &mut out.message.body
                     && !reply.is_granted
                 {
                     reply.removed_at = removed_at;
                 }
-                self.guests.retain(|guest| guest.replies.is_owed());
+                self.non_members
+                    .retain(|non_member| non_member.replies.is_pending());
                 return Some(());
             }
         }
@@ -374,7 +387,7 @@ impl Node {
     /// The removal notice for non-members: the last committed entry, provided that the active
     /// configuration is committed.
     fn removed_at(&self, memory: &[u8]) -> Option<EntryId> {
-        if self.current.index > self.commit {
+        if self.membership.index > self.commit {
             return None;
         }
         let term = self.window.term(memory, self.commit)?;
@@ -392,10 +405,10 @@ impl Node {
         // leader was heard from.
         if can_vote
             && (request.is_transfer || !self.is_sticky())
-            && self.vault.vote().is_none()
+            && self.storage.vote().is_none()
             && request.last.is_up_to_date_with(self.window.last())
         {
-            self.vault.vote_for(sender);
+            self.storage.vote_for(sender);
             self.mark_dirty();
             // Give the candidate time to win.
             self.become_follower();
@@ -417,8 +430,8 @@ impl Node {
         let Some(member) = find_identity(&self.slots, sender) else {
             return Err(DropReason::Stranger.into());
         };
-        if let Role::Candidate(ballots) = &mut self.role {
-            ballots.count(member, reply.is_granted);
+        if let Role::Candidate(votes) = &mut self.role {
+            votes.count(member, reply.is_granted);
             self.count_votes(memory)?;
         }
         Ok(())
@@ -432,13 +445,17 @@ impl Node {
             self.reply_due.insert(member);
             return self.slot_mut(member).map(|slot| &mut slot.replies);
         }
-        if !self.guests.iter().any(|guest| guest.identity == to) {
+        if !self
+            .non_members
+            .iter()
+            .any(|non_member| non_member.identity == to)
+        {
             let (identity, replies) = (to, Replies::default());
-            push_guest(&mut self.guests, Guest { identity, replies });
+            push_non_member(&mut self.non_members, NonMember { identity, replies });
         }
-        let mut guests = self.guests.iter_mut();
-        let guest = guests.find(|guest| guest.identity == to)?;
-        Some(&mut guest.replies)
+        let mut non_members = self.non_members.iter_mut();
+        let non_member = non_members.find(|non_member| non_member.identity == to)?;
+        Some(&mut non_member.replies)
     }
 
     pub(super) fn is_role(&self, role: RoleName) -> bool {
@@ -448,15 +465,15 @@ impl Node {
 
 /// Adds a non-member, and evicts the oldest if the list is full.
 #[inline(never)]
-pub(super) fn push_guest(guests: &mut Guests, guest: Guest) {
-    if guests.is_full() {
-        move_to_end(guests, 0);
-        guests.pop();
+pub(super) fn push_non_member(non_members: &mut NonMembers, non_member: NonMember) {
+    if non_members.is_full() {
+        move_to_end(non_members, 0);
+        non_members.pop();
     }
-    let _ = guests.push(guest);
+    let _ = non_members.push(non_member);
 }
 
-impl Ballots {
+impl Votes {
     /// Records a response. A grant overrides a refusal, since it answers a repeated request.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     fn count(&mut self, member: Member, is_granted: bool) {

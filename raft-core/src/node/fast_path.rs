@@ -17,12 +17,12 @@ use crate::compiled;
 use crate::flight::Flight;
 use crate::slot::Flow;
 use crate::types::{EntryId, Identity};
-use crate::wire::{PlainAck, PlainAppend};
+use crate::wire::{FastAck, FastAppend};
 
 impl Node {
     /// Whether the fast path may run: the clock has not gone back, every pending write has its
     /// start time, and the node has not stopped.
-    fn is_usual_time(&self, now: Instant) -> bool {
+    fn is_fast_path_allowed(&self, now: Instant) -> bool {
         now >= self.now && !self.is_dirty_untimed && self.fault.is_none()
     }
 
@@ -32,19 +32,21 @@ impl Node {
         all(target_pointer_width = "64", not(debug_assertions)),
         inline(always)
     )]
-    pub(crate) fn take_usual(
+    pub(crate) fn try_fast_receive(
         &mut self,
         memory: &mut [u8],
         now: Instant,
         from: NodeId,
         frame: &[u8],
     ) -> Option<()> {
-        if !self.is_usual_time(now) {
+        if !self.is_fast_path_allowed(now) {
             return None;
         }
         match &self.role {
-            Role::Follower(_) => self.take_next(memory, now, from, &PlainAppend::read(frame)?),
-            Role::Leader(_) => self.count_ack(memory, now, from, &PlainAck::read(frame)?),
+            Role::Follower(_) => {
+                self.fast_receive_append(memory, now, from, &FastAppend::read(frame)?)
+            }
+            Role::Leader(_) => self.fast_receive_ack(memory, now, from, &FastAck::read(frame)?),
             Role::PreCandidate(_) | Role::Candidate(_) => None,
         }
     }
@@ -52,21 +54,21 @@ impl Node {
     /// Handles an append from the current leader that directly extends the log. Accepts all of its
     /// entries or none.
     #[inline(always)]
-    fn take_next(
+    fn fast_receive_append(
         &mut self,
         memory: &mut [u8],
         now: Instant,
         from: NodeId,
-        append: &PlainAppend<'_>,
+        append: &FastAppend<'_>,
     ) -> Option<()> {
         let before = self.window.last();
-        let Role::Follower(Some(owed)) = &mut self.role else {
+        let Role::Follower(Some(follower)) = &mut self.role else {
             return None;
         };
         let is_next = append.prev == before
-            && owed.leader == Identity::new(from, append.sender.incarnation)
-            && append.sender.term == self.vault.term()
-            && append.sender.group == self.vault.group
+            && follower.leader == Identity::new(from, append.sender.incarnation)
+            && append.sender.term == self.storage.term()
+            && append.sender.group == self.storage.group
             // A node that cannot campaign, or is quiescent, has no election timer.
             && self.timers.is_set(Timer::Election);
         if !is_next {
@@ -77,16 +79,16 @@ impl Node {
             self.window.append_run(memory, append.entries, term)?;
         }
         let end = self.window.last().index;
-        let is_news = end > owed.verified || append.round > owed.round;
-        owed.round = owed.round.max(append.round);
-        owed.verified = end;
+        let is_news = end > follower.verified || append.round > follower.round;
+        follower.round = follower.round.max(append.round);
+        follower.verified = end;
         let uncommitted = before.index.since(self.commit).cast_signed();
         let newly_committed = uncommitted + i64::from(append.commit_after_prev);
         if newly_committed > 0 {
             self.commit = self.commit.plus(newly_committed.cast_unsigned()).min(end);
         }
         self.now = now;
-        self.sticky_until = now.saturating_add(self.current.stickiness);
+        self.sticky_until = now.saturating_add(self.membership.stickiness);
         self.election_base = now;
         if end > before.index {
             self.mark_dirty();
@@ -97,32 +99,32 @@ impl Node {
 
     /// Handles an acknowledgement that covers everything sent to that follower.
     #[inline(always)]
-    fn count_ack(
+    fn fast_receive_ack(
         &mut self,
         memory: &mut [u8],
         now: Instant,
         from: NodeId,
-        ack: &PlainAck,
+        ack: &FastAck,
     ) -> Option<()> {
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader) = &self.role else {
             return None;
         };
-        let is_usual = ack.sender.term == self.vault.term()
-            && ack.sender.group == self.vault.group
-            && ack.round <= office.round
-            && office.leaving.is_none()
-            && office.transfer.is_none()
+        let is_steady = ack.sender.term == self.storage.term()
+            && ack.sender.group == self.storage.group
+            && ack.round <= leader.round
+            && leader.step_down_round.is_none()
+            && leader.transfer.is_none()
             && !self.reads.is_waiting()
             && !self.is_quiet()
-            && self.current.witnesses.is_empty();
+            && self.membership.witnesses.is_empty();
         let sender = Identity::new(from, ack.sender.incarnation);
         let mut slots = self.slots.iter_mut().enumerate();
-        let (place, slot) = slots.find(|(_, slot)| slot.identity == sender)?;
+        let (position, slot) = slots.find(|(_, slot)| slot.identity == sender)?;
         let progress = &mut slot.progress;
         let Flow::Replicate(flight) = &mut progress.flow else {
             return None;
         };
-        if !is_usual || ack.verified.next() != progress.next {
+        if !is_steady || ack.verified.next() != progress.next {
             return None;
         }
         *flight = Flight::NONE;
@@ -130,13 +132,13 @@ impl Node {
         if ack.round > progress.round_acked {
             progress.round_acked = ack.round;
             progress.has_answered = true;
-            if let Some(opened) = office.opened.opened(ack.round) {
+            if let Some(opened) = leader.opened.opened(ack.round) {
                 progress.contact = progress.contact.max(opened);
             }
         }
         let has_news =
             ack.verified < self.window.last().index || progress.commit_sent < self.commit;
-        if has_news && let Some(member) = Member::new(place) {
+        if has_news && let Some(member) = Member::new(position) {
             self.append_due.insert(member);
         }
         self.now = now;
@@ -160,18 +162,19 @@ impl Node {
         all(target_pointer_width = "64", not(debug_assertions)),
         inline(always)
     )]
-    pub(crate) fn say_usual(
+    pub(crate) fn try_fast_send(
         &mut self,
         memory: &[u8],
         now: Instant,
         ready: Ready<'_>,
         buffer: &mut [u8],
     ) -> Option<Written> {
-        let is_usual =
-            self.is_usual_time(now) && self.vault.is_term_durable() && !self.owes_reply();
+        let is_steady = self.is_fast_path_allowed(now)
+            && self.storage.is_term_durable()
+            && !self.has_pending_reply();
         let (to, len) = match &self.role {
-            Role::Follower(_) if is_usual => self.say_ack(ready, buffer),
-            Role::Leader(_) if is_usual => self.say_append(memory, ready, buffer),
+            Role::Follower(_) if is_steady => self.fast_send_ack(ready, buffer),
+            Role::Leader(_) if is_steady => self.fast_send_append(memory, ready, buffer),
             _ => None,
         }?;
         self.now = now;
@@ -181,35 +184,42 @@ impl Node {
     }
 
     #[inline(always)]
-    fn say_ack(&mut self, ready: Ready<'_>, buffer: &mut [u8]) -> Option<(NodeId, usize)> {
-        let Role::Follower(Some(owed)) = &mut self.role else {
+    fn fast_send_ack(&mut self, ready: Ready<'_>, buffer: &mut [u8]) -> Option<(NodeId, usize)> {
+        let Role::Follower(Some(follower)) = &mut self.role else {
             return None;
         };
-        let verified = self.vault.log_durable().at_most(owed.verified);
-        let is_due = verified.get() > owed.verified_sent || owed.round > owed.round_sent;
+        let verified = self.storage.log_durable().at_most(follower.verified);
+        let is_due =
+            verified.get() > follower.verified_sent || follower.round > follower.round_sent;
         let room = self.window.room();
-        let is_plain = owed.reject.is_none() && owed.chunk.is_none() && room > 0;
-        if !is_due || !is_plain || !ready.has(owed.leader.node) {
+        let is_plain = follower.reject.is_none() && follower.chunk.is_none() && room > 0;
+        if !is_due || !is_plain || !ready.has(follower.leader.node) {
             return None;
         }
-        let len = PlainAck::write(self.vault.sender(), verified, room, owed.round, buffer)?;
-        owed.verified_sent = owed.verified_sent.max(verified.get());
-        owed.round_sent = owed.round;
-        owed.room_sent = room;
-        owed.repeat = false;
-        Some((owed.leader.node, len))
+        let len = FastAck::write(
+            self.storage.sender(),
+            verified,
+            room,
+            follower.round,
+            buffer,
+        )?;
+        follower.verified_sent = follower.verified_sent.max(verified.get());
+        follower.round_sent = follower.round;
+        follower.room_sent = room;
+        follower.repeat = false;
+        Some((follower.leader.node, len))
     }
 
     /// Encodes an append for the next follower: all entries that it lacks, or a new commit index or
     /// round.
     #[inline(always)]
-    fn say_append(
+    fn fast_send_append(
         &mut self,
         memory: &[u8],
         ready: Ready<'_>,
         buffer: &mut [u8],
     ) -> Option<(NodeId, usize)> {
-        let Role::Leader(office) = &mut self.role else {
+        let Role::Leader(leader) = &mut self.role else {
             return None;
         };
         // Round-robin: the first pending member at or after the cursor, wrapping around.
@@ -228,15 +238,15 @@ impl Node {
         };
         let (prev, last) = (progress.next.previous(), self.window.last().index);
         let is_witness = compiled::WITNESSES && slot.standing.is_witness();
-        if is_witness || prev < office.first || !ready.has(slot.identity.node) {
+        if is_witness || prev < leader.term_start || !ready.has(slot.identity.node) {
             return None;
         }
         let commit_after_prev = self.commit.value().wrapping_sub(prev.value()).cast_signed();
-        let mut append = PlainAppend {
-            sender: self.vault.sender(),
-            prev: EntryId::new(prev, self.vault.term()),
+        let mut append = FastAppend {
+            sender: self.storage.sender(),
+            prev: EntryId::new(prev, self.storage.term()),
             commit_after_prev: i32::try_from(commit_after_prev).ok()?,
-            round: office.round,
+            round: leader.round,
             entries: &[],
         };
         let len = if prev < last {
@@ -251,14 +261,14 @@ impl Node {
             progress.room -= bytes;
             progress.next = last.next();
             len
-        } else if self.commit > progress.commit_sent || office.round > progress.round_sent {
+        } else if self.commit > progress.commit_sent || leader.round > progress.round_sent {
             append.write(buffer)?
         } else {
             return None;
         };
         progress.commit_sent = self.commit;
-        progress.round_sent = office.round;
-        office.handed = office.round;
+        progress.round_sent = leader.round;
+        leader.round_sent_max = leader.round;
         self.append_due.remove(member);
         self.cursor = u8::try_from(member.index() + 1).unwrap_or(0);
         Some((slot.identity.node, len))

@@ -21,10 +21,10 @@ use crate::flight::InFlight;
 use crate::message::Ack;
 use crate::slot::{Flow, Progress};
 use crate::types::{LogIndex, Round, low_half};
-use crate::window::BYTES_PER_PLACE_MAX;
+use crate::window::BYTES_PER_OFFSET_MAX;
 
 /// An append that is about to be sent.
-pub(super) struct Leaving {
+pub(super) struct SentAppend {
     pub(super) prev: LogIndex,
     /// The index of its last entry.
     pub(super) end: LogIndex,
@@ -36,10 +36,10 @@ pub(super) struct Leaving {
 }
 
 impl Progress {
-    /// Starts the heartbeat of `round`. A follower that has been silent since `lately`, or has not
+    /// Starts the heartbeat of `round`. A follower that has been silent since `cutoff`, or has not
     /// answered a probe, is treated as having no room until it responds.
-    pub(super) fn on_heartbeat(&mut self, round: Round, lately: Instant) {
-        let is_silent = self.is_silent(lately);
+    pub(super) fn on_heartbeat(&mut self, round: Round, cutoff: Instant) {
+        let is_silent = self.is_silent(cutoff);
         let is_lost = match &mut self.flow {
             Flow::Probe { sent } => take(sent),
             Flow::Replicate(_) => false,
@@ -58,15 +58,15 @@ impl Progress {
         }
     }
 
-    /// Whether the follower has an unacknowledged round and has not responded since `lately`.
-    pub(super) fn is_silent(&self, lately: Instant) -> bool {
-        self.contact < lately && self.round_acked < self.round_sent
+    /// Whether the follower has an unacknowledged round and has not responded since `cutoff`.
+    pub(super) fn is_silent(&self, cutoff: Instant) -> bool {
+        self.contact < cutoff && self.round_acked < self.round_sent
     }
 
     /// The bytes of entries that the next append may carry, or `None` if none may be sent now.
-    pub(super) fn left(&self, most: InFlight) -> Option<u32> {
+    pub(super) fn left(&self, limit: InFlight) -> Option<u32> {
         match &self.flow {
-            Flow::Replicate(flight) => Some(flight.left(most)),
+            Flow::Replicate(flight) => Some(flight.left(limit)),
             Flow::Probe { sent: false } => Some(u32::MAX),
             Flow::Probe { sent: true } | Flow::Lend { .. } | Flow::Snapshot { .. } => None,
         }
@@ -102,7 +102,7 @@ impl Progress {
     }
 
     /// Records an append as sent. Returns `None` if it carries nothing new.
-    pub(super) fn on_sent(&mut self, append: &Leaving) -> Option<()> {
+    pub(super) fn on_sent(&mut self, append: &SentAppend) -> Option<()> {
         let has_entries = append.end > append.prev;
         let has_news = has_entries
             || append.commit > self.commit_sent
@@ -128,23 +128,23 @@ impl Progress {
 }
 
 impl Node {
-    /// Refuses a proposal of `size` bytes if it would exceed `most` uncommitted bytes. With nothing
-    /// uncommitted it always passes, or a command above the limit could never be proposed.
+    /// Refuses a proposal of `size` bytes if it would exceed `limit` uncommitted bytes. With
+    /// nothing uncommitted it always passes, or a command above the limit could never be proposed.
     #[inline(never)]
     pub(super) fn check_uncommitted(
         &self,
         memory: &[u8],
         size: usize,
-        most: u32,
+        limit: u32,
     ) -> Result<(), ProposeError> {
         let damaged = ProposeError::Faulted(Fault::WindowDamaged);
         let bytes = self.uncommitted_bytes(memory).ok_or(damaged)?;
         let size = u32::try_from(size).unwrap_or(u32::MAX);
         // If a voter's window sets the limit, short entries exhaust its index before its bytes.
         let count = self.window.last().index.since(self.commit);
-        let is_crowded = most < self.config.uncommitted_bytes_max
-            && count.saturating_mul(BYTES_PER_PLACE_MAX) >= u64::from(most);
-        if bytes > 0 && (is_crowded || bytes.saturating_add(size) > most) {
+        let is_crowded = limit < self.config.uncommitted_bytes_max
+            && count.saturating_mul(BYTES_PER_OFFSET_MAX) >= u64::from(limit);
+        if bytes > 0 && (is_crowded || bytes.saturating_add(size) > limit) {
             return Err(ProposeError::Uncommitted { bytes });
         }
         Ok(())

@@ -6,7 +6,7 @@
 //! its own last entry, so the leader's commit index is capped at that entry.
 
 use super::handle::Refusal;
-use super::{Node, Owed, Role};
+use super::{FollowerState, Node, Role};
 use crate::configuration::{Encoded, Refused};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryKind, split_entry};
 use crate::error::Fault;
@@ -16,11 +16,11 @@ use crate::types::{EntryId, Identity, LogIndex, Round, Term};
 use crate::window::NoRoom;
 
 /// What to do with a received entry whose index is already in the log.
-enum Way {
+enum Overlap {
     /// Append it: the conflicting entries were removed.
-    Free,
+    Truncated,
     /// Skip it: the log already has it.
-    Here,
+    Duplicate,
 }
 
 impl Node {
@@ -28,19 +28,23 @@ impl Node {
     /// round.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
-    pub(super) fn recognise(&mut self, sender: Identity, round: Round) -> Result<(), DropReason> {
+    pub(super) fn accept_leader(
+        &mut self,
+        sender: Identity,
+        round: Round,
+    ) -> Result<(), DropReason> {
         if !self.is_following(sender) {
             self.follow_first(sender)?;
         }
-        if let Some(owed) = self.owed() {
-            owed.round = owed.round.max(round);
+        if let Some(follower) = self.follower() {
+            follower.round = follower.round.max(round);
         }
         self.mark_heard();
         Ok(())
     }
 
     pub(super) fn is_following(&self, leader: Identity) -> bool {
-        matches!(&self.role, Role::Follower(Some(owed)) if owed.leader == leader)
+        matches!(&self.role, Role::Follower(Some(follower)) if follower.leader == leader)
     }
 
     /// Follows the first node that claims to lead in this term. A second claim is dropped.
@@ -55,9 +59,9 @@ impl Node {
         }
     }
 
-    pub(super) fn owed(&mut self) -> Option<&mut Owed> {
+    pub(super) fn follower(&mut self) -> Option<&mut FollowerState> {
         match &mut self.role {
-            Role::Follower(owed) => owed.as_mut(),
+            Role::Follower(follower) => follower.as_mut(),
             Role::PreCandidate(_) | Role::Candidate(_) | Role::Leader(_) => None,
         }
     }
@@ -68,15 +72,15 @@ impl Node {
         sender: Identity,
         append: &Append<'_>,
     ) -> Result<(), Refusal> {
-        if self.vault.is_witness() {
+        if self.storage.is_witness() {
             return Err(DropReason::IsWitness.into());
         }
-        self.agree(memory, sender, append.prev, append.round)?;
+        self.check_prev(memory, sender, append.prev, append.round)?;
         let (before, mut id) = (self.window.last(), append.prev);
         let is_empty = append.entries.is_empty();
         let mut runs = append.entries.slices().into_iter();
         let taken = runs.try_for_each(|run| self.take(memory, &mut id, run));
-        self.conclude(before, is_empty, id.index, append.commit);
+        self.finish_append(before, is_empty, id.index, append.commit);
         taken
     }
 
@@ -84,7 +88,7 @@ impl Node {
     /// `prev`.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
-    pub(super) fn agree(
+    pub(super) fn check_prev(
         &mut self,
         memory: &[u8],
         sender: Identity,
@@ -94,23 +98,23 @@ impl Node {
         if prev.term > self.term() {
             return Err(DropReason::Malformed.into());
         }
-        self.recognise(sender, round)?;
+        self.accept_leader(sender, round)?;
         let Some(hint) = self.mismatch(memory, prev)? else {
             return Ok(());
         };
         if prev.index <= self.commit {
             return Err(DropReason::ConflictBelowCommit.into());
         }
-        if let Some(owed) = self.owed() {
+        if let Some(follower) = self.follower() {
             let prev = prev.index;
-            owed.reject = Some(Reject { prev, hint });
+            follower.reject = Some(Reject { prev, hint });
         }
         Err(Refusal::Answered)
     }
 
     /// Updates the verified and commit indexes after an append. `before` was the last entry before
     /// it.
-    pub(super) fn conclude(
+    pub(super) fn finish_append(
         &mut self,
         before: EntryId,
         is_empty: bool,
@@ -121,10 +125,10 @@ impl Node {
         if self.window.last() != before {
             self.mark_dirty();
         }
-        if let Some(owed) = self.owed() {
+        if let Some(follower) = self.follower() {
             // A duplicate append may mean that its acknowledgement was lost.
-            owed.repeat |= !is_empty && verified <= owed.verified_sent;
-            owed.verified = owed.verified.max(verified);
+            follower.repeat |= !is_empty && verified <= follower.verified_sent;
+            follower.verified = follower.verified.max(verified);
         }
         self.commit = self.commit.max(commit.min(verified));
     }
@@ -163,10 +167,10 @@ impl Node {
     ) -> Result<(), Refusal> {
         while let Some((header, bytes, after)) = split_entry(rest) {
             // A full member must not accept an entry without its payload: it would never get it.
-            let is_sound = header.term >= id.term
+            let is_valid = header.term >= id.term
                 && header.term <= self.term()
                 && header.kind != EntryKind::Hollow;
-            if !is_sound {
+            if !is_valid {
                 break;
             }
             let next = EntryId::new(id.index.next(), header.term);
@@ -197,7 +201,7 @@ impl Node {
         payload: &[u8],
     ) -> Result<(), Refusal> {
         if id.index <= self.window.last().index
-            && let Way::Here = self.make_way(memory, id)?
+            && let Overlap::Duplicate = self.resolve_conflict(memory, id)?
         {
             return Ok(());
         }
@@ -221,20 +225,20 @@ impl Node {
     }
 
     /// Compares a received entry with the one at its index, and truncates the log on a conflict.
-    fn make_way(&mut self, memory: &mut [u8], id: EntryId) -> Result<Way, Refusal> {
+    fn resolve_conflict(&mut self, memory: &mut [u8], id: EntryId) -> Result<Overlap, Refusal> {
         if id.index < self.window.base().index {
-            return Ok(Way::Here);
+            return Ok(Overlap::Duplicate);
         }
         let here = self.window.term(memory, id.index);
         if here.ok_or(Fault::WindowDamaged)? == id.term {
-            return Ok(Way::Here);
+            return Ok(Overlap::Duplicate);
         }
         // The base is committed, so this also rejects a conflict with the base.
         if id.index <= self.commit {
             return Err(DropReason::ConflictBelowCommit.into());
         }
         self.truncate(memory, id.index.previous())?;
-        Ok(Way::Free)
+        Ok(Overlap::Truncated)
     }
 
     /// Checks that an encoded configuration is valid and that this node can hold it.
@@ -262,14 +266,14 @@ impl Node {
         self.window
             .truncate(memory, last)
             .ok_or(Fault::WindowDamaged)?;
-        self.vault.truncate(last);
+        self.storage.truncate(last);
         self.mark_dirty();
         self.lose_after(last, self.term());
-        if let Some(owed) = self.owed() {
-            owed.verified = owed.verified.min(last);
-            owed.verified_sent = owed.verified_sent.min(last);
+        if let Some(follower) = self.follower() {
+            follower.verified = follower.verified.min(last);
+            follower.verified_sent = follower.verified_sent.min(last);
         }
-        if self.current.index > last {
+        if self.membership.index > last {
             self.restore_configuration(memory)?;
             // The leader was just heard from, and the restored stickiness period may be longer.
             self.mark_heard();

@@ -3,7 +3,7 @@
 use clocks::Instant;
 use quorum::NodeId;
 
-use super::quiescence::Waking;
+use super::quiescence::WakeReason;
 use super::{Node, Role};
 use crate::durable::Ticket;
 use crate::error::{Fault, FrameError, HandleError};
@@ -11,7 +11,7 @@ use crate::event::{DropReason, Event};
 use crate::message::{Body, Message, Sender};
 use crate::snapshot::Piece;
 use crate::types::{Identity, Term};
-use crate::wire::{decode_greeting, decode_into, is_greeting};
+use crate::wire::{decode_handshake, decode_into, is_handshake};
 
 /// A term that is further ahead than this is forged or corrupt. No group holds that many elections
 /// while one member is away.
@@ -66,10 +66,10 @@ impl Node {
         frame: &'f [u8],
         piece: &mut Option<Piece<'f>>,
     ) -> Result<(), FrameError> {
-        if is_greeting(frame) {
-            let (sender, greeting) = decode_greeting(frame)?;
-            if sender.group == self.vault.group {
-                self.on_greeting(Identity::new(from, sender.incarnation), &greeting);
+        if is_handshake(frame) {
+            let (sender, handshake) = decode_handshake(frame)?;
+            if sender.group == self.storage.group {
+                self.on_handshake(Identity::new(from, sender.incarnation), &handshake);
             }
             return Ok(());
         }
@@ -131,7 +131,7 @@ impl Node {
     }
 
     pub(super) fn admit(&self, from: NodeId, message: &Message<'_>) -> Result<(), DropReason> {
-        if message.group != self.vault.group {
+        if message.group != self.storage.group {
             return Err(DropReason::WrongGroup);
         }
         if from == self.config.id {
@@ -156,8 +156,8 @@ impl Node {
             }
             Body::PreVoteReply(reply) if reply.is_granted => false,
             // Leader stickiness, [Ongaro14 §4.2.3].
-            Body::Vote(vote) if self.is_sticky() && !self.is_successor(sender, vote) => {
-                self.rouse(Waking::News);
+            Body::Vote(vote) if self.is_sticky() && !self.is_transfer_candidate(sender, vote) => {
+                self.wake_up(WakeReason::Activity);
                 false
             }
             Body::Vote(_)
@@ -228,14 +228,14 @@ impl Node {
         ticket: &Ticket,
     ) -> Result<(), HandleError> {
         self.live()?;
-        if !self.vault.persisted(ticket)? {
+        if !self.storage.persisted(ticket)? {
             return Ok(());
         }
         self.observe_again(now);
         self.is_stalled = false;
         // Restart the write timeout for the changes that accumulated during this write.
         self.dirty_since = None;
-        if self.vault.is_dirty(self.window.last().index) {
+        if self.storage.is_dirty(self.window.last().index) {
             self.mark_dirty();
         }
         match self.role {
@@ -252,7 +252,7 @@ impl Node {
         ticket: &Ticket,
     ) -> Result<(), HandleError> {
         self.live()?;
-        if self.vault.persist_failed(ticket)? {
+        if self.storage.persist_failed(ticket)? {
             self.observe(now);
             self.events.push(Event::PersistFailed);
         }

@@ -16,7 +16,8 @@ impl Node {
     /// Checks the invariants that need no scan of the log, in O(members).
     pub(crate) fn check_numbers(&self) -> Result<(), &'static str> {
         let (base, last) = (self.window.base(), self.window.last());
-        let check = |holds: bool, law: &'static str| if holds { Ok(()) } else { Err(law) };
+        let check =
+            |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
         check(base.index <= last.index, "the base is at or before the end")?;
         check(base.index <= self.commit, "what is compacted is committed")?;
         check(self.commit <= last.index, "what is committed is in the log")?;
@@ -25,7 +26,7 @@ impl Node {
             "what is delivered is committed",
         )?;
         check(
-            self.vault.log_durable().get() <= last.index,
+            self.storage.log_durable().get() <= last.index,
             "what is durable is in the log",
         )?;
         check(
@@ -33,15 +34,17 @@ impl Node {
             "the log's last term has been entered",
         )?;
         check(
-            self.vault.hard_durable().get().term <= self.term(),
+            self.storage.hard_durable().get().term <= self.term(),
             "the term never falls",
         )?;
         check(
-            !self.vault.is_witness() || matches!(self.role, Role::Follower(_)),
+            !self.storage.is_witness() || matches!(self.role, Role::Follower(_)),
             "a witness never campaigns",
         )?;
         check(
-            self.dirty_since.is_some() || self.vault.is_settled(last.index) || self.fault.is_some(),
+            self.dirty_since.is_some()
+                || self.storage.is_settled(last.index)
+                || self.fault.is_some(),
             "what is not durable is offered as a write",
         )?;
         self.check_reads()?;
@@ -51,7 +54,8 @@ impl Node {
 
     fn check_log(&self, memory: &[u8]) -> Result<(), &'static str> {
         let (base, last) = (self.window.base(), self.window.last());
-        let check = |holds: bool, law: &'static str| if holds { Ok(()) } else { Err(law) };
+        let check =
+            |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
         let (_, _, _, entries) = self.window.logical(memory);
         let (mut previous, mut count) = (base, 0_u64);
         for entry in entries {
@@ -72,24 +76,25 @@ impl Node {
         )?;
         check(previous == last, "the last entry is the last")?;
         let is_latest = match self.window.last_configuration(memory, last.index) {
-            Some(latest) => self.current.index == latest,
-            None => self.current.index <= base.index,
+            Some(latest) => self.membership.index == latest,
+            None => self.membership.index <= base.index,
         };
         check(is_latest, "the configuration in force is the latest")
     }
 
     fn check_reads(&self) -> Result<(), &'static str> {
-        let check = |holds: bool, law: &'static str| if holds { Ok(()) } else { Err(law) };
+        let check =
+            |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
         let batches = self.reads.batches();
         let mut end = 0;
-        for (place, batch) in batches.iter().enumerate() {
+        for (position, batch) in batches.iter().enumerate() {
             check(batch.count > 0, "no record of reads is empty")?;
             check(batch.first >= end, "reads are in order")?;
             end = batch.end();
             match batch.stage {
                 Stage::Gathering => {
                     // On a leader, a lease read may follow a read that waits for a round.
-                    let is_last = place.saturating_add(1) == batches.len();
+                    let is_last = position.saturating_add(1) == batches.len();
                     check(is_last || self.is_leader(), "only the last record gathers")?;
                     check(self.leader.is_some(), "reads gather for a leader")?;
                 }
@@ -102,13 +107,14 @@ impl Node {
     }
 
     fn check_flight(&self, progress: &Progress) -> Result<(), &'static str> {
-        let check = |holds: bool, law: &'static str| if holds { Ok(()) } else { Err(law) };
+        let check =
+            |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
         let Flow::Replicate(flight) = &progress.flow else {
             return Ok(());
         };
-        let (sum, most) = (flight.sum(), self.config.in_flight);
+        let (sum, limit) = (flight.sum(), self.config.in_flight);
         check(
-            sum.messages <= most.messages && sum.bytes <= most.bytes,
+            sum.messages <= limit.messages && sum.bytes <= limit.bytes,
             "no more is in flight than is allowed",
         )?;
         check(
@@ -118,15 +124,19 @@ impl Node {
     }
 
     fn check_role(&self, last: LogIndex) -> Result<(), &'static str> {
-        let check = |holds: bool, law: &'static str| if holds { Ok(()) } else { Err(law) };
+        let check =
+            |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
         match &self.role {
-            Role::Leader(office) => {
-                check(office.first <= last, "a leader's log holds its first entry")?;
+            Role::Leader(leader) => {
                 check(
-                    office.handed <= office.round,
+                    leader.term_start <= last,
+                    "a leader's log holds its first entry",
+                )?;
+                check(
+                    leader.round_sent_max <= leader.round,
                     "no later round was handed out",
                 )?;
-                let me = self.vault.identity;
+                let me = self.storage.identity;
                 for slot in self.slots.iter() {
                     let progress = &slot.progress;
                     check(
@@ -146,12 +156,12 @@ impl Node {
             }
             Role::Candidate(_) => {
                 check(
-                    self.vault.vote() == Some(self.vault.identity),
+                    self.storage.vote() == Some(self.storage.identity),
                     "a candidate has its vote",
                 )?;
             }
-            Role::Follower(Some(owed)) => {
-                check(owed.verified <= last, "what is verified is in the log")?;
+            Role::Follower(Some(follower)) => {
+                check(follower.verified <= last, "what is verified is in the log")?;
             }
             Role::Follower(None) | Role::PreCandidate(_) => {}
         }

@@ -14,9 +14,9 @@ use clocks::Duration;
 use quorum::{Joint, Member, MemberSet};
 
 use super::handle::Refusal;
-use super::quiescence::Waking;
+use super::quiescence::WakeReason;
 use super::witness::hollow_flight;
-use super::{Node, Office, Role, Timer};
+use super::{LeaderState, Node, Role, Timer};
 use crate::compiled;
 use crate::entry::EntryKind;
 use crate::error::Fault;
@@ -37,26 +37,26 @@ impl Node {
         }
         self.mark_dirty();
         let now = self.now;
-        self.enter_office(first);
+        self.enter_leader_role(first);
         self.set_leader(Some(self.config.id));
         self.timers.clear(Timer::Election);
         for slot in self.slots.iter_mut() {
             slot.progress = Progress::unknown(first, now);
         }
-        self.ask_due = MemberSet::EMPTY;
+        self.vote_request_due = MemberSet::EMPTY;
         self.incoming = None;
         self.mark_own_progress();
         self.append_due = self.peers();
         self.arm_heartbeat();
         self.timers
-            .set(Timer::Quorum, now.saturating_add(self.authority_timeout()));
+            .set(Timer::Quorum, now.saturating_add(self.quorum_timeout()));
         Ok(())
     }
 
     /// Not inlined, because `LeaderState` is large and the caller needs much stack itself.
     #[inline(never)]
-    fn enter_office(&mut self, first: LogIndex) {
-        self.change_role(Role::Leader(Office::new(first, self.now)));
+    fn enter_leader_role(&mut self, first: LogIndex) {
+        self.change_role(Role::Leader(LeaderState::new(first, self.now)));
     }
 
     /// Appends the leader's first entry, usually a no-op. Returns whether there was room.
@@ -64,7 +64,7 @@ impl Node {
     /// The bootstrap node starts the log with its configuration instead. Nodes that join later have
     /// no other way to learn the initial membership, which they need for a snapshot of that time.
     fn append_first(&mut self, memory: &mut [u8]) -> Result<bool, Fault> {
-        if self.window.last().index == LogIndex::ZERO && !self.current.voters.is_joint() {
+        if self.window.last().index == LogIndex::ZERO && !self.membership.voters.is_joint() {
             return Ok(self.append_settled(memory)?.is_some());
         }
         let term = self.term();
@@ -79,7 +79,7 @@ impl Node {
             // Followers wait for the group's stickiness period, which may be shorter than this
             // node's settings assume. Zero means that the group has none.
             let own = self.config.heartbeat_interval;
-            let interval = match self.current.stickiness.as_micros() / 2 {
+            let interval = match self.membership.stickiness.as_micros() / 2 {
                 0 => own,
                 half => own.min(Duration::from_micros(half)),
             };
@@ -89,39 +89,39 @@ impl Node {
     }
 
     /// How long a leader continues without a response from a quorum.
-    pub(super) fn authority_timeout(&self) -> Duration {
+    pub(super) fn quorum_timeout(&self) -> Duration {
         self.config
             .election_timeout_max
-            .max(self.current.stickiness)
+            .max(self.membership.stickiness)
     }
 
     pub(super) fn on_heartbeat_timeout(&mut self) {
-        if self.ask_for_quiet() {
+        if self.request_quiescence() {
             return;
         }
         let now = self.now;
         match &mut self.role {
-            Role::Leader(office) => {
-                office.open_round(now);
-                let round = office.round;
+            Role::Leader(leader) => {
+                leader.open_round(now);
+                let round = leader.round;
                 self.arm_heartbeat();
-                let lately = now.saturating_sub(self.config.election_timeout_min);
+                let cutoff = now.saturating_sub(self.config.election_timeout_min);
                 for slot in self.slots.iter_mut() {
-                    slot.progress.on_heartbeat(round, lately);
+                    slot.progress.on_heartbeat(round, cutoff);
                 }
                 self.append_due = self.peers();
-                self.greet_in_turn();
+                self.handshake_when_due();
                 self.on_next_heartbeat();
             }
-            Role::PreCandidate(_) | Role::Candidate(_) => self.ask_again(),
+            Role::PreCandidate(_) | Role::Candidate(_) => self.resend_vote_requests(),
             Role::Follower(_) => {}
         }
     }
 
     /// Resends `TimeoutNow` in case it was lost, and lets pending reads use the new round.
     fn on_next_heartbeat(&mut self) {
-        if let Role::Leader(office) = &mut self.role
-            && let Some(transfer) = &mut office.transfer
+        if let Role::Leader(leader) = &mut self.role
+            && let Some(transfer) = &mut leader.transfer
         {
             transfer.sent = false;
             self.mark_transfer();
@@ -136,9 +136,7 @@ impl Node {
         if !self.is_leader() {
             return;
         }
-        let oldest = self
-            .quorum_contact()
-            .saturating_add(self.authority_timeout());
+        let oldest = self.quorum_contact().saturating_add(self.quorum_timeout());
         if oldest <= self.now {
             self.become_follower();
         } else {
@@ -149,15 +147,15 @@ impl Node {
     /// The largest value that a quorum of voters has reached. It must be some member's value, so
     /// each of those is tried.
     #[inline(never)]
-    pub(super) fn agreed(&self, value: &dyn Fn(&Slot) -> u64) -> u64 {
+    pub(super) fn quorum_max(&self, value: &dyn Fn(&Slot) -> u64) -> u64 {
         let mut agreed = 0;
         for slot in self.slots.iter() {
             let tried = value(slot);
             if tried > agreed {
-                let bit = |(place, slot)| u64::from(value(slot) >= tried) << (place & 63);
+                let bit = |(position, slot)| u64::from(value(slot) >= tried) << (position & 63);
                 let have = self.slots.iter().enumerate().map(bit);
                 let have = MemberSet::from_bits(have.fold(0, |all, one| all | one));
-                if self.current.voters.is_quorum(have) {
+                if self.membership.voters.is_quorum(have) {
                     agreed = tried;
                 }
             }
@@ -167,11 +165,11 @@ impl Node {
 
     /// The latest time at which a quorum is known to have followed this leader.
     fn quorum_contact(&self) -> clocks::Instant {
-        let contact = |slot: &Slot| match slot.identity == self.vault.identity {
+        let contact = |slot: &Slot| match slot.identity == self.storage.identity {
             true => self.now.as_micros(),
             false => slot.progress.contact.as_micros(),
         };
-        clocks::Instant::from_micros(self.agreed(&contact))
+        clocks::Instant::from_micros(self.quorum_max(&contact))
     }
 
     pub(super) fn on_unreachable(&mut self, peer: quorum::NodeId) {
@@ -188,8 +186,8 @@ impl Node {
 
     /// Sets the leader's own match index to its durable index.
     fn mark_own_progress(&mut self) {
-        let durable = self.vault.log_durable().get();
-        if let Some(slot) = self.current.me.and_then(|me| self.slot_mut(me)) {
+        let durable = self.storage.log_durable().get();
+        if let Some(slot) = self.membership.me.and_then(|me| self.slot_mut(me)) {
             slot.progress.matched = slot.progress.matched.max(durable);
         }
     }
@@ -198,8 +196,8 @@ impl Node {
     pub(super) fn on_own_log_durable(&mut self, memory: &mut [u8]) -> Result<(), Fault> {
         self.mark_own_progress();
         // Witnesses are sent only entries that are durable on the leader.
-        self.tell_witnesses();
-        if self.vault.log_durable().get() > self.commit && self.is_decisive() {
+        self.notify_witnesses();
+        if self.storage.log_durable().get() > self.commit && self.may_complete_quorum() {
             self.maybe_commit(memory)?;
         }
         Ok(())
@@ -207,16 +205,17 @@ impl Node {
 
     /// Whether the leader's own write can complete a quorum: a follower is past the commit index,
     /// or the leader is the only voter.
-    fn is_decisive(&self) -> bool {
-        let me = self.current.me;
+    fn may_complete_quorum(&self) -> bool {
+        let me = self.membership.me;
         let mut slots = self.slots.iter().enumerate();
-        slots.any(|(place, slot)| slot.progress.matched > self.commit && Member::new(place) != me)
-            || me.is_some_and(|me| self.current.voters.members() == MemberSet::single(me))
+        slots.any(|(position, slot)| {
+            slot.progress.matched > self.commit && Member::new(position) != me
+        }) || me.is_some_and(|me| self.membership.voters.members() == MemberSet::single(me))
     }
 
-    fn tell_witnesses(&mut self) {
-        if compiled::WITNESSES && !self.current.witnesses.is_empty() && !self.is_quiet() {
-            let witnesses = self.current.witnesses.intersection(self.peers());
+    fn notify_witnesses(&mut self) {
+        if compiled::WITNESSES && !self.membership.witnesses.is_empty() && !self.is_quiet() {
+            let witnesses = self.membership.witnesses.intersection(self.peers());
             self.append_due = self.append_due.union(witnesses);
         }
     }
@@ -227,17 +226,17 @@ impl Node {
         sender: Identity,
         ack: &Ack,
     ) -> Result<(), Refusal> {
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader) = &self.role else {
             return Ok(());
         };
         let Some(member) = find_identity(&self.slots, sender) else {
             return Err(DropReason::Stranger.into());
         };
         let (base, last) = (self.window.base().index, self.window.last().index);
-        if ack.verified > last || ack.round > office.round {
+        if ack.verified > last || ack.round > leader.round {
             return Err(DropReason::BeyondLog.into());
         }
-        let is_ending = office.leaving.is_some() || office.transfer.is_some();
+        let is_ending = leader.step_down_round.is_some() || leader.transfer.is_some();
         let Some(slot) = self.slots.get_mut(member.index()) else {
             return Ok(());
         };
@@ -247,7 +246,7 @@ impl Node {
         if is_next_round {
             progress.round_acked = ack.round;
             progress.has_answered = true;
-            if let Some(opened) = office.opened.opened(ack.round) {
+            if let Some(opened) = leader.opened.opened(ack.round) {
                 progress.contact = progress.contact.max(opened);
             }
         }
@@ -280,20 +279,20 @@ impl Node {
         if let Some(reject) = &ack.reject {
             self.on_reject(memory, member, reject)?;
         }
-        if slot_has_news(&self.slots, member, last, self.commit) {
+        if slot_needs_append(&self.slots, member, last, self.commit) {
             self.append_due.insert(member);
-            self.rouse(Waking::News);
+            self.wake_up(WakeReason::Activity);
         }
         if advanced {
             // An entry with one more full copy may now be sent to witnesses.
-            self.tell_witnesses();
+            self.notify_witnesses();
         }
         // This acknowledgement cannot advance the commit index beyond its own index.
         if advanced && ack.verified > self.commit {
             self.maybe_commit(memory)?;
         }
         if is_ending {
-            self.maybe_leave();
+            self.maybe_step_down();
             self.mark_transfer();
         }
         if is_next_round && self.reads.is_waiting() {
@@ -330,7 +329,7 @@ impl Node {
         if !is_current || !can_go_back {
             return Ok(());
         }
-        let agree = if reject.hint.index < base.index {
+        let common = if reject.hint.index < base.index {
             reject.hint.index
         } else {
             let hint = &reject.hint;
@@ -339,17 +338,17 @@ impl Node {
                 .last_with_term_at_most(memory, hint.index, hint.term);
             found.ok_or(Fault::WindowDamaged)?.index
         };
-        progress.next = agree.max(progress.matched).next();
+        progress.next = common.max(progress.matched).next();
         progress.flow = Flow::Probe { sent: false };
         Ok(())
     }
 
     /// Advances the commit index to what a quorum has stored, if that entry is from this term.
     pub(super) fn maybe_commit(&mut self, memory: &mut [u8]) -> Result<(), Fault> {
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader) = &self.role else {
             return Ok(());
         };
-        let first = office.first;
+        let first = leader.term_start;
         let agreed = self.matched_by_quorum();
         if agreed <= self.commit || agreed < first {
             return Ok(());
@@ -360,7 +359,7 @@ impl Node {
             // Reads wait for the leader's first commit, which this may be.
             self.advance_reads();
         }
-        if self.current.index <= agreed {
+        if self.membership.index <= agreed {
             self.on_configuration_committed(memory)?;
         }
         Ok(())
@@ -368,42 +367,44 @@ impl Node {
 
     pub(super) fn matched_by_quorum(&self) -> LogIndex {
         // The common case: with three voters, the median.
-        if compiled::LANES
+        if compiled::FAST_PATH
             && let [one, two, three] = &self.slots[..]
-            && self.current.voters == Joint::simple(MemberSet::first(3))
+            && self.membership.voters == Joint::simple(MemberSet::first(3))
         {
             let [one, two, three] = [one, two, three].map(|slot| slot.progress.matched);
             return three.min(one.max(two)).max(one.min(two));
         }
-        LogIndex::new(self.agreed(&|slot| slot.progress.matched.value()))
+        LogIndex::new(self.quorum_max(&|slot| slot.progress.matched.value()))
     }
 
     /// Steps down if this leader is no longer a voter and a majority knows that to be committed.
     #[inline(never)]
-    fn maybe_leave(&mut self) {
+    fn maybe_step_down(&mut self) {
         let is_back = self.is_voter();
-        let Role::Leader(office) = &mut self.role else {
+        let Role::Leader(leader) = &mut self.role else {
             return;
         };
         if is_back {
             // It became a voter again before it stepped down.
-            office.leaving = None;
+            leader.step_down_round = None;
             return;
         }
-        let Some(round) = office.leaving else { return };
-        if office.transfer.is_some() {
+        let Some(round) = leader.step_down_round else {
+            return;
+        };
+        if leader.transfer.is_some() {
             // Wait for the leadership transfer to complete or fail.
             return;
         }
         let knows = |slot: &crate::slot::Slot| {
-            slot.progress.round_acked >= round && slot.progress.matched >= self.current.index
+            slot.progress.round_acked >= round && slot.progress.matched >= self.membership.index
         };
         let aware: MemberSet = (0..self.slots.len())
             .filter_map(Member::new)
             .filter(|member| self.slot(*member).is_some_and(knows))
             .collect();
-        if self.current.voters.is_quorum(aware) {
-            if self.current.me.is_none() && self.window.last().index > self.commit {
+        if self.membership.voters.is_quorum(aware) {
+            if self.membership.me.is_none() && self.window.last().index > self.commit {
                 // A removed node is not told what happens to its uncommitted entries.
                 let later = self.term().next().unwrap_or(Term::MAX);
                 self.lose_after(self.commit, later);
@@ -413,20 +414,20 @@ impl Node {
     }
 
     /// Starts a round that announces the commit of this leader's removal or demotion.
-    pub(super) fn begin_leaving(&mut self) {
+    pub(super) fn begin_step_down(&mut self) {
         let now = self.now;
-        if let Role::Leader(office) = &mut self.role
-            && office.leaving.is_none()
+        if let Role::Leader(leader) = &mut self.role
+            && leader.step_down_round.is_none()
         {
-            office.open_round(now);
-            office.leaving = Some(office.round);
+            leader.open_round(now);
+            leader.step_down_round = Some(leader.round);
             self.append_due = self.peers();
         }
     }
 }
 
 /// Whether a follower needs another append after its acknowledgement.
-fn slot_has_news(slots: &Slots, member: Member, last: LogIndex, commit: LogIndex) -> bool {
+fn slot_needs_append(slots: &Slots, member: Member, last: LogIndex, commit: LogIndex) -> bool {
     slots.get(member.index()).is_some_and(|slot| {
         let progress = &slot.progress;
         !matches!(progress.flow, Flow::Replicate(_))
@@ -446,8 +447,8 @@ impl Progress {
         };
         match self.flow {
             Flow::Replicate(_) => self.next = self.next.max(verified.next()),
-            Flow::Probe { .. } if probed >= self.next => self.on_level(verified),
-            Flow::Snapshot { index, .. } if verified >= index => self.on_level(verified),
+            Flow::Probe { .. } if probed >= self.next => self.start_pipelining(verified),
+            Flow::Snapshot { index, .. } if verified >= index => self.start_pipelining(verified),
             Flow::Snapshot { .. } => self.next = self.next.max(verified.next()),
             // At least some of the entries from storage were accepted.
             Flow::Lend { .. } if verified >= self.next => {
@@ -465,7 +466,7 @@ impl Progress {
     /// Switches to pipelined replication. Also restarts the handshake count, because the follower
     /// may only now have the configuration that it needs to answer one.
     #[inline(never)]
-    fn on_level(&mut self, verified: LogIndex) {
+    fn start_pipelining(&mut self, verified: LogIndex) {
         self.flow = Flow::Replicate(Flight::NONE);
         self.next = verified.next();
         self.beats = 0;

@@ -44,8 +44,8 @@ impl Node {
             return None;
         }
         let (base, term) = (self.window.base().index, self.term());
-        let bytes_max = self.loan_bytes_max();
-        let lately = self.now.saturating_sub(self.config.election_timeout_min);
+        let bytes_max = self.batch_bytes_max();
+        let cutoff = self.now.saturating_sub(self.config.election_timeout_min);
         for member in self.peers().iter() {
             let slot = self.slots.get_mut(member.index())?;
             if slot.is_witness() {
@@ -54,7 +54,7 @@ impl Node {
             }
             let progress = &mut slot.progress;
             progress.fall_behind(base, true);
-            if progress.is_silent(lately) {
+            if progress.is_silent(cutoff) {
                 continue;
             }
             if let Flow::Lend {
@@ -82,7 +82,7 @@ impl Node {
     }
 
     /// The largest batch: the smaller of one frame and the in-flight limit.
-    fn loan_bytes_max(&self) -> u32 {
+    fn batch_bytes_max(&self) -> u32 {
         let frame = self.config.frame_bytes_max;
         let frame = frame.saturating_sub(APPEND_HEADER_BYTES);
         let frame = u32::try_from(frame).unwrap_or(u32::MAX);
@@ -100,12 +100,12 @@ impl Node {
     ) -> Result<Transmit<'m>, LendError> {
         self.live().map_err(LendError::Faulted)?;
         let member = self.wanted_by(fetch).ok_or(LendError::NotWanted)?;
-        let end = self.check_loan(memory, fetch, member, prev, entries)?;
+        let end = self.check_batch(memory, fetch, member, prev, entries)?;
         self.observe(now);
         let is_known = end >= self.window.base().index;
         let commit = self.commit.min(if is_known { end } else { prev.index });
         let not_wanted = LendError::NotWanted;
-        let Role::Leader(office) = &mut self.role else {
+        let Role::Leader(leader) = &mut self.role else {
             return Err(not_wanted);
         };
         let slot = self.slots.get_mut(member.index()).ok_or(not_wanted)?;
@@ -115,15 +115,15 @@ impl Node {
             overdue: None,
         };
         progress.commit_sent = progress.commit_sent.max(commit);
-        progress.round_sent = office.round;
-        office.handed = office.round;
+        progress.round_sent = leader.round;
+        leader.round_sent_max = leader.round;
         let body = Body::Append(Append {
             prev,
             commit,
-            round: office.round,
+            round: leader.round,
             entries: Entries::from_bytes(entries),
         });
-        let message = self.vault.sender().says(body);
+        let message = self.storage.sender().with_body(body);
         Ok(Transmit {
             to: fetch.to.node,
             message,
@@ -141,11 +141,11 @@ impl Node {
         buffer: &'f mut [u8],
     ) -> Option<&'f [u8]> {
         let lends = compiled::LENDING && self.config.lends;
-        if !lends || self.fault.is_some() || !self.vault.is_term_durable() {
+        if !lends || self.fault.is_some() || !self.storage.is_term_durable() {
             return None;
         }
         self.check_members(configuration).ok()?;
-        let Role::Leader(office) = &mut self.role else {
+        let Role::Leader(leader) = &mut self.role else {
             return None;
         };
         let member = find(&self.slots, to)?;
@@ -156,21 +156,21 @@ impl Node {
         );
         // An older snapshot could replace entries that the member has acknowledged.
         let oldest = slot.progress.matched.max(LogIndex::ZERO.next());
-        let is_sound = (oldest..=self.commit).contains(&snapshot.last.index)
+        let is_valid = (oldest..=self.commit).contains(&snapshot.last.index)
             && offset.checked_add(data.len() as u64)? <= snapshot.size;
-        if slot.is_witness() || !is_behind || !is_sound {
+        if slot.is_witness() || !is_behind || !is_valid {
             return None;
         }
         let body = Body::Chunk(Chunk {
             snapshot,
             configuration,
-            round: office.round,
+            round: leader.round,
             offset,
             data: ChunkData::Received(data),
         });
-        let frame = encode(&self.vault.sender().says(body), buffer).ok()?;
+        let frame = encode(&self.storage.sender().with_body(body), buffer).ok()?;
         // `round_sent` stays, so that the heartbeat does not depend on the chunks before it.
-        office.handed = office.round;
+        leader.round_sent_max = leader.round;
         if let Flow::Snapshot { .. } = slot.progress.flow {
             slot.progress.flow = Flow::LEND;
         }
@@ -197,7 +197,7 @@ impl Node {
 
     /// The follower that `fetch` was for, if it still needs those entries.
     fn wanted_by(&self, fetch: &Fetch) -> Option<Member> {
-        if !self.is_leader() || self.term() != fetch.term || !self.vault.is_term_durable() {
+        if !self.is_leader() || self.term() != fetch.term || !self.storage.is_term_durable() {
             return None;
         }
         let member = find_identity(&self.slots, fetch.to).filter(|_| compiled::LENDING)?;
@@ -208,7 +208,7 @@ impl Node {
     }
 
     /// Validates a batch against this log, and returns its last index.
-    fn check_loan(
+    fn check_batch(
         &self,
         memory: &[u8],
         fetch: &Fetch,
@@ -230,8 +230,8 @@ impl Node {
         let taken = self
             .slot(member)
             .map_or(0, |slot| slot.capacity.entry_bytes_max);
-        let longest = self.loan_bytes_max().min(taken);
-        let is_within = |len: usize, most: u32| u32::try_from(len).is_ok_and(|len| len <= most);
+        let longest = self.batch_bytes_max().min(taken);
+        let is_within = |len: usize, limit: u32| u32::try_from(len).is_ok_and(|len| len <= limit);
         let is_short = is_within(entries.len(), bytes_max);
         let mut last = prev;
         while !entries.is_empty() {
@@ -266,17 +266,17 @@ impl Node {
 
     /// Builds the heartbeat for a follower that waits for stored entries or a snapshot chunk. It is
     /// an empty append after the window's base, which the follower rejects.
-    pub(super) fn contact_to(&mut self, member: Member, out: &mut Transmit<'_>) -> Option<()> {
-        let Role::Leader(office) = &mut self.role else {
+    pub(super) fn heartbeat_to(&mut self, member: Member, out: &mut Transmit<'_>) -> Option<()> {
+        let Role::Leader(leader) = &mut self.role else {
             return None;
         };
-        let (base, round) = (self.window.base(), office.round);
+        let (base, round) = (self.window.base(), leader.round);
         let progress = &mut self.slots.get_mut(member.index())?.progress;
         if round <= progress.round_sent {
             return None;
         }
         progress.round_sent = round;
-        office.handed = round;
+        leader.round_sent_max = round;
         out.message.body = Body::Append(Append {
             prev: base,
             commit: base.index,

@@ -12,10 +12,10 @@ use clocks::Duration;
 use quorum::{Joint, Member, MemberSet};
 
 use super::change::After;
-use super::election::push_guest;
-use super::next_members::Seats;
-use super::quiescence::Waking;
-use super::{Current, Guest, Node, Role, Timer};
+use super::election::push_non_member;
+use super::next_members::NextMembers;
+use super::quiescence::WakeReason;
+use super::{Membership, Node, NonMember, Role, Timer};
 use crate::capacity::Capacity;
 use crate::compiled;
 use crate::configuration::{Change, Encoded, Seat, Standing, configuration_bytes_max, encode};
@@ -39,8 +39,8 @@ impl Node {
             .window
             .entry(memory, index)
             .ok_or(Fault::WindowDamaged)?;
-        self.enforce(entry.payload, index)?;
-        self.current.was_voter = was_voter;
+        self.rebuild_member_table(entry.payload, index)?;
+        self.membership.was_voter = was_voter;
         self.events.push(Event::ConfigurationChanged { index });
         if !self.is_leader() {
             // The leader was just heard from. Apply this configuration's stickiness period to that.
@@ -50,7 +50,7 @@ impl Node {
             // A leader that had no peers now needs heartbeats.
             self.arm_heartbeat();
         }
-        self.greet_unknown();
+        self.handshake_with_unknown();
         Ok(())
     }
 
@@ -74,16 +74,16 @@ impl Node {
         match latest {
             Some(at) => {
                 let entry = self.window.entry(memory, at).ok_or(Fault::WindowDamaged)?;
-                self.enforce(entry.payload, at)?;
+                self.rebuild_member_table(entry.payload, at)?;
             }
             None => {
                 let base = self.window.base().index;
-                self.enforce(self.window.base_configuration(memory), base)?;
+                self.rebuild_member_table(self.window.base_configuration(memory), base)?;
             }
         }
-        self.current.was_voter = was_voter;
+        self.membership.was_voter = was_voter;
         self.events.push(Event::ConfigurationChanged {
-            index: self.current.index,
+            index: self.membership.index,
         });
         if !self.is_leader() {
             self.arm_election();
@@ -94,7 +94,7 @@ impl Node {
     fn votes_in(&self, bytes: &[u8]) -> Result<bool, Fault> {
         let encoded =
             Encoded::decode(bytes, self.slots.capacity()).map_err(|_| Fault::WindowDamaged)?;
-        let me = self.vault.identity;
+        let me = self.storage.identity;
         let votes = |standing: Standing| {
             !standing.is_witness() && (standing.is_in_incoming() || standing.is_in_outgoing())
         };
@@ -105,16 +105,16 @@ impl Node {
 
     /// Rebuilds the member table from an encoded configuration. Remaining members keep their
     /// progress.
-    fn enforce(&mut self, bytes: &[u8], index: LogIndex) -> Result<(), Fault> {
+    fn rebuild_member_table(&mut self, bytes: &[u8], index: LogIndex) -> Result<(), Fault> {
         let encoded =
             Encoded::decode(bytes, self.slots.capacity()).map_err(|_| Fault::WindowDamaged)?;
-        let (me, is_leader) = (self.vault.identity, self.is_leader());
+        let (me, is_leader) = (self.storage.identity, self.is_leader());
         self.slots.retain(|slot| {
             let identity = slot.identity;
             let stays = encoded.seats().any(|seat| seat.identity == identity);
             if !stays && is_leader && identity != me {
-                let replies = Replies::FAREWELL;
-                push_guest(&mut self.guests, Guest { identity, replies });
+                let replies = Replies::REMOVAL_NOTICE;
+                push_non_member(&mut self.non_members, NonMember { identity, replies });
             }
             stays
         });
@@ -131,15 +131,21 @@ impl Node {
             }
             let Seat { identity, standing } = seat;
             // Move any replies that were pending while it was a non-member.
-            let is_it = |guest: &Guest| guest.identity == identity;
-            let guest = self.guests.iter().position(is_it).and_then(|place| {
-                move_to_end(&mut self.guests, place);
-                self.guests.pop()
-            });
+            let is_it = |non_member: &NonMember| non_member.identity == identity;
+            let non_member = self
+                .non_members
+                .iter()
+                .position(is_it)
+                .and_then(|position| {
+                    move_to_end(&mut self.non_members, position);
+                    self.non_members.pop()
+                });
             let slot = Slot {
                 identity,
                 standing,
-                replies: guest.map(|guest| guest.replies).unwrap_or_default(),
+                replies: non_member
+                    .map(|non_member| non_member.replies)
+                    .unwrap_or_default(),
                 progress: fresh,
                 capacity,
             };
@@ -150,7 +156,7 @@ impl Node {
             let members = (0..).zip(self.slots.iter());
             members
                 .filter(|(_, slot)| is_in(slot.standing))
-                .filter_map(|(place, _)| Member::new(place))
+                .filter_map(|(position, _)| Member::new(position))
                 .collect()
         };
         let incoming = standing_in(Standing::is_in_incoming);
@@ -159,17 +165,17 @@ impl Node {
             .iter()
             .any(|slot| slot.standing.is_transitional());
         let outgoing = is_joint.then(|| standing_in(Standing::is_in_outgoing));
-        self.current = Current {
+        self.membership = Membership {
             index,
             voters: Joint::new(incoming, outgoing),
             stickiness: encoded.stickiness,
-            me: find_identity(&self.slots, self.vault.identity),
+            me: find_identity(&self.slots, self.storage.identity),
             was_voter: false,
             removed_below: EntryId::ZERO,
             witnesses: standing_in(Standing::is_witness),
         };
-        self.weigh_entries();
-        self.ask_due = MemberSet::EMPTY;
+        self.update_entry_limits();
+        self.vote_request_due = MemberSet::EMPTY;
         self.reply_due = MemberSet::first(self.slots.len());
         self.append_due = if self.is_leader() {
             self.peers()
@@ -184,15 +190,15 @@ impl Node {
         memory: &mut [u8],
         changes: &[Change],
     ) -> Result<EntryId, ReconfigureError> {
-        self.check_time()?;
+        self.check_may_change()?;
         self.check_changes(changes, &self.after(self.now, changes))?;
-        self.append_change(memory, self.current.stickiness, changes)
+        self.append_change(memory, self.membership.stickiness, changes)
     }
 
     /// Checks that this node may start a membership change now.
-    pub(super) fn check_time(&self) -> Result<(), ReconfigureError> {
+    pub(super) fn check_may_change(&self) -> Result<(), ReconfigureError> {
         self.live().map_err(ReconfigureError::Faulted)?;
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader) = &self.role else {
             return Err(ReconfigureError::NotLeader {
                 leader: self.leader,
             });
@@ -200,10 +206,10 @@ impl Node {
         if let Some(to) = self.transferring_to() {
             return Err(ReconfigureError::Transferring { to });
         }
-        if self.commit < office.first {
+        if self.commit < leader.term_start {
             return Err(ReconfigureError::NotEstablished);
         }
-        if self.commit < self.current.index || self.current.voters.is_joint() {
+        if self.commit < self.membership.index || self.membership.voters.is_joint() {
             return Err(ReconfigureError::Pending);
         }
         Ok(())
@@ -231,8 +237,8 @@ impl Node {
         if after.witnesses > 0 && !after.common.has_witnesses {
             return Err(ReconfigureError::WitnessesLeftOut);
         }
-        let seats = Seats::new(&self.slots, changes);
-        let len = encode(&mut [], self.current.stickiness, after.members, seats).needed();
+        let seats = NextMembers::new(&self.slots, changes);
+        let len = encode(&mut [], self.membership.stickiness, after.members, seats).needed();
         if ENTRY_HEADER_BYTES + len > after.common.entry_bytes_max as usize {
             let needed = APPEND_HEADER_BYTES + ENTRY_HEADER_BYTES + len;
             return Err(ReconfigureError::FrameTooSmall { needed });
@@ -247,7 +253,7 @@ impl Node {
         stickiness: Duration,
         changes: &[Change],
     ) -> Result<EntryId, ReconfigureError> {
-        let members = Seats::new(&self.slots, changes).count();
+        let members = NextMembers::new(&self.slots, changes).count();
         let room = ENTRY_HEADER_BYTES + configuration_bytes_max(members);
         if !self.window.has_room_for_proposal(room) {
             return Err(ReconfigureError::Full);
@@ -261,11 +267,11 @@ impl Node {
         if changes.is_empty() {
             return Err(ReconfigureError::Malformed);
         }
-        for (place, change) in changes.iter().enumerate() {
+        for (position, change) in changes.iter().enumerate() {
             let node = change.node();
             if changes
                 .iter()
-                .skip(place + 1)
+                .skip(position + 1)
                 .any(|other| other.node() == node)
             {
                 return Err(ReconfigureError::Malformed);
@@ -302,18 +308,18 @@ impl Node {
     /// Called when the active configuration is committed. Leaves joint consensus, or prepares to
     /// step down if this leader is no longer a voter.
     pub(super) fn on_configuration_committed(&mut self, memory: &mut [u8]) -> Result<(), Fault> {
-        if self.current.voters.is_joint() {
+        if self.membership.voters.is_joint() {
             // If there is no room, which the reserve makes rare, the next commit retries.
             self.append_settled(memory)?;
         } else if !self.is_voter() {
-            self.begin_leaving();
+            self.begin_step_down();
         }
         Ok(())
     }
 
     /// Appends the final, non-joint form of the active configuration.
     pub(super) fn append_settled(&mut self, memory: &mut [u8]) -> Result<Option<EntryId>, Fault> {
-        self.append_configuration(memory, self.current.stickiness, &[])
+        self.append_configuration(memory, self.membership.stickiness, &[])
     }
 
     /// Appends the active configuration with `changes` applied. With no changes, appends its
@@ -325,7 +331,7 @@ impl Node {
         changes: &[Change],
     ) -> Result<Option<EntryId>, Fault> {
         let term = self.term();
-        let seats = Seats::new(&self.slots, changes);
+        let seats = NextMembers::new(&self.slots, changes);
         let count = seats.clone().count();
         let len = encode(&mut [], stickiness, count, seats.clone()).needed();
         let fill = |bytes: &mut [u8]| {
@@ -341,7 +347,7 @@ impl Node {
         }
         self.mark_dirty_untimed();
         if self.is_quiet() {
-            self.rouse(Waking::Command);
+            self.wake_up(WakeReason::Command);
         }
         let id = self.window.last();
         self.adopt_configuration(memory, id.index)?;
@@ -352,17 +358,17 @@ impl Node {
 /// Sorts by node id. Insertion sort, because the table is small and nearly sorted.
 fn sort(slots: &mut [Slot]) {
     for end in 1..slots.len() {
-        let mut place = end;
-        while let Some(pair) = place
+        let mut position = end;
+        while let Some(pair) = position
             .checked_sub(1)
-            .and_then(|at| slots.get_mut(at..=place))
+            .and_then(|at| slots.get_mut(at..=position))
         {
             let [left, right] = pair else { break };
             if left.identity.node <= right.identity.node {
                 break;
             }
             core::mem::swap(left, right);
-            place -= 1;
+            position -= 1;
         }
     }
 }

@@ -8,15 +8,15 @@ use crate::slot::Slot;
 /// Iterates over the members after `changes`, in order of node id. With no changes, yields the
 /// members that remain when joint consensus ends.
 #[derive(Clone)]
-pub(super) struct Seats<'a> {
+pub(super) struct NextMembers<'a> {
     slots: &'a [Slot],
     changes: &'a [Change],
     previous: Option<NodeId>,
 }
 
-impl<'a> Seats<'a> {
+impl<'a> NextMembers<'a> {
     pub(super) const fn new(slots: &'a [Slot], changes: &'a [Change]) -> Self {
-        Seats {
+        NextMembers {
             slots,
             changes,
             previous: None,
@@ -24,7 +24,7 @@ impl<'a> Seats<'a> {
     }
 }
 
-impl Iterator for Seats<'_> {
+impl Iterator for NextMembers<'_> {
     type Item = Seat;
 
     // Not inlined, so that its many callers share one copy of the code.
@@ -45,7 +45,7 @@ impl Iterator for Seats<'_> {
                         standing,
                     })
                 }
-                _ => seat_after(slot, change),
+                _ => member_after(slot, change),
             };
             if seat.is_some() {
                 return seat;
@@ -54,7 +54,7 @@ impl Iterator for Seats<'_> {
     }
 }
 
-fn seat_after(slot: Option<&Slot>, change: Option<&Change>) -> Option<Seat> {
+fn member_after(slot: Option<&Slot>, change: Option<&Change>) -> Option<Seat> {
     match (slot, change) {
         (Some(slot), None) => Some(Seat {
             identity: slot.identity,

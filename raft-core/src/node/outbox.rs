@@ -13,8 +13,8 @@ use crate::configuration::configuration_bytes_max;
 use crate::message::{Body, Chunk, ChunkData, Transmit};
 use crate::slices::copy;
 use crate::wire::{
-    APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, EncodeError, FRAME_BYTES_MIN, encode_greeting,
-    encode_open,
+    APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, EncodeError, FRAME_BYTES_MIN, encode_handshake,
+    encode_without_chunk_data,
 };
 
 /// Backpressure: which members can be sent to now. A driver leaves out a member whose connection is
@@ -89,10 +89,10 @@ impl Outgoing<'_> {
     pub fn fill(&mut self, snapshot: &[u8]) -> bool {
         let start = self.wanted.map_or(0, |wanted| wanted.offset);
         let start = usize::try_from(start).unwrap_or(usize::MAX);
-        let place = self.data();
+        let dest = self.data();
         let rest = snapshot.get(start..).unwrap_or_default();
-        let piece = rest.get(..place.len());
-        piece.is_some_and(|piece| copy(place, piece).is_some())
+        let piece = rest.get(..dest.len());
+        piece.is_some_and(|piece| copy(dest, piece).is_some())
     }
 }
 
@@ -127,8 +127,8 @@ impl<'f> Draft<'f> {
         if let Some(wanted) = self.0.wanted.take() {
             let skipped = usize::try_from(wanted.offset.checked_sub(start)?).ok()?;
             let piece = bytes.get(skipped..)?.get(..wanted.len as usize)?;
-            let place = self.0.bytes.len().checked_sub(piece.len())?;
-            copy(self.0.bytes.get_mut(place..)?, piece)?;
+            let dest = self.0.bytes.len().checked_sub(piece.len())?;
+            copy(self.0.bytes.get_mut(dest..)?, piece)?;
         }
         Some(self.0)
     }
@@ -219,13 +219,16 @@ impl Node {
         let frame_bytes = self.config.frame_bytes_max.min(buffer.len());
         self.observe_again(now);
         // The first `poll_draft` enables handshakes. `poll_frame` disables them around this call.
-        let greeted_before = replace(&mut self.greets, true);
+        let was_enabled = replace(&mut self.sends_handshakes, true);
         let mut out = self.blank();
         if self
             .poll_out(memory, ready, frame_bytes, &mut out)
             .is_some()
         {
-            let (to, len) = (out.to, encode_open(&mut out.message, buffer)?.len());
+            let (to, len) = (
+                out.to,
+                encode_without_chunk_data(&mut out.message, buffer)?.len(),
+            );
             let wanted = match out.message.body {
                 Body::Chunk(Chunk {
                     offset,
@@ -235,18 +238,19 @@ impl Node {
                 _ => None,
             };
             // This only speeds up the next call, so builds without the fast path skip it.
-            self.nothing_to_send = Hint(compiled::LANES && greeted_before && !self.owes_message());
+            self.nothing_to_send =
+                Hint(compiled::FAST_PATH && was_enabled && !self.has_pending_message());
             return Ok(Some(Written { to, len, wanted }));
         }
-        if greeted_before
+        if was_enabled
             && !self.reply_due.is_empty()
-            && self.vault.is_term_durable()
-            && let Some((to, greeting)) = self.next_greeting(ready)
+            && self.storage.is_term_durable()
+            && let Some((to, handshake)) = self.next_handshake(ready)
         {
-            let len = encode_greeting(self.sender(), &greeting, buffer)?.len();
+            let len = encode_handshake(self.sender(), &handshake, buffer)?.len();
             return Ok(Some(Written::whole(to, len)));
         }
-        self.nothing_to_send = Hint(greeted_before && matches!(ready, Ready::All));
+        self.nothing_to_send = Hint(was_enabled && matches!(ready, Ready::All));
         Ok(None)
     }
 }

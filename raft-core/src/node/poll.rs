@@ -13,11 +13,11 @@
 
 use quorum::Member;
 
-use super::flow::Leaving;
+use super::flow::SentAppend;
 use super::outbox::Ready;
 use super::{Node, Role};
 use crate::compiled;
-use crate::durable::{Beginning, RECORD_VERSION, RecordHeader, Write};
+use crate::durable::{FullRecord, RECORD_VERSION, RecordHeader, Write};
 use crate::entry::{Entries, Entry, EntryKind};
 use crate::error::Fault;
 use crate::event::Event;
@@ -52,22 +52,22 @@ impl Node {
         out: &mut Transmit<'m>,
     ) -> Option<()> {
         // Persist before send: no message leaves until the term is durable.
-        if !self.vault.is_term_durable() || self.fault.is_some() {
+        if !self.storage.is_term_durable() || self.fault.is_some() {
             return None;
         }
-        if self.owes_reply() && self.next_reply(memory, ready, out).is_some() {
+        if self.has_pending_reply() && self.next_reply(memory, ready, out).is_some() {
             return Some(());
         }
         match &self.role {
             Role::Leader(_) => self.next_append(memory, ready, frame_bytes, out),
             Role::Follower(_) => self.next_ack(ready, out),
-            Role::PreCandidate(_) | Role::Candidate(_) => self.next_ask(ready, out),
+            Role::PreCandidate(_) | Role::Candidate(_) => self.next_vote_request(ready, out),
         }
     }
 
     /// The header fields of every message from this node.
     pub(super) const fn sender(&self) -> Sender {
-        self.vault.sender()
+        self.storage.sender()
     }
 
     #[inline(never)]
@@ -82,54 +82,54 @@ impl Node {
                 continue;
             };
             let to = slot.identity;
-            if slot.replies.is_owed() && !ready.has(to.node) {
+            if slot.replies.is_pending() && !ready.has(to.node) {
                 continue;
             }
             out.to = to.node;
-            let replied = self.vault.reply(&mut slot.replies, to, out);
-            if !slot.replies.is_owed() && !self.is_owed_more(member) {
+            let replied = self.storage.reply(&mut slot.replies, to, out);
+            if !slot.replies.is_pending() && !self.has_other_pending(member) {
                 self.reply_due.remove(member);
             }
             if replied.is_some() {
                 return replied;
             }
-            if ready.has(to.node) && self.take_owed_more(member, out).is_some() {
+            if ready.has(to.node) && self.take_other_pending(member, out).is_some() {
                 return Some(());
             }
         }
-        self.reply_to_guest(memory, ready, out)
+        self.reply_to_non_member(memory, ready, out)
             .or_else(|| self.next_read_request(ready, out))
     }
 
     /// Whether a ReadIndex reply, `TimeoutNow`, quiescence message or handshake is pending.
     #[inline(never)]
-    fn is_owed_more(&self, member: Member) -> bool {
+    fn has_other_pending(&self, member: Member) -> bool {
         self.is_read_confirmed(member)
-            || self.is_to_be_told(member)
+            || self.is_timeout_now_due(member)
             || self.slot(member).is_some_and(|slot| {
-                slot.replies.has_quiet_word() || slot.replies.greeting.is_some()
+                slot.replies.has_quiet_signal() || slot.replies.handshake.is_some()
             })
     }
 
     #[inline(never)]
-    fn take_owed_more(&mut self, member: Member, out: &mut Transmit<'_>) -> Option<()> {
+    fn take_other_pending(&mut self, member: Member, out: &mut Transmit<'_>) -> Option<()> {
         if let Some(reply) = self.take_read_reply(member) {
             out.message.body = Body::ReadReply(reply);
         } else if self.take_timeout_now(member) {
             out.message.body = Body::TimeoutNow;
         } else {
-            return self.take_quiet_word(member, out);
+            return self.take_quiet_signal(member, out);
         }
         Some(())
     }
 
     /// Builds the pending ReadIndex request to the leader.
     fn next_read_request(&mut self, ready: Ready<'_>, out: &mut Transmit<'_>) -> Option<()> {
-        let Role::Follower(Some(owed)) = &self.role else {
+        let Role::Follower(Some(follower)) = &self.role else {
             return None;
         };
-        let to = owed.leader.node;
-        if !self.reads.ask_due() || !ready.has(to) {
+        let to = follower.leader.node;
+        if !self.reads.request_due() || !ready.has(to) {
             return None;
         }
         out.message.body = Body::ReadRequest(self.take_read_request()?);
@@ -140,36 +140,36 @@ impl Node {
     /// Builds the acknowledgement to the leader. Rounds are acknowledged at once, entries only when
     /// they are durable.
     fn next_ack(&mut self, ready: Ready<'_>, out: &mut Transmit<'_>) -> Option<()> {
-        let is_due = self.owes_ack();
-        let Role::Follower(Some(owed)) = &mut self.role else {
+        let is_due = self.has_pending_ack();
+        let Role::Follower(Some(follower)) = &mut self.role else {
             return None;
         };
-        if !is_due || !ready.has(owed.leader.node) {
+        if !is_due || !ready.has(follower.leader.node) {
             return None;
         }
-        let verified = self.vault.log_durable().at_most(owed.verified);
+        let verified = self.storage.log_durable().at_most(follower.verified);
         let room = self.window.room();
         if room == 0 && self.window.base().index < self.delivered {
             self.events.push(Event::WindowFull);
         }
-        owed.verified_sent = owed.verified_sent.max(verified.get());
-        owed.round_sent = owed.round;
-        owed.room_sent = room;
-        owed.repeat = false;
-        let (reject, chunk) = (owed.reject.take(), owed.chunk.take());
-        let ack = Ack::from_durable(verified, owed.round, room, reject, chunk);
-        (out.to, out.message.body) = (owed.leader.node, Body::Ack(ack));
+        follower.verified_sent = follower.verified_sent.max(verified.get());
+        follower.round_sent = follower.round;
+        follower.room_sent = room;
+        follower.repeat = false;
+        let (reject, chunk) = (follower.reject.take(), follower.chunk.take());
+        let ack = Ack::from_durable(verified, follower.round, room, reject, chunk);
+        (out.to, out.message.body) = (follower.leader.node, Body::Ack(ack));
         Some(())
     }
 
     #[inline(never)]
-    fn next_ask(&mut self, ready: Ready<'_>, out: &mut Transmit<'_>) -> Option<()> {
+    fn next_vote_request(&mut self, ready: Ready<'_>, out: &mut Transmit<'_>) -> Option<()> {
         let is_ready = |member: &Member| {
             let slot = self.slots.get(member.index());
             slot.is_some_and(|slot| ready.has(slot.identity.node))
         };
-        let member = self.ask_due.iter().find(is_ready)?;
-        self.ask_due.remove(member);
+        let member = self.vote_request_due.iter().find(is_ready)?;
+        self.vote_request_due.remove(member);
         out.to = self.slot(member)?.identity.node;
         let last = self.window.last();
         out.message.body = match self.role {
@@ -177,9 +177,9 @@ impl Node {
                 last,
                 attempt: self.attempt,
             }),
-            Role::Candidate(ref ballots) => Body::Vote(Vote {
+            Role::Candidate(ref votes) => Body::Vote(Vote {
                 last,
-                is_transfer: ballots.is_transfer,
+                is_transfer: votes.is_transfer,
             }),
             Role::Follower(_) | Role::Leader(_) => return None,
         };
@@ -197,23 +197,23 @@ impl Node {
         if self.append_due.is_empty() {
             return None;
         }
-        let mut place = usize::from(self.cursor);
+        let mut position = usize::from(self.cursor);
         for _ in 0..self.slots.len() {
-            let Some(slot) = self.slots.get(place).or_else(|| {
-                place = 0;
+            let Some(slot) = self.slots.get(position).or_else(|| {
+                position = 0;
                 self.slots.first()
             }) else {
                 break;
             };
-            let (member, to) = (Member::new(place)?, slot.identity.node);
-            place += 1;
+            let (member, to) = (Member::new(position)?, slot.identity.node);
+            position += 1;
             if !self.append_due.contains(member) || !ready.has(to) {
                 continue;
             }
             out.to = to;
             let sent = self.append_to(memory, member, frame_bytes, out);
             if sent.is_some() {
-                self.cursor = u8::try_from(place).unwrap_or(0);
+                self.cursor = u8::try_from(position).unwrap_or(0);
                 return sent;
             }
             self.append_due.remove(member);
@@ -228,10 +228,10 @@ impl Node {
         frame_bytes: usize,
         out: &mut Transmit<'m>,
     ) -> Option<()> {
-        let Role::Leader(office) = &mut self.role else {
+        let Role::Leader(leader) = &mut self.role else {
             return None;
         };
-        let (round, first) = (office.round, office.first);
+        let (round, first) = (leader.round, leader.term_start);
         let (base, last) = (self.window.base(), self.window.last());
         let slot = self.slots.get_mut(member.index())?;
         let (is_witness, entry_bytes_max) = (slot.is_witness(), slot.capacity.entry_bytes_max);
@@ -240,7 +240,7 @@ impl Node {
             progress.fall_behind(base.index, compiled::LENDING && self.config.lends);
         }
         if is_witness || matches!(progress.flow, Flow::Snapshot { .. } | Flow::Lend { .. }) {
-            return self.other_to(memory, member, frame_bytes, out);
+            return self.catch_up_to(memory, member, frame_bytes, out);
         }
         let left = progress.left(self.config.in_flight)?;
         let prev = progress.next.previous();
@@ -248,7 +248,7 @@ impl Node {
         let prev_term = if prev < first {
             self.window.term(memory, prev)?
         } else {
-            self.vault.term()
+            self.storage.term()
         };
         let prev = EntryId::new(prev, prev_term);
         let (mut end, mut entries, mut is_trial) = (prev.index, Entries::EMPTY, false);
@@ -260,14 +260,15 @@ impl Node {
             if end == prev.index
                 && room > 0
                 && round > progress.round_sent
-                && let Some(one) = one_to_try(&self.window, memory, end, carried.min(left as usize))
+                && let Some(one) =
+                    trial_entry(&self.window, memory, end, carried.min(left as usize))
             {
                 (end, entries, is_trial) = (end.next(), one, true);
             }
         }
         let commit = self.commit.min(end);
         let sent = u32::try_from(entries.len()).unwrap_or(u32::MAX);
-        progress.on_sent(&Leaving {
+        progress.on_sent(&SentAppend {
             prev: prev.index,
             end,
             commit,
@@ -278,7 +279,7 @@ impl Node {
             // The whole log has been sent.
             self.append_due.remove(member);
         }
-        office.handed = round;
+        leader.round_sent_max = round;
         out.message.body = Body::Append(Append {
             prev,
             commit,
@@ -290,7 +291,7 @@ impl Node {
 
     /// Builds the message for a witness, or for a follower that needs compacted entries.
     #[inline(never)]
-    fn other_to<'m>(
+    fn catch_up_to<'m>(
         &mut self,
         memory: &'m [u8],
         member: Member,
@@ -303,7 +304,7 @@ impl Node {
         }
         match slot.progress.flow {
             Flow::Snapshot { sent: false, .. } => self.chunk_to(memory, member, frame_bytes, out),
-            _ => self.contact_to(member, out),
+            _ => self.heartbeat_to(member, out),
         }
     }
 
@@ -314,10 +315,10 @@ impl Node {
         frame_bytes: usize,
         out: &mut Transmit<'m>,
     ) -> Option<()> {
-        let Role::Leader(office) = &mut self.role else {
+        let Role::Leader(leader) = &mut self.role else {
             return None;
         };
-        let (round, snapshot) = (office.round, self.snapshot);
+        let (round, snapshot) = (leader.round, self.snapshot);
         let configuration = self.window.base_configuration(memory);
         let overhead = CHUNK_HEADER_BYTES + configuration.len();
         let slot = self.slots.get_mut(member.index())?;
@@ -347,8 +348,8 @@ impl Node {
             .unwrap_or(u32::MAX)
             .min(u32::try_from(room).unwrap_or(u32::MAX));
         progress.round_sent = round;
-        office.handed = round;
-        self.note_piece(member);
+        leader.round_sent_max = round;
+        self.note_chunk_sent(member);
         let data = ChunkData::Wanted(len);
         out.message.body = Body::Chunk(Chunk {
             snapshot,
@@ -365,33 +366,33 @@ impl Node {
         // Most calls end here: every change that needs a write calls `mark_dirty`.
         self.dirty_since?;
         let last = self.window.last().index;
-        if self.vault.has_outstanding() || self.fault.is_some() || !self.vault.is_dirty(last) {
+        if self.storage.has_outstanding() || self.fault.is_some() || !self.storage.is_dirty(last) {
             return None;
         }
-        let (after, beginning, configuration) = if self.vault.is_beginning() {
+        let (after, full_record, configuration) = if self.storage.needs_full_record() {
             let configuration = self.window.base_configuration(memory);
-            let beginning = Beginning {
+            let full_record = FullRecord {
                 snapshot: self.snapshot,
                 configuration_len: u16::try_from(configuration.len()).ok()?,
-                is_witness: self.vault.is_witness(),
+                is_witness: self.storage.is_witness(),
             };
-            (self.window.base().index, Some(beginning), configuration)
+            (self.window.base().index, Some(full_record), configuration)
         } else {
-            (self.vault.log_durable().get(), None, &[][..])
+            (self.storage.log_durable().get(), None, &[][..])
         };
         let entries = self.window.entries(memory, after, last)?;
         let header = RecordHeader {
             version: RECORD_VERSION,
-            group: self.vault.group,
-            identity: self.vault.identity,
-            hard: self.vault.hard(),
+            group: self.storage.group,
+            identity: self.storage.identity,
+            hard: self.storage.hard(),
             commit: self.commit,
-            beginning,
+            full_record,
             after,
             entries_len: u32::try_from(entries.len()).ok()?,
         };
         Some(Write {
-            vault: &mut self.vault,
+            storage: &mut self.storage,
             header,
             last,
             configuration,
@@ -416,7 +417,7 @@ impl Node {
             }
             self.delivered = self.window.base().index;
             // A witness has no state machine to restore.
-            if !self.vault.is_witness() {
+            if !self.storage.is_witness() {
                 return Some(Committed::Snapshot(self.snapshot));
             }
         }
@@ -440,7 +441,7 @@ impl Node {
 /// It is sent once per round to a follower that has some free space but not enough. A follower that
 /// never has to refuse an entry would never learn that it must compact.
 #[inline(never)]
-fn one_to_try<'m>(
+fn trial_entry<'m>(
     window: &Window,
     memory: &'m [u8],
     after: LogIndex,
@@ -450,7 +451,7 @@ fn one_to_try<'m>(
     (one.len() <= bytes_max).then_some(one)
 }
 
-impl crate::durable::Vault {
+impl crate::durable::StorageState {
     /// The header fields of every message from this node.
     pub(super) const fn sender(&self) -> Sender {
         Sender {

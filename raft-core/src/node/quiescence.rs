@@ -49,16 +49,16 @@ use crate::compiled;
 use crate::error::Fault;
 use crate::event::{DropReason, Event};
 use crate::message::{Body, PreVote, Quiet, QuietReply, Transmit};
-use crate::slot::{Flow, QuietWord, Slot, find_identity};
+use crate::slot::{Flow, QuietSignal, Slot, find_identity};
 use crate::types::{Identity, LogIndex, Round, low_half};
 
 /// Why a node is woken.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Waking {
+pub(super) enum WakeReason {
     /// There is work to do, or a message shows that other nodes are awake.
-    News,
+    Activity,
     /// The application or a member asked for it, or a member sent a ReadIndex request.
-    Wish,
+    Request,
     /// A call without a `now` argument, such as `propose`.
     Command,
     /// The first call with a time after a `Command`, while check-quorum is not running yet.
@@ -70,7 +70,7 @@ impl Node {
     pub(crate) fn wake(&mut self, now: Instant) -> Result<(), Fault> {
         self.live()?;
         self.observe(now);
-        self.rouse(Waking::Wish);
+        self.wake_up(WakeReason::Request);
         Ok(())
     }
 
@@ -83,33 +83,35 @@ impl Node {
     /// | `Command` | wakes, and resumes at `Time` | – | | |
     /// | `Time` | | resumes, if a command woke it | | |
     #[inline(never)]
-    pub(super) fn rouse(&mut self, waking: Waking) {
+    pub(super) fn wake_up(&mut self, reason: WakeReason) {
         let is_quiet = self.is_quiet();
-        if !compiled::QUIET || (!is_quiet && matches!(waking, Waking::News | Waking::Command)) {
+        if !compiled::QUIET
+            || (!is_quiet && matches!(reason, WakeReason::Activity | WakeReason::Command))
+        {
             return;
         }
-        match (&mut self.role, waking) {
-            (_, Waking::Command) => {
+        match (&mut self.role, reason) {
+            (_, WakeReason::Command) => {
                 self.mark_awake();
                 self.timers.set(Timer::Heartbeat, self.now);
                 self.is_dirty_untimed = true;
             }
-            (Role::Leader(_), Waking::Time) => {
+            (Role::Leader(_), WakeReason::Time) => {
                 if !is_quiet && self.fault.is_none() {
-                    self.resume_office();
+                    self.resume_leading();
                 }
             }
-            (Role::Leader(office), Waking::News | Waking::Wish) => {
-                (office.is_asking, office.idle_beats) = (false, 0);
+            (Role::Leader(leader), WakeReason::Activity | WakeReason::Request) => {
+                (leader.is_asking, leader.idle_beats) = (false, 0);
                 if is_quiet {
-                    self.resume_office();
+                    self.resume_leading();
                 }
             }
-            (Role::Follower(_), Waking::News | Waking::Wish) => {
+            (Role::Follower(_), WakeReason::Activity | WakeReason::Request) => {
                 if is_quiet {
-                    self.watch_again();
+                    self.restart_timers();
                 }
-                self.mark_awake_words();
+                self.announce_awake();
             }
             (Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_), _) => {}
         }
@@ -122,11 +124,11 @@ impl Node {
 
     /// Wakes for a pre-vote from a member, or from a non-member with an up-to-date log, which may
     /// have been added since. A node that was removed long ago does not wake the group.
-    pub(super) fn rouse_for(&mut self, candidate: Identity, request: &PreVote) {
+    pub(super) fn wake_for_pre_vote(&mut self, candidate: Identity, request: &PreVote) {
         if request.last.is_up_to_date_with(self.window.last())
             || find_identity(&self.slots, candidate).is_some()
         {
-            self.rouse(Waking::News);
+            self.wake_up(WakeReason::Activity);
         }
     }
 
@@ -149,41 +151,50 @@ impl Node {
         self.append_due = MemberSet::EMPTY;
     }
 
-    fn mark_word(&mut self, to: Identity, word: QuietWord) {
+    fn queue_quiet_signal(&mut self, to: Identity, signal: QuietSignal) {
         if let Some(member) = find_identity(&self.slots, to)
             && let Some(slot) = self.slot_mut(member)
         {
-            slot.replies.quiet = Some(word);
+            slot.replies.quiet = Some(signal);
             self.reply_due.insert(member);
         }
     }
 
     /// Builds the pending quiescence message for a member, if it still applies.
-    pub(super) fn take_quiet_word(&mut self, member: Member, out: &mut Transmit<'_>) -> Option<()> {
+    pub(super) fn take_quiet_signal(
+        &mut self,
+        member: Member,
+        out: &mut Transmit<'_>,
+    ) -> Option<()> {
         if !compiled::QUIET {
             return None;
         }
-        let place = &mut self.slot_mut(member)?.replies.quiet;
-        let word = place.take_if(|word| *word != QuietWord::Agreed)?;
+        let pending = &mut self.slot_mut(member)?.replies.quiet;
+        let signal = pending.take_if(|signal| *signal != QuietSignal::Agreed)?;
         let (commit, is_quiet) = (self.commit, self.is_quiet());
         let activity = self.activity();
-        out.message.body = match (word, &self.role) {
-            (QuietWord::Ask, Role::Leader(office))
-                if office.is_asking && office.seen == activity =>
+        out.message.body = match (signal, &self.role) {
+            (QuietSignal::Ask, Role::Leader(leader))
+                if leader.is_asking && leader.seen == activity =>
             {
-                let round = office.round;
+                let round = leader.round;
                 Body::Quiet(Quiet { commit, round })
             }
-            (QuietWord::Agree, Role::Follower(Some(owed))) if is_quiet => {
-                let round = owed.quiet_round;
+            (QuietSignal::Agree, Role::Follower(Some(follower))) if is_quiet => {
+                let round = follower.quiet_round;
                 Body::QuietReply(QuietReply { round, is_quiet })
             }
-            (QuietWord::Awake, Role::Follower(owed)) => {
-                let round = owed.as_ref().map_or(Round::ZERO, |owed| owed.quiet_round);
+            (QuietSignal::Awake, Role::Follower(follower)) => {
+                let round = follower
+                    .as_ref()
+                    .map_or(Round::ZERO, |follower| follower.quiet_round);
                 let is_quiet = false;
                 Body::QuietReply(QuietReply { round, is_quiet })
             }
-            (QuietWord::Ask | QuietWord::Agree | QuietWord::Awake | QuietWord::Agreed, _) => {
+            (
+                QuietSignal::Ask | QuietSignal::Agree | QuietSignal::Awake | QuietSignal::Agreed,
+                _,
+            ) => {
                 return None;
             }
         };
@@ -201,7 +212,7 @@ impl Node {
 
     /// Requests quiescence in place of a heartbeat, if the group has been idle for long enough.
     /// Returns whether it did.
-    pub(super) fn ask_for_quiet(&mut self) -> bool {
+    pub(super) fn request_quiescence(&mut self) -> bool {
         if !compiled::QUIET {
             return false;
         }
@@ -209,21 +220,21 @@ impl Node {
             return false;
         };
         let (seen, can_be) = (self.activity(), self.leader_can_be_quiet());
-        let Role::Leader(office) = &mut self.role else {
+        let Role::Leader(leader) = &mut self.role else {
             return false;
         };
         // An attempt ends with the next heartbeat. That resets the election timers of followers
         // that did not agree, and wakes those that did.
-        if office.is_asking || !can_be || office.seen != seen {
-            (office.seen, office.idle_beats, office.is_asking) = (seen, 0, false);
+        if leader.is_asking || !can_be || leader.seen != seen {
+            (leader.seen, leader.idle_beats, leader.is_asking) = (seen, 0, false);
             return false;
         }
-        office.idle_beats = office.idle_beats.saturating_add(1);
-        if office.idle_beats < after.get() {
+        leader.idle_beats = leader.idle_beats.saturating_add(1);
+        if leader.idle_beats < after.get() {
             return false;
         }
-        office.open_round_unnoted();
-        office.is_asking = true;
+        leader.open_untimed_round();
+        leader.is_asking = true;
         // An append in this round would wake the followers that agree.
         self.append_due = MemberSet::EMPTY;
         for slot in self.slots.iter_mut() {
@@ -231,7 +242,7 @@ impl Node {
         }
         for member in self.reachable().iter() {
             if let Some(slot) = self.slots.get_mut(member.index()) {
-                slot.replies.quiet = Some(QuietWord::Ask);
+                slot.replies.quiet = Some(QuietSignal::Ask);
                 self.reply_due.insert(member);
             }
         }
@@ -242,10 +253,10 @@ impl Node {
 
     /// The peers that have responded within the check-quorum timeout.
     fn reachable(&self) -> MemberSet {
-        let authority = self.authority_timeout();
+        let timeout = self.quorum_timeout();
         let is_near = |member: &Member| {
             let contact = self.slot(*member).map(|slot| slot.progress.contact);
-            contact.is_some_and(|contact| self.now < contact.saturating_add(authority))
+            contact.is_some_and(|contact| self.now < contact.saturating_add(timeout))
         };
         self.peers().iter().filter(is_near).collect()
     }
@@ -253,11 +264,11 @@ impl Node {
     /// Whether nothing is pending, and all reachable members have the whole log and its commit
     /// index.
     fn leader_can_be_quiet(&self) -> bool {
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader) = &self.role else {
             return false;
         };
         let last = self.window.last().index;
-        let is_level = |member: Member| {
+        let is_caught_up = |member: Member| {
             self.slot(member).is_some_and(|slot| {
                 let progress = &slot.progress;
                 matches!(progress.flow, Flow::Replicate { .. })
@@ -268,43 +279,47 @@ impl Node {
         // A node that may not know of its membership would be left behind, reachable or not.
         let knows_members = |member: Member| {
             let slot = self.slot(member);
-            slot.is_some_and(|slot| slot.progress.matched >= self.current.index)
+            slot.is_some_and(|slot| slot.progress.matched >= self.membership.index)
         };
-        let is_asking = |slot: &Slot| slot.progress.asked.get().is_some();
-        office.leaving.is_none()
-            && office.transfer.is_none()
+        let is_asking = |slot: &Slot| slot.progress.forwarded_read.get().is_some();
+        leader.step_down_round.is_none()
+            && leader.transfer.is_none()
             && self.is_voter()
-            && self.is_at_rest(last)
+            && self.is_idle(last)
             && !self.slots.iter().any(is_asking)
-            && self.reachable().iter().all(is_level)
+            && self.reachable().iter().all(is_caught_up)
             && self.peers().iter().all(knows_members)
     }
 
     /// Whether the log ends at `last`, is committed and durable, and no read is pending.
-    fn is_at_rest(&self, last: LogIndex) -> bool {
+    fn is_idle(&self, last: LogIndex) -> bool {
         self.commit == last
             && self.window.last().index == last
             && self.dirty_since.is_none()
-            && !self.current.voters.is_joint()
+            && !self.membership.voters.is_joint()
             && self.reads.batches().is_empty()
     }
 
     /// Quiesces once all reachable members have agreed and form a quorum. No other node can then be
     /// elected without waking one of them.
     fn maybe_become_quiet(&mut self) {
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader) = &self.role else {
             return;
         };
-        let me = self.current.me.map(MemberSet::single).unwrap_or_default();
+        let me = self
+            .membership
+            .me
+            .map(MemberSet::single)
+            .unwrap_or_default();
         let has_agreed = |member: &Member| {
             let slot = self.slot(*member);
-            slot.is_some_and(|slot| slot.replies.quiet == Some(QuietWord::Agreed))
+            slot.is_some_and(|slot| slot.replies.quiet == Some(QuietSignal::Agreed))
         };
         let agreed: MemberSet = self.peers().iter().filter(has_agreed).collect();
         let missing = self.reachable().difference(agreed);
         if missing.is_empty()
-            && self.current.voters.is_quorum(agreed.union(me))
-            && office.seen == self.activity()
+            && self.membership.voters.is_quorum(agreed.union(me))
+            && leader.seen == self.activity()
             && self.leader_can_be_quiet()
         {
             self.become_quiet();
@@ -325,17 +340,17 @@ impl Node {
         };
         if !reply.is_quiet {
             if self.is_leader() || self.is_quiet() {
-                self.rouse(Waking::Wish);
+                self.wake_up(WakeReason::Request);
             }
             return None;
         }
-        if let Role::Leader(office) = &self.role
-            && office.is_asking
-            && office.round == reply.round
+        if let Role::Leader(leader) = &self.role
+            && leader.is_asking
+            && leader.round == reply.round
             && !self.is_quiet()
         {
             if let Some(slot) = self.slot_mut(member) {
-                slot.replies.quiet = Some(QuietWord::Agreed);
+                slot.replies.quiet = Some(QuietSignal::Agreed);
             }
             self.maybe_become_quiet();
         }
@@ -343,13 +358,13 @@ impl Node {
     }
 
     /// Resumes leading: sends heartbeats and restarts check-quorum.
-    fn resume_office(&mut self) {
+    fn resume_leading(&mut self) {
         self.mark_awake();
         let (now, seen) = (self.now, self.activity());
-        if let Role::Leader(office) = &mut self.role {
-            (office.seen, office.idle_beats, office.is_asking) = (seen, 0, false);
+        if let Role::Leader(leader) = &mut self.role {
+            (leader.seen, leader.idle_beats, leader.is_asking) = (seen, 0, false);
         }
-        let deadline = now.saturating_add(self.authority_timeout());
+        let deadline = now.saturating_add(self.quorum_timeout());
         self.timers.set(Timer::Quorum, deadline);
         self.on_heartbeat_timeout();
     }
@@ -367,23 +382,22 @@ impl Node {
             self.mark_heard();
             return None;
         }
-        let can_be = self.config.quiet_after.is_some()
-            && self.is_at_rest(quiet.commit)
-            && !self.is_receiving();
-        let owed = self.owed()?;
+        let can_be =
+            self.config.quiet_after.is_some() && self.is_idle(quiet.commit) && !self.is_receiving();
+        let follower = self.follower()?;
         // Ignore a request that is duplicated, overtaken by an append, or from before this node
         // restarted. It would quiesce this node while the others are awake.
-        let is_late = quiet.round <= owed.round || quiet.round <= owed.quiet_round;
-        if is_late || owed.round == Round::ZERO {
+        let is_late = quiet.round <= follower.round || quiet.round <= follower.quiet_round;
+        if is_late || follower.round == Round::ZERO {
             return None;
         }
-        owed.quiet_round = quiet.round;
-        if can_be && owed.verified >= quiet.commit {
+        follower.quiet_round = quiet.round;
+        if can_be && follower.verified >= quiet.commit {
             self.become_quiet();
-            self.mark_word(sender, QuietWord::Agree);
+            self.queue_quiet_signal(sender, QuietSignal::Agree);
         } else {
             self.mark_heard();
-            self.mark_word(sender, QuietWord::Awake);
+            self.queue_quiet_signal(sender, QuietSignal::Awake);
         }
         None
     }
@@ -396,7 +410,7 @@ impl Node {
     }
 
     /// Restarts the timers as if the leader had just been heard from, since it may still be alive.
-    fn watch_again(&mut self) {
+    fn restart_timers(&mut self) {
         self.mark_awake();
         // The write timeout was not running either.
         self.on_disk_timeout();
@@ -404,36 +418,36 @@ impl Node {
         let wait = if self.timers.is_set(Timer::Election) {
             self.election_timeout
         } else {
-            self.current.stickiness
+            self.membership.stickiness
         };
         self.sticky_until = self.sticky_until.max(self.now.saturating_add(wait));
     }
 
     /// Notifies the leader that this node is awake. A node that knows no leader, or could not
     /// replace it, notifies all voters.
-    pub(super) fn mark_awake_words(&mut self) {
+    pub(super) fn announce_awake(&mut self) {
         if !compiled::QUIET {
             return;
         }
-        let can_stand =
-            self.is_electable() && !self.is_stalled && self.window.has_room_for_office();
+        let can_campaign =
+            self.is_electable() && !self.is_stalled && self.window.has_room_to_lead();
         let leader = match &self.role {
-            Role::Follower(Some(owed)) if can_stand => Some(owed.leader),
+            Role::Follower(Some(follower)) if can_campaign => Some(follower.leader),
             Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) | Role::Leader(_) => {
                 None
             }
         };
         if let Some(leader) = leader {
-            return self.mark_word(leader, QuietWord::Awake);
+            return self.queue_quiet_signal(leader, QuietSignal::Awake);
         }
-        if self.current.me.is_none() {
+        if self.membership.me.is_none() {
             // A non-member wakes no one. The table may list an earlier incarnation of this node.
             return;
         }
-        let voters = self.current.voters.members().intersection(self.peers());
+        let voters = self.membership.voters.members().intersection(self.peers());
         for member in voters.iter() {
             if let Some(slot) = self.slots.get_mut(member.index()) {
-                slot.replies.quiet = Some(QuietWord::Awake);
+                slot.replies.quiet = Some(QuietSignal::Awake);
                 self.reply_due.insert(member);
             }
         }
@@ -441,7 +455,8 @@ impl Node {
 
     /// Checks the invariants of quiescence.
     pub(super) fn check_quiet(&self) -> Result<(), &'static str> {
-        let check = |holds: bool, law: &'static str| if holds { Ok(()) } else { Err(law) };
+        let check =
+            |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
         if !self.is_quiet() {
             let is_timed = self.timers.is_set(Timer::Quorum) || self.is_dirty_untimed;
             return check(

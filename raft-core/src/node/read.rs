@@ -36,14 +36,14 @@
 use clocks::{Duration, Instant};
 use quorum::Member;
 
-use super::quiescence::Waking;
-use super::{Node, Office, Role, Timer};
+use super::quiescence::WakeReason;
+use super::{LeaderState, Node, Role, Timer};
 use crate::compiled;
 use crate::error::ReadError;
 use crate::event::DropReason;
 use crate::message::{ReadReply, ReadRequest};
 use crate::read::{BATCHES, ReadFailure, ReadOutcome, ReadTicket, Stage};
-use crate::slot::{Asked, Asking, Slot, find_identity};
+use crate::slot::{ForwardedRead, ForwardedStage, Slot, find_identity};
 use crate::types::{Identity, Round};
 
 /// Reads start no new round while this many are unacknowledged by a quorum; they are batched
@@ -65,14 +65,14 @@ impl Node {
         if self.leader.is_none() {
             return Err(ReadError::NoLeader);
         }
-        if let Some(round) = self.unhanded_round() {
+        if let Some(round) = self.unsent_round() {
             self.reads.regather(round);
         }
         if !self.reads.reserve() {
             return Err(ReadError::Full);
         }
         self.observe(now);
-        self.rouse(Waking::News);
+        self.wake_up(WakeReason::Activity);
         let lease = self.lease_end().filter(|_| !self.reads.is_full());
         let stage = match lease {
             Some(_) => Stage::Confirmed {
@@ -81,12 +81,12 @@ impl Node {
             },
             None => Stage::Gathering,
         };
-        let deadline = self.now.saturating_add(self.authority_timeout());
-        let ticket = self.reads.add(self.vault.nonce(), stage, deadline);
+        let deadline = self.now.saturating_add(self.quorum_timeout());
+        let ticket = self.reads.add(self.storage.nonce(), stage, deadline);
         if self.is_leader() {
             self.advance_reads();
         } else {
-            self.mark_ask();
+            self.queue_read_request();
         }
         self.arm_read();
         ticket.ok_or(ReadError::Full)
@@ -96,31 +96,31 @@ impl Node {
         if self.reads.batches().is_empty() {
             return None;
         }
-        let outcome = self.reads.pop(self.vault.nonce(), self.delivered);
+        let outcome = self.reads.pop(self.storage.nonce(), self.delivered);
         // A slot may have been freed, so the batch in the last slot can proceed.
         if outcome.is_some() && self.reads.is_waiting() {
             self.advance_reads();
         } else if outcome.is_some() && !self.is_leader() {
-            self.mark_ask();
+            self.queue_read_request();
         }
         outcome
     }
 
     /// The leader's latest round, if it has not been sent to any member yet.
-    fn unhanded_round(&self) -> Option<Round> {
+    fn unsent_round(&self) -> Option<Round> {
         match &self.role {
-            Role::Leader(office) => (office.handed < office.round).then_some(office.round),
+            Role::Leader(leader) => (leader.round_sent_max < leader.round).then_some(leader.round),
             Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => None,
         }
     }
 
     /// The latest round that a quorum has acknowledged; both quorums in a joint configuration.
     fn quorum_round(&self, latest: Round) -> Round {
-        let acked = |slot: &Slot| match slot.identity == self.vault.identity {
+        let acked = |slot: &Slot| match slot.identity == self.storage.identity {
             true => latest.value(),
             false => slot.progress.round_acked.value(),
         };
-        Round::new(self.agreed(&acked))
+        Round::new(self.quorum_max(&acked))
     }
 
     /// On a leader: confirms the reads that a quorum has acknowledged, and assigns a round to new
@@ -133,8 +133,8 @@ impl Node {
             self.confirm_reads();
         }
         let is_asking = |slot: &Slot| {
-            let stage = slot.progress.asked.stage();
-            stage.is_some_and(|stage| stage != Asking::Confirmed)
+            let stage = slot.progress.forwarded_read.stage();
+            stage.is_some_and(|stage| stage != ForwardedStage::Confirmed)
         };
         let is_waiting = self.slots.iter().any(is_asking)
             || self
@@ -146,10 +146,10 @@ impl Node {
     }
 
     fn confirm_reads(&mut self) {
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader) = &self.role else {
             return;
         };
-        let confirmed = self.quorum_round(office.round);
+        let confirmed = self.quorum_round(leader.round);
         for batch in self.reads.batches_mut() {
             if let Stage::Round { round, index } = batch.stage
                 && round <= confirmed
@@ -158,13 +158,13 @@ impl Node {
                 batch.stage = Stage::Confirmed { index, valid_until };
             }
         }
-        for (place, slot) in self.slots.iter_mut().enumerate() {
-            if let Some(Some(asked)) = slot.progress.asked.place()
-                && let Asking::Round(round) = asked.stage
+        for (position, slot) in self.slots.iter_mut().enumerate() {
+            if let Some(Some(asked)) = slot.progress.forwarded_read.get_mut()
+                && let ForwardedStage::Round(round) = asked.stage
                 && round <= confirmed
-                && let Some(member) = Member::new(place)
+                && let Some(member) = Member::new(position)
             {
-                asked.stage = Asking::Confirmed;
+                asked.stage = ForwardedStage::Confirmed;
                 self.reply_due.insert(member);
             }
         }
@@ -172,17 +172,18 @@ impl Node {
 
     /// Assigns a round to all batched reads, if one is available. Returns whether it did.
     fn open_round_for_reads(&mut self) -> bool {
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader) = &self.role else {
             return false;
         };
-        let is_established = self.commit >= office.first;
-        let ahead = office
+        let is_established = self.commit >= leader.term_start;
+        let ahead = leader
             .round
             .value()
-            .saturating_sub(self.quorum_round(office.round).value());
-        let can_open = office.handed < office.round || ahead < ROUNDS_AHEAD_MAX;
-        let gathers = |slot: &Slot| slot.progress.asked.stage() == Some(Asking::Gathering);
-        let is_own = self.reads.has_place(self.delivered)
+            .saturating_sub(self.quorum_round(leader.round).value());
+        let can_open = leader.round_sent_max < leader.round || ahead < ROUNDS_AHEAD_MAX;
+        let gathers =
+            |slot: &Slot| slot.progress.forwarded_read.stage() == Some(ForwardedStage::Gathering);
+        let is_own = self.reads.has_free_slot(self.delivered)
             && self
                 .reads
                 .batches()
@@ -191,23 +192,23 @@ impl Node {
         if !is_established || !can_open || !(is_own || self.slots.iter().any(gathers)) {
             return false;
         }
-        let Role::Leader(office) = &mut self.role else {
+        let Role::Leader(leader) = &mut self.role else {
             return false;
         };
-        if office.handed >= office.round {
-            office.open_round_unnoted();
+        if leader.round_sent_max >= leader.round {
+            leader.open_untimed_round();
         }
-        let (round, index) = (office.round, self.commit);
+        let (round, index) = (leader.round, self.commit);
         for batch in self.reads.batches_mut() {
             if is_own && batch.stage == Stage::Gathering {
                 batch.stage = Stage::Round { round, index };
             }
         }
         for slot in self.slots.iter_mut() {
-            if let Some(Some(asked)) = slot.progress.asked.place()
-                && asked.stage == Asking::Gathering
+            if let Some(Some(asked)) = slot.progress.forwarded_read.get_mut()
+                && asked.stage == ForwardedStage::Gathering
             {
-                asked.stage = Asking::Round(round);
+                asked.stage = ForwardedStage::Round(round);
             }
         }
         self.append_due = self.peers();
@@ -219,8 +220,8 @@ impl Node {
     pub(super) fn is_read_confirmed(&self, member: Member) -> bool {
         let stage = self
             .slot(member)
-            .and_then(|slot| slot.progress.asked.stage());
-        self.is_leader() && stage == Some(Asking::Confirmed)
+            .and_then(|slot| slot.progress.forwarded_read.stage());
+        self.is_leader() && stage == Some(ForwardedStage::Confirmed)
     }
 
     /// Takes the reply to a member whose ReadIndex request is confirmed.
@@ -229,7 +230,12 @@ impl Node {
             return None;
         }
         let index = self.commit;
-        let asked = self.slot_mut(member)?.progress.asked.place()?.take()?;
+        let asked = self
+            .slot_mut(member)?
+            .progress
+            .forwarded_read
+            .get_mut()?
+            .take()?;
         Some(ReadReply {
             nonce: asked.nonce,
             number: asked.number,
@@ -240,32 +246,32 @@ impl Node {
     // ----- on followers -----
 
     /// Queues a ReadIndex request for the batched reads, unless one is in flight.
-    fn mark_ask(&mut self) {
+    fn queue_read_request(&mut self) {
         let batches = self.reads.batches();
         if !batches.iter().any(|batch| batch.stage == Stage::Asked) {
-            self.mark_ask_again();
+            self.requeue_read_request();
         }
     }
 
     /// Queues a ReadIndex request, new or repeated, if any read needs one.
-    fn mark_ask_again(&mut self) {
+    fn requeue_read_request(&mut self) {
         let is_following = matches!(self.role, Role::Follower(Some(_)));
         // The batch in the last slot keeps collecting reads until another slot is free.
-        let has_place = self.reads.has_place(self.delivered);
+        let has_free_slot = self.reads.has_free_slot(self.delivered);
         let waits = |stage: &Stage| match stage {
             Stage::Asked => true,
-            Stage::Gathering => has_place,
+            Stage::Gathering => has_free_slot,
             Stage::Round { .. } | Stage::Confirmed { .. } | Stage::Failed(_) => false,
         };
         let mut batches = self.reads.batches().iter();
-        self.reads.ask_due = is_following && batches.any(|batch| waits(&batch.stage));
+        self.reads.request_due = is_following && batches.any(|batch| waits(&batch.stage));
     }
 
     /// The ReadIndex request to send: the one in flight again, or else a new one for the batch.
     #[inline(never)]
     pub(super) fn take_read_request(&mut self) -> Option<ReadRequest> {
-        self.reads.ask_due = false;
-        let nonce = self.vault.nonce();
+        self.reads.request_due = false;
+        let nonce = self.storage.nonce();
         let batches = self.reads.batches_mut();
         let asked = batches.iter().find(|batch| batch.stage == Stage::Asked);
         if let Some(asked) = asked {
@@ -295,18 +301,18 @@ impl Node {
         let Some(member) = find_identity(&self.slots, sender) else {
             return Some(DropReason::Stranger);
         };
-        let asked = self.slot_mut(member)?.progress.asked.place()?;
+        let asked = self.slot_mut(member)?.progress.forwarded_read.get_mut()?;
         // A repeated request keeps its progress, and an older one is obsolete.
         let is_known = asked
             .as_ref()
             .is_some_and(|asked| asked.nonce == request.nonce && asked.number >= request.number);
         if !is_known {
-            *asked = Some(Asked {
+            *asked = Some(ForwardedRead {
                 nonce: request.nonce,
                 number: request.number,
-                stage: Asking::Gathering,
+                stage: ForwardedStage::Gathering,
             });
-            self.rouse(Waking::Wish);
+            self.wake_up(WakeReason::Request);
             self.advance_reads();
         }
         None
@@ -322,8 +328,9 @@ impl Node {
         if !compiled::READS {
             return None;
         }
-        let is_leader = matches!(&self.role, Role::Follower(Some(owed)) if owed.leader == sender);
-        if !is_leader || reply.nonce != self.vault.nonce() {
+        let is_leader =
+            matches!(&self.role, Role::Follower(Some(follower)) if follower.leader == sender);
+        if !is_leader || reply.nonce != self.storage.nonce() {
             return None;
         }
         let (index, valid_until) = (reply.index, None);
@@ -332,7 +339,7 @@ impl Node {
                 batch.stage = Stage::Confirmed { index, valid_until };
             }
         }
-        self.mark_ask();
+        self.queue_read_request();
         None
     }
 
@@ -347,7 +354,7 @@ impl Node {
         if self.is_leader() {
             self.advance_reads();
         } else {
-            self.mark_ask_again();
+            self.requeue_read_request();
         }
         self.arm_read();
     }
@@ -380,15 +387,15 @@ impl Node {
             return None;
         }
         let share = self.config.lease_share?;
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader) = &self.role else {
             return None;
         };
-        if self.commit < office.first || office.has_sent_timeout_now {
+        if self.commit < leader.term_start || leader.has_sent_timeout_now {
             return None;
         }
-        let known = office.first.max(self.current.index);
+        let known = leader.term_start.max(self.membership.index);
         let contact = |slot: &Slot| {
-            if slot.identity == self.vault.identity {
+            if slot.identity == self.storage.identity {
                 return self.now.as_micros();
             }
             // A member that lacks the active configuration, or has a later one from another leader,
@@ -401,8 +408,8 @@ impl Node {
                 0
             }
         };
-        let contact = Instant::from_micros(self.agreed(&contact));
-        let end = contact.saturating_add(shortened(self.current.stickiness, share));
+        let contact = Instant::from_micros(self.quorum_max(&contact));
+        let end = contact.saturating_add(shortened(self.membership.stickiness, share));
         (contact > self.reads.lease_after && self.now < end).then_some(end)
     }
 
@@ -415,10 +422,10 @@ impl Node {
     }
 }
 
-impl Office {
+impl LeaderState {
     /// Starts a round without recording its time. Heartbeats provide enough timestamps, and rounds
     /// for reads would evict them.
-    pub(super) fn open_round_unnoted(&mut self) {
+    pub(super) fn open_untimed_round(&mut self) {
         self.round = self.round.next();
     }
 }
@@ -440,7 +447,7 @@ mod tests {
     use crate::config::Config;
 
     #[test]
-    fn period_is_shortened_by_both_clocks() {
+    fn lease_is_shortened_by_the_drift_of_both_clocks() {
         let shortened = |micros, drift| {
             let config = Config::builder(NodeId::new(1)).lease(drift).build();
             let share = config.map_or(Some(0), |config| config.lease_share);

@@ -18,11 +18,11 @@
 //! This procedure is not from a paper. Other implementations overwrite the configuration by hand,
 //! which is `[Ongaro14 §4]` without its safety.
 
-use super::restore::{Recovered, Scratch, alone};
+use super::restore::{Recovered, Scratch, single_voter_configuration};
 use super::snapshot::SNAPSHOT_INDEX_MAX;
 use super::{Node, Timer};
 use crate::configuration::{Encoded, Standing};
-use crate::durable::Vault;
+use crate::durable::StorageState;
 use crate::entry::EntryKind;
 use crate::error::{RecoverError, RestoreError};
 use crate::event::Events;
@@ -113,26 +113,30 @@ impl Node {
     ) -> Result<(), RestoreError> {
         let (last, damaged) = (snapshot.last, RestoreError::DamagedRecord);
         // No member accepts a snapshot at index zero, so its data would stay on this node alone.
-        let has_place = last.index > LogIndex::ZERO || snapshot == Snapshot::default();
+        let has_index = last.index > LogIndex::ZERO || snapshot == Snapshot::default();
         let has_term = last.term.next().is_some_and(|next| next < Term::MAX);
-        if !has_place || !has_term || last.index > SNAPSHOT_INDEX_MAX {
+        if !has_index || !has_term || last.index > SNAPSHOT_INDEX_MAX {
             return Err(damaged);
         }
         let mut scratch = Scratch::default();
-        let bytes = alone(&mut scratch, self.vault.identity, self.current.stickiness);
+        let bytes = single_voter_configuration(
+            &mut scratch,
+            self.storage.identity,
+            self.membership.stickiness,
+        );
         self.window.reset(last);
         self.window
             .set_base_configuration(memory, bytes.ok_or(damaged)?)
             .map_err(|_| damaged)?;
-        self.vault.enter_term(last.term);
+        self.storage.enter_term(last.term);
         self.snapshot = snapshot;
         (self.commit, self.delivered) = (last.index, last.index);
-        self.current.index = last.index;
+        self.membership.index = last.index;
         Ok(())
     }
 
     /// Turns a just-restored survivor into the only member of a new group, keeping its log.
-    pub(crate) fn go_on_alone(
+    pub(crate) fn force_new_group(
         &mut self,
         memory: &mut [u8],
         survivor: &Survivor,
@@ -145,22 +149,22 @@ impl Node {
         }
         let group = GroupId::new(self.jitter.next_u64());
         let nonce = self.jitter.next_u64();
-        let stickiness = match self.current.stickiness {
+        let stickiness = match self.membership.stickiness {
             clocks::Duration::ZERO => self.config.election_timeout_min,
             of_the_group => of_the_group,
         };
         let needed = memory.len().saturating_mul(2);
         let too_small = RestoreError::WindowTooSmall { needed };
         let mut scratch = Scratch::default();
-        let bytes = alone(&mut scratch, me, stickiness).ok_or(too_small)?;
+        let bytes = single_voter_configuration(&mut scratch, me, stickiness).ok_or(too_small)?;
         // Nothing of the new group is durable yet, and no vote has been cast in it.
-        self.vault = Vault::fresh(me, group, nonce);
-        self.vault.enter_term(term);
+        self.storage = StorageState::fresh(me, group, nonce);
+        self.storage.enter_term(term);
         let kind = EntryKind::Configuration;
         self.window
             .append(memory, term, kind, bytes)
             .map_err(|_| too_small)?;
-        if !self.window.has_room_for_office() {
+        if !self.window.has_room_to_lead() {
             return Err(too_small.into());
         }
         let index = self.window.last().index;

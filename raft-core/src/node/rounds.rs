@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn acknowledged_round_counts_from_the_latest_noted_one_up_to_it() {
+    fn round_uses_the_latest_recorded_time_at_or_before_it() {
         let rounds = every_third(3);
         let opened = |round| rounds.opened(Round::new(round)).map(Instant::as_micros);
         assert_eq!([0, 2].map(opened), [None; 2]);
@@ -113,14 +113,14 @@ mod tests {
     }
 
     #[test]
-    fn oldest_note_gives_way() {
+    fn oldest_round_is_evicted() {
         let rounds = every_third(EARLIER as u64 + 2);
         assert_eq!(rounds.opened(Round::new(5)), None);
         assert_eq!(rounds.opened(Round::new(6)), Some(at(60)));
     }
 
     #[test]
-    fn too_long_a_step_forgets_what_is_before_it() {
+    fn delta_overflow_forgets_earlier_rounds() {
         let mut rounds = every_third(2);
         let late = at(60 + u64::from(u32::MAX));
         rounds.note(Round::new(9), late);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn next_note_is_the_first_after() {
+    fn noted_after_returns_the_next_recorded_round() {
         let rounds = every_third(3);
         let after = |round| rounds.noted_after(Round::new(round));
         assert_eq!(after(0), Some((Round::new(3), at(30))));

@@ -13,16 +13,16 @@ use crate::types::{EntryId, LogIndex, Term};
 impl Node {
     pub(crate) fn overtaking_heartbeat(&mut self, to: NodeId) -> Option<Message<'static>> {
         let member = find(&self.slots, to).filter(|it| self.peers().contains(*it))?;
-        let may_send = self.vault.is_term_durable() && self.fault.is_none();
-        let Role::Leader(office) = &mut self.role else {
+        let may_send = self.storage.is_term_durable() && self.fault.is_none();
+        let Role::Leader(leader) = &mut self.role else {
             return None;
         };
         let slot = self.slots.get_mut(member.index())?;
-        if !may_send || slot.is_witness() || office.round <= slot.progress.round_sent {
+        if !may_send || slot.is_witness() || leader.round <= slot.progress.round_sent {
             return None;
         }
         let progress = &mut slot.progress;
-        (progress.round_sent, office.handed) = (office.round, office.round);
+        (progress.round_sent, leader.round_sent_max) = (leader.round, leader.round);
         // The response says nothing about messages that this heartbeat overtook.
         match &mut progress.flow {
             Flow::Replicate(_) => {}
@@ -33,10 +33,10 @@ impl Node {
             // Every log matches at index zero.
             prev: EntryId::new(LogIndex::ZERO, Term::ZERO),
             commit: LogIndex::ZERO,
-            round: office.round,
+            round: leader.round,
             entries: Entries::EMPTY,
         };
-        Some(self.sender().says(Body::Append(append)))
+        Some(self.sender().with_body(Body::Append(append)))
     }
 
     pub(crate) fn on_partial_frame(&mut self, now: Instant, from: NodeId) {
@@ -53,15 +53,15 @@ impl Node {
         }
         let latest = |slot: &Slot| {
             let reported = contacts.iter().filter(|it| it.0 == slot.identity.node);
-            match slot.identity == self.vault.identity {
+            match slot.identity == self.storage.identity {
                 true => u64::MAX,
                 false => (reported.map(|it| it.1))
                     .fold(slot.progress.contact, Instant::max)
                     .as_micros(),
             }
         };
-        let contact = Instant::from_micros(self.agreed(&latest)).min(self.now);
-        let deadline = contact.saturating_add(self.authority_timeout());
+        let contact = Instant::from_micros(self.quorum_max(&latest)).min(self.now);
+        let deadline = contact.saturating_add(self.quorum_timeout());
         if self.timers.deadline(Timer::Quorum) < Some(deadline) {
             self.timers.set(Timer::Quorum, deadline);
         }

@@ -17,7 +17,7 @@
 use clocks::Instant;
 use quorum::{Member, NodeId};
 
-use super::quiescence::Waking;
+use super::quiescence::WakeReason;
 use super::{Node, Role, Timer};
 use crate::compiled;
 use crate::configuration::Standing;
@@ -38,12 +38,12 @@ pub(crate) struct Transfer {
 impl Node {
     pub(crate) fn transfer(&mut self, now: Instant, to: NodeId) -> Result<(), TransferError> {
         self.live().map_err(TransferError::Faulted)?;
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader) = &self.role else {
             return Err(TransferError::NotLeader {
                 leader: self.leader,
             });
         };
-        if office.transfer.is_some_and(|transfer| transfer.to == to) {
+        if leader.transfer.is_some_and(|transfer| transfer.to == to) {
             return Err(TransferError::UnderWay { to });
         }
         if to == self.config.id {
@@ -61,13 +61,13 @@ impl Node {
             return Ok(());
         }
         self.observe(now);
-        self.rouse(Waking::News);
-        if let Role::Leader(office) = &mut self.role {
-            office.transfer = Some(Transfer { to, sent: false });
+        self.wake_up(WakeReason::Activity);
+        if let Role::Leader(leader) = &mut self.role {
+            leader.transfer = Some(Transfer { to, sent: false });
         }
-        let deadline = self.now.saturating_add(self.authority_timeout());
+        let deadline = self.now.saturating_add(self.quorum_timeout());
         self.timers.set(Timer::Transfer, deadline);
-        if let Some(member) = self.successor_to_tell() {
+        if let Some(member) = self.caught_up_transfer_target() {
             self.reply_due.insert(member);
         } else {
             // The target's missing entries may have been lost, and no new entry will reveal that.
@@ -79,8 +79,8 @@ impl Node {
     /// The target of the leadership transfer in progress.
     pub(crate) fn transferring_to(&self) -> Option<NodeId> {
         match &self.role {
-            Role::Leader(office) if compiled::TRANSFER => {
-                office.transfer.map(|transfer| transfer.to)
+            Role::Leader(leader) if compiled::TRANSFER => {
+                leader.transfer.map(|transfer| transfer.to)
             }
             Role::Leader(_) | Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => {
                 None
@@ -89,11 +89,11 @@ impl Node {
     }
 
     /// The target, if `TimeoutNow` is due: it has stored the whole log.
-    fn successor_to_tell(&self) -> Option<Member> {
-        let Role::Leader(office) = &self.role else {
+    fn caught_up_transfer_target(&self) -> Option<Member> {
+        let Role::Leader(leader) = &self.role else {
             return None;
         };
-        let transfer = office
+        let transfer = leader
             .transfer
             .filter(|transfer| compiled::TRANSFER && !transfer.sent)?;
         let is_it = |slot: &crate::slot::Slot| {
@@ -106,32 +106,32 @@ impl Node {
 
     /// Queues `TimeoutNow` once the target has caught up.
     pub(super) fn mark_transfer(&mut self) {
-        if let Some(member) = self.successor_to_tell() {
+        if let Some(member) = self.caught_up_transfer_target() {
             // Written out, because a call here would add an instruction to every acknowledgement.
             self.reply_due.insert(member);
         }
     }
 
-    pub(super) fn is_to_be_told(&self, member: Member) -> bool {
-        self.successor_to_tell() == Some(member)
+    pub(super) fn is_timeout_now_due(&self, member: Member) -> bool {
+        self.caught_up_transfer_target() == Some(member)
     }
 
     /// Whether to send `TimeoutNow` to `member` now. If so, records it as sent.
     pub(super) fn take_timeout_now(&mut self, member: Member) -> bool {
-        if !self.is_to_be_told(member) {
+        if !self.is_timeout_now_due(member) {
             return false;
         }
-        if let Role::Leader(office) = &mut self.role
-            && let Some(transfer) = &mut office.transfer
+        if let Role::Leader(leader) = &mut self.role
+            && let Some(transfer) = &mut leader.transfer
         {
             transfer.sent = true;
-            office.has_sent_timeout_now = true;
+            leader.has_sent_timeout_now = true;
         }
         true
     }
 
     /// Whether the request is marked as a transfer and comes from a voter.
-    pub(super) fn is_successor(&self, candidate: Identity, vote: &Vote) -> bool {
+    pub(super) fn is_transfer_candidate(&self, candidate: Identity, vote: &Vote) -> bool {
         let votes = |slot: &Slot| slot.identity == candidate && slot.standing != Standing::Learner;
         vote.is_transfer && self.slots.iter().any(votes)
     }
@@ -142,26 +142,27 @@ impl Node {
         if self.is_witness() {
             return Some(DropReason::IsWitness);
         }
-        let is_leader = matches!(&self.role, Role::Follower(Some(owed)) if owed.leader == sender);
+        let is_leader =
+            matches!(&self.role, Role::Follower(Some(follower)) if follower.leader == sender);
         let is_late = !self.is_sticky() && !self.is_quiet();
         if compiled::TRANSFER
             && is_leader
             && !is_late
             && !self.is_stalled
             && self.is_electable()
-            && self.may_take_office()
+            && self.may_become_leader()
         {
-            self.become_successor();
+            self.campaign_for_transfer();
         }
         None
     }
 
     /// Cancels the transfer, and returns its target.
     pub(crate) fn cancel_transfer(&mut self) -> Option<NodeId> {
-        let Role::Leader(office) = &mut self.role else {
+        let Role::Leader(leader) = &mut self.role else {
             return None;
         };
-        office.transfer.take().map(|transfer| transfer.to)
+        leader.transfer.take().map(|transfer| transfer.to)
     }
 
     /// Aborts a transfer whose target did not take over in time.

@@ -4,16 +4,16 @@ use clocks::{Duration, Instant, Jitter, Latest, TimerTable};
 use heapless::Vec;
 use quorum::{Joint, MemberSet, NodeId};
 
-use super::{Current, Hint, Node, Role};
+use super::{Hint, Membership, Node, Role};
 use crate::config::Config;
-use crate::durable::Vault;
+use crate::durable::StorageState;
 use crate::event::Events;
 use crate::read::Reads;
 use crate::slot::Slot;
 use crate::types::{EntryId, GroupId, HardState, Identity, Incarnation, LogIndex, Snapshot};
 use crate::window::Window;
 
-pub(super) const NO_CONFIGURATION: Current = Current {
+pub(super) const NO_CONFIGURATION: Membership = Membership {
     index: LogIndex::ZERO,
     voters: Joint::simple(MemberSet::EMPTY),
     stickiness: Duration::ZERO,
@@ -30,8 +30,8 @@ pub(crate) fn vacant<const N: usize>() -> Node<Vec<Slot, N>> {
     let nobody = Identity::new(NodeId::new(0), Incarnation::new(0));
     let now = Instant::ZERO;
     Node {
-        config: Config::usual(nobody.node),
-        vault: Vault::restored(nobody, GroupId::default(), 0, HardState::default()),
+        config: Config::defaults(nobody.node),
+        storage: StorageState::restored(nobody, GroupId::default(), 0, HardState::default()),
         window: Window::NONE,
         snapshot: Snapshot::default(),
         commit: LogIndex::ZERO,
@@ -42,20 +42,20 @@ pub(crate) fn vacant<const N: usize>() -> Node<Vec<Slot, N>> {
         role: Role::Follower(None),
         leader: None,
         sticky_until: now,
-        setback: Latest::default(),
-        sticky_until_before: now,
+        clock_check: Latest::default(),
+        sticky_until_by_old_clock: now,
         election_base: now,
         election_timeout: Duration::ZERO,
         dirty_since: None,
         is_dirty_untimed: false,
         is_quiet: false,
         is_stalled: false,
-        current: NO_CONFIGURATION,
+        membership: NO_CONFIGURATION,
         attempt: 0,
         incoming: None,
-        guests: Vec::new(),
+        non_members: Vec::new(),
         append_due: MemberSet::EMPTY,
-        ask_due: MemberSet::EMPTY,
+        vote_request_due: MemberSet::EMPTY,
         reply_due: MemberSet::EMPTY,
         cursor: 0,
         nothing_to_send: Hint(false),
@@ -64,7 +64,7 @@ pub(crate) fn vacant<const N: usize>() -> Node<Vec<Slot, N>> {
         fault: None,
         entry_bytes_max: 0,
         uncommitted_bytes_max: 0,
-        greets: false,
+        sends_handshakes: false,
         slots: Vec::new(),
     }
 }

@@ -31,7 +31,7 @@
 
 use quorum::Member;
 
-use super::flow::Leaving;
+use super::flow::SentAppend;
 use super::handle::Refusal;
 use super::{Node, Role};
 use crate::compiled;
@@ -49,8 +49,8 @@ impl Node {
     /// Whether this node is a witness, by its stored state or by the configuration.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn is_witness(&self) -> bool {
-        let seat = self.current.me.and_then(|me| self.slot(me));
-        self.vault.is_witness() || seat.is_some_and(|slot| slot.is_witness())
+        let seat = self.membership.me.and_then(|me| self.slot(me));
+        self.storage.is_witness() || seat.is_some_and(|slot| slot.is_witness())
     }
 
     /// Whether this node is a witness, or is still empty and can become one.
@@ -58,13 +58,13 @@ impl Node {
         if !compiled::WITNESSES {
             return false;
         }
-        let is_blank = self.window.last().index == LogIndex::ZERO && self.slots.is_empty();
-        self.vault.is_witness() || is_blank
+        let is_empty_node = self.window.last().index == LogIndex::ZERO && self.slots.is_empty();
+        self.storage.is_witness() || is_empty_node
     }
 
     fn become_witness(&mut self) {
-        if !self.vault.is_witness() {
-            self.vault.become_witness();
+        if !self.storage.is_witness() {
+            self.storage.become_witness();
             self.incoming = None;
             // Reads accepted while the node was empty would never complete.
             self.reads.fail_all(ReadFailure::Witness);
@@ -83,11 +83,11 @@ impl Node {
         if !self.can_witness() {
             return Err(DropReason::IsNoWitness.into());
         }
-        self.agree(memory, sender, hollow.prev, hollow.round)?;
+        self.check_prev(memory, sender, hollow.prev, hollow.round)?;
         let (before, mut id) = (self.window.last(), hollow.prev);
         let taken = self.take_hollow(memory, &mut id, hollow.entries.iter());
         let is_empty = hollow.entries.is_empty();
-        self.conclude(before, is_empty, id.index, hollow.commit);
+        self.finish_append(before, is_empty, id.index, hollow.commit);
         taken
     }
 
@@ -152,13 +152,13 @@ impl Node {
     ///
     /// A witness that knew more would refuse every viable candidate if the leader died or lost its
     /// vote.
-    fn tellable(&self) -> LogIndex {
+    fn witness_index_max(&self) -> LogIndex {
         let has = |slot: &Slot| match slot.is_witness() {
             true => u64::MAX,
             false => slot.progress.matched.value(),
         };
-        let agreed = LogIndex::new(self.agreed(&has));
-        let durable = self.vault.log_durable().get();
+        let agreed = LogIndex::new(self.quorum_max(&has));
+        let durable = self.storage.log_durable().get();
         agreed.max(self.commit).min(durable)
     }
 
@@ -170,11 +170,11 @@ impl Node {
         frame_bytes: usize,
         out: &mut Transmit<'m>,
     ) -> Option<()> {
-        let tellable = self.tellable();
-        let Role::Leader(office) = &mut self.role else {
+        let witness_index_max = self.witness_index_max();
+        let Role::Leader(leader) = &mut self.role else {
             return None;
         };
-        let round = office.round;
+        let round = leader.round;
         let progress = &mut self.slots.get_mut(member.index())?.progress;
         progress.fall_behind(self.window.base().index, false);
         let left = match &progress.flow {
@@ -188,7 +188,7 @@ impl Node {
             Flow::Replicate(_) => progress.next.previous(),
             Flow::Probe { .. } | Flow::Lend { .. } | Flow::Snapshot { .. } => progress.matched,
         };
-        let last = tellable.max(told);
+        let last = witness_index_max.max(told);
         // A new member is probed at the end of the log, which may be beyond `last`.
         progress.next = progress.next.min(last.next()).max(progress.matched.next());
         let prev = progress.next.previous();
@@ -209,7 +209,7 @@ impl Node {
         let end = prev.index.plus(if is_trial { 1 } else { fit.count });
         let entries = self.window.entries(memory, prev.index, end)?;
         let commit = self.commit.min(end);
-        progress.on_sent(&Leaving {
+        progress.on_sent(&SentAppend {
             prev: prev.index,
             end,
             commit,
@@ -219,7 +219,7 @@ impl Node {
         if end >= last {
             self.append_due.remove(member);
         }
-        office.handed = round;
+        leader.round_sent_max = round;
         out.message.body = Body::Hollow(Hollow {
             prev,
             commit,
@@ -235,10 +235,10 @@ impl Node {
         member: Member,
         out: &mut Transmit<'m>,
     ) -> Option<()> {
-        let Role::Leader(office) = &mut self.role else {
+        let Role::Leader(leader) = &mut self.role else {
             return None;
         };
-        let (round, base) = (office.round, self.window.base());
+        let (round, base) = (leader.round, self.window.base());
         let configuration = self.window.base_configuration(memory);
         if CHUNK_HEADER_BYTES + configuration.len() > self.config.frame_bytes_max {
             self.events.push(Event::SnapshotFrameTooSmall);
@@ -256,7 +256,7 @@ impl Node {
             return None;
         }
         progress.round_sent = round;
-        office.handed = round;
+        leader.round_sent_max = round;
         out.message.body = Body::Chunk(Chunk {
             snapshot: hollow_snapshot(base),
             configuration,
@@ -272,8 +272,8 @@ impl Node {
     pub(super) fn check_hollow(&self, kind: EntryKind) -> Result<(), &'static str> {
         match kind {
             EntryKind::Configuration => Ok(()),
-            EntryKind::Hollow if self.vault.is_witness() => Ok(()),
-            EntryKind::Command | EntryKind::NoOp if !self.vault.is_witness() => Ok(()),
+            EntryKind::Hollow if self.storage.is_witness() => Ok(()),
+            EntryKind::Command | EntryKind::NoOp if !self.storage.is_witness() => Ok(()),
             EntryKind::Hollow => Err("only a witness lacks payloads"),
             EntryKind::Command | EntryKind::NoOp => Err("a witness keeps no payloads"),
         }

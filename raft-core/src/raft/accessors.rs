@@ -50,12 +50,12 @@ impl Default for Status {
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// This node's id and incarnation.
     pub fn identity(&self) -> Identity {
-        self.node.vault.identity
+        self.node.storage.identity
     }
 
     /// The group id, which a new member needs to [`join`](Raft::join).
     pub fn group(&self) -> GroupId {
-        self.node.vault.group
+        self.node.storage.group
     }
 
     /// A summary of role, term, leader, commit index and quiescence.
@@ -102,19 +102,19 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
 
     /// Term and vote, durable or not.
     pub fn hard_state(&self) -> HardState {
-        self.node.vault.hard()
+        self.node.storage.hard()
     }
 
     /// The term and vote that are durable.
     pub fn durable_hard_state(&self) -> HardState {
-        self.node.vault.hard_durable().get()
+        self.node.storage.hard_durable().get()
     }
 
     /// On a candidate or pre-candidate: the members that have granted their vote, in order of node
     /// id. Otherwise empty.
     pub fn grants(&self) -> impl Iterator<Item = Identity> + '_ {
         let granted = match &self.node.role {
-            Role::PreCandidate(ballots) | Role::Candidate(ballots) => ballots.granted,
+            Role::PreCandidate(votes) | Role::Candidate(votes) => votes.granted,
             Role::Follower(_) | Role::Leader(_) => MemberSet::EMPTY,
         };
         self.identities(granted)
@@ -128,7 +128,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// timeout.
     pub fn refusals(&self) -> impl Iterator<Item = Identity> + '_ {
         let refused = match &self.node.role {
-            Role::PreCandidate(ballots) | Role::Candidate(ballots) => ballots.refused,
+            Role::PreCandidate(votes) | Role::Candidate(votes) => votes.refused,
             Role::Follower(_) | Role::Leader(_) => MemberSet::EMPTY,
         };
         self.identities(refused)
@@ -144,7 +144,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// match the leader's, durable or not.
     pub fn verified(&self) -> Option<LogIndex> {
         match &self.node.role {
-            Role::Follower(owed) => owed.as_ref().map(|owed| owed.verified),
+            Role::Follower(follower) => follower.as_ref().map(|follower| follower.verified),
             Role::PreCandidate(_) | Role::Candidate(_) | Role::Leader(_) => None,
         }
     }
@@ -178,7 +178,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
 
     /// The last index that is durable on this node.
     pub fn durable(&self) -> LogIndex {
-        self.node.vault.log_durable().get()
+        self.node.storage.log_durable().get()
     }
 
     /// The members of the active configuration, in order of node id.
@@ -192,12 +192,12 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// The index of the active configuration's entry; at or before the base if it comes from the
     /// snapshot.
     pub fn configuration_index(&self) -> LogIndex {
-        self.node.current.index
+        self.node.membership.index
     }
 
     /// Whether the active configuration is a joint one.
     pub fn is_joint(&self) -> bool {
-        self.node.current.voters.is_joint()
+        self.node.membership.voters.is_joint()
     }
 
     /// Whether this node is a voter in the active configuration.
@@ -244,7 +244,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// How long a voter refuses to vote after hearing from a leader. It is part of the group's
     /// configuration, and zero until one is known.
     pub fn stickiness(&self) -> Duration {
-        self.node.current.stickiness
+        self.node.membership.stickiness
     }
 
     /// On a leader: the appends in flight to `member`, as counted for

@@ -70,9 +70,9 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     #[doc(alias = "amnesia")]
     pub fn has_lost(&self, told: &Acknowledged) -> bool {
         let index = told.entry.index;
-        let is_meant = told.group == self.group() && told.member == self.identity();
+        let is_for_this_node = told.group == self.group() && told.member == self.identity();
         // Only the leader of a later term may replace the entry. What is compacted is committed.
-        is_meant
+        is_for_this_node
             && self.term() <= told.term
             && index > self.base().index
             && self.entry(index).is_none_or(|it| it.id != told.entry)

@@ -62,8 +62,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
             return Ok(None);
         }
         let memory = self.memory.as_mut();
-        let written = if compiled::LANES
-            && let Some(written) = node.say_usual(memory, now, ready, buffer)
+        let written = if compiled::FAST_PATH
+            && let Some(written) = node.try_fast_send(memory, now, ready, buffer)
         {
             Some(written)
         } else {
@@ -83,6 +83,6 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// First make sure that no byte of the dropped write can still reach storage. If its record
     /// landed after a later one, it would bring back an old vote and old entries.
     pub fn handle_persist_abandoned(&mut self) {
-        self.parts().0.vault.abandon();
+        self.parts().0.storage.abandon();
     }
 }

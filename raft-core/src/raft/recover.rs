@@ -48,7 +48,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         let mut raft = Raft::vacant(recovered.memory);
         let (node, memory) = raft.parts();
         node.restore(memory, &recovered.stored, &config, applied, seed, now)?;
-        node.go_on_alone(memory, &survivor)?;
+        node.force_new_group(memory, &survivor)?;
         Ok(raft)
     }
 }

@@ -109,7 +109,7 @@ impl<const OUTSTANDING: usize, const ANSWER_BYTES: usize> Session<OUTSTANDING, A
     pub(super) fn acknowledge(&mut self, first: u64) {
         let passed = first.saturating_sub(self.first).min(OUTSTANDING as u64);
         for number in self.first..self.first.saturating_add(passed) {
-            if let Some(answer) = self.answers.get_mut(place_of(number, OUTSTANDING)) {
+            if let Some(answer) = self.answers.get_mut(slot_of(number, OUTSTANDING)) {
                 *answer = None;
             }
         }
@@ -120,17 +120,17 @@ impl<const OUTSTANDING: usize, const ANSWER_BYTES: usize> Session<OUTSTANDING, A
     /// `OUTSTANDING`. Returns `None` if its command number would overflow.
     pub(super) fn put(
         &mut self,
-        place: usize,
+        position: usize,
         places: usize,
         answer: Answer<ANSWER_BYTES>,
     ) -> Option<()> {
-        let first = place_of(self.first, places);
-        let ahead = match place.checked_sub(first) {
+        let first = slot_of(self.first, places);
+        let ahead = match position.checked_sub(first) {
             Some(ahead) => ahead,
-            None => places.saturating_sub(first).saturating_add(place),
+            None => places.saturating_sub(first).saturating_add(position),
         };
         let number = self.first.checked_add(ahead as u64)?;
-        *self.answers.get_mut(place_of(number, OUTSTANDING))? = Some(answer);
+        *self.answers.get_mut(slot_of(number, OUTSTANDING))? = Some(answer);
         Some(())
     }
 
@@ -141,10 +141,10 @@ impl<const OUTSTANDING: usize, const ANSWER_BYTES: usize> Session<OUTSTANDING, A
         if ahead >= OUTSTANDING as u64 {
             return Outcome::Ahead;
         }
-        match self.answers.get_mut(place_of(number, OUTSTANDING)) {
+        match self.answers.get_mut(slot_of(number, OUTSTANDING)) {
             Some(Some(answer)) => Outcome::Repeated(answer.as_bytes()),
-            Some(place) => Outcome::Fresh(Place {
-                answer: place.insert(Answer::EMPTY),
+            Some(slot) => Outcome::Fresh(Place {
+                answer: slot.insert(Answer::EMPTY),
             }),
             None => Outcome::Ahead,
         }
@@ -152,7 +152,7 @@ impl<const OUTSTANDING: usize, const ANSWER_BYTES: usize> Session<OUTSTANDING, A
 }
 
 /// The slot for the reply to `number`, in a ring of `places` slots.
-fn place_of(number: u64, places: usize) -> usize {
-    let place = number.checked_rem(places as u64).unwrap_or(0);
-    usize::try_from(place).unwrap_or(places)
+fn slot_of(number: u64, places: usize) -> usize {
+    let position = number.checked_rem(places as u64).unwrap_or(0);
+    usize::try_from(position).unwrap_or(places)
 }

@@ -229,8 +229,8 @@ struct Writer<'b> {
 impl Writer<'_> {
     fn put(&mut self, bytes: &[u8]) -> Option<()> {
         let rest = core::mem::take(&mut self.rest);
-        let (place, rest) = rest.split_at_mut_checked(bytes.len())?;
-        place.copy_from_slice(bytes);
+        let (dest, rest) = rest.split_at_mut_checked(bytes.len())?;
+        dest.copy_from_slice(bytes);
         self.rest = rest;
         Some(())
     }
@@ -279,7 +279,7 @@ impl<'b> Reader<'b> {
         let mut session = Session::new(SessionId::new(self.u64()?), self.u64()?);
         session.used = LogIndex::new(self.u64()?);
         session.first = self.u64()?;
-        for place in 0..outstanding {
+        for position in 0..outstanding {
             let Some(answer) = self.answer()? else {
                 continue;
             };
@@ -288,7 +288,7 @@ impl<'b> Reader<'b> {
             }
             let answer = Answer::new(answer).ok_or(DecodeError::Malformed)?;
             session
-                .put(place, outstanding, answer)
+                .put(position, outstanding, answer)
                 .ok_or(DecodeError::Malformed)?;
         }
         Ok(session)

@@ -79,10 +79,10 @@ impl Window {
 
     /// Copies a configuration to `start`, and returns its length.
     fn keep(&self, memory: &mut [u8], start: usize, bytes: &[u8]) -> Result<u16, NoRoom> {
-        let place = memory.get_mut(start..).ok_or(NoRoom)?;
-        let place = place.get_mut(..self.configuration_bytes as usize);
-        let place = place.and_then(|place| place.get_mut(..bytes.len()));
-        copy(place.ok_or(NoRoom)?, bytes).ok_or(NoRoom)?;
+        let dest = memory.get_mut(start..).ok_or(NoRoom)?;
+        let dest = dest.get_mut(..self.configuration_bytes as usize);
+        let dest = dest.and_then(|dest| dest.get_mut(..bytes.len()));
+        copy(dest.ok_or(NoRoom)?, bytes).ok_or(NoRoom)?;
         u16::try_from(bytes.len()).map_err(|_| NoRoom)
     }
 }

@@ -1,7 +1,7 @@
 //! Bulk access to contiguous entries, for the fast path.
 
 use super::Window;
-use crate::entry::plain_entry;
+use crate::entry::fast_entry_header;
 use crate::slices::copy;
 use crate::types::{EntryId, LogIndex, Term, low_half};
 
@@ -9,9 +9,14 @@ impl Window {
     /// Appends concatenated encoded entries with a single copy, all or none.
     ///
     /// Returns `None` unless they fit contiguously, are all commands or no-ops, and have
-    /// non-decreasing terms of at most `most`.
+    /// non-decreasing terms of at most `term_max`.
     #[inline(always)]
-    pub(crate) fn append_run(&mut self, memory: &mut [u8], run: &[u8], most: Term) -> Option<()> {
+    pub(crate) fn append_run(
+        &mut self,
+        memory: &mut [u8],
+        run: &[u8],
+        term_max: Term,
+    ) -> Option<()> {
         let size = u32::try_from(run.len()).ok()?;
         let end = if self.high == 0 {
             self.data_len
@@ -23,18 +28,18 @@ impl Window {
         }
         let (offsets, data) = memory.split_at_mut_checked(self.offsets as usize * 4)?;
         let offsets = offsets.as_chunks_mut::<4>().0;
-        let mut places = self.offsets.wrapping_sub(self.len());
+        let mut free_offsets = self.offsets.wrapping_sub(self.len());
         let (mut last, mut largest, mut tail, mut rest) = (self.last, self.largest, self.tail, run);
         while !rest.is_empty() {
-            let (term, size) = plain_entry(*rest.first_chunk()?)?;
-            if term < last.term || term > most || places == 0 {
+            let (term, size) = fast_entry_header(*rest.first_chunk()?)?;
+            if term < last.term || term > term_max || free_offsets == 0 {
                 return None;
             }
             last = EntryId::new(last.index.next(), term);
             let slot = low_half(last.index.value()) & self.offsets.wrapping_sub(1);
             *offsets.get_mut(slot as usize)? = tail.to_le_bytes();
             rest = rest.get(size as usize..)?;
-            (largest, tail, places) = (largest.max(size), tail + size, places - 1);
+            (largest, tail, free_offsets) = (largest.max(size), tail + size, free_offsets - 1);
         }
         copy(data.get_mut(self.tail as usize..tail as usize)?, run)?;
         (self.tail, self.largest, self.last) = (tail, largest, last);

@@ -113,7 +113,7 @@ fn operation() -> impl Strategy<Value = Operation> {
 /// Counts how often each edge case was reached.
 #[derive(Default)]
 struct Reached {
-    came_round: Cell<u32>,
+    wrapped: Cell<u32>,
     two_slices: Cell<u32>,
     full: Cell<u32>,
     no_offsets: Cell<u32>,
@@ -160,7 +160,7 @@ impl Pair {
 
     fn operate(&mut self, operation: &Operation, reached: &Reached) {
         let (window, model) = (&mut self.window, &mut self.model);
-        let was_round = window.high != 0;
+        let was_wrapped = window.high != 0;
         let room = window.room();
         let len = model.entries.len() as u64;
         let last_term = model.id(model.last()).expect("the last").term;
@@ -206,7 +206,7 @@ impl Pair {
                 assert!(window.room() >= room, "less room after cutting at the back");
                 count(
                     &reached.cut_over_the_end,
-                    was_round && window.high == 0 && window.len() > 0,
+                    was_wrapped && window.high == 0 && window.len() > 0,
                 );
             }
             Operation::Compact(part) => {
@@ -231,7 +231,7 @@ impl Pair {
                 window.reset(model.base);
             }
         }
-        count(&reached.came_round, !was_round && self.window.high != 0);
+        count(&reached.wrapped, !was_wrapped && self.window.high != 0);
     }
 
     /// The reserve holds 16 no-op entries and two configurations, in any order.
@@ -364,7 +364,7 @@ impl Pair {
 }
 
 #[test]
-fn the_ring_holds_what_a_list_holds() {
+fn ring_buffer_matches_the_model() {
     let reached = Reached::default();
     let smallest = Window::bytes_min(MEMBERS);
     let history = (
@@ -377,8 +377,8 @@ fn the_ring_holds_what_a_list_holds() {
         ..Config::default()
     };
     // A fixed seed, because the coverage counters are asserted below.
-    let chance = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
-    let mut runner = TestRunner::new_with_rng(config, chance);
+    let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
+    let mut runner = TestRunner::new_with_rng(config, rng);
     let done = runner.run(&history, |(memory_len, operations)| {
         let mut pair = Pair::new(memory_len);
         for (operation, seed) in &operations {
@@ -392,7 +392,7 @@ fn the_ring_holds_what_a_list_holds() {
         panic!("{error}");
     }
     let Reached {
-        came_round,
+        wrapped,
         two_slices,
         full,
         no_offsets,
@@ -400,9 +400,9 @@ fn the_ring_holds_what_a_list_holds() {
         reserve_at_the_limit,
     } = reached;
     assert!(
-        came_round.get() > 100,
+        wrapped.get() > 100,
         "the ring came round {} times",
-        came_round.get()
+        wrapped.get()
     );
     assert!(
         two_slices.get() > 100,

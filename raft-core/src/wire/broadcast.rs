@@ -62,12 +62,12 @@ pub fn encode_broadcast<'f>(
     }
     let mut append = *append;
     let version_kind = (VERSION << 4) | KIND_BROADCAST;
-    let filled = write(frame, version_kind, message.sender(), |pass| {
+    let filled = write(frame, version_kind, message.sender(), |codec| {
         let bytes = set.bits().to_le_bytes();
         let bytes = bytes.get(..set_bytes(set)).unwrap_or_default();
-        pass.flags = u8::try_from(bytes.len()).unwrap_or_default();
-        pass.put(bytes);
-        pass.append(&mut append);
+        codec.flags = u8::try_from(bytes.len()).unwrap_or_default();
+        codec.put(bytes);
+        codec.append(&mut append);
     });
     filled.map(|bytes| &*bytes)
 }
@@ -82,26 +82,26 @@ pub fn decode_frame(frame: &[u8]) -> Result<Frame<'_>, DecodeError> {
     if !frame.first().is_some_and(is_broadcast) {
         return decode(frame).map(Frame::One);
     }
-    let (version_kind, sender, mut pass) = read(frame)?;
+    let (version_kind, sender, mut codec) = read(frame)?;
     let unknown = DecodeError::UnknownKind(version_kind);
-    let count = usize::from(core::mem::take(&mut pass.flags));
+    let count = usize::from(core::mem::take(&mut codec.flags));
     if !(1..=8).contains(&count) {
         return Err(unknown);
     }
     let mut bits = [0; 8];
-    for (place, byte) in bits.iter_mut().zip(pass.part(count)) {
+    for (place, byte) in bits.iter_mut().zip(codec.part(count)) {
         *place = *byte;
     }
     let members = MemberSet::from_bits(u64::from_le_bytes(bits));
-    if pass.is_cut {
+    if codec.is_truncated {
         return Err(DecodeError::Truncated);
     }
     if set_bytes(members) != count {
         return Err(unknown);
     }
     let mut append = blank_append();
-    pass.append(&mut append);
-    pass.finish(version_kind)?;
-    let message = sender.says(Body::Append(append));
+    codec.append(&mut append);
+    codec.finish(version_kind)?;
+    let message = sender.with_body(Body::Append(append));
     Ok(Frame::Many(Broadcast { members, message }))
 }

@@ -1,31 +1,31 @@
 //! The encoding of the capability handshake, the only frame of version 2.
 
-use super::codec::{Pass, read, write};
+use super::codec::{Codec, read, write};
 use super::*;
 use crate::capacity::Capacity;
 use crate::message::Sender;
 
 /// The version in a handshake's first byte, even if its sender supports later ones.
-const GREETING_VERSION: u8 = 2;
-const KIND_GREETING: u8 = 1;
+const HANDSHAKE_VERSION: u8 = 2;
+const KIND_HANDSHAKE: u8 = 1;
 /// The sender requests a handshake in return.
-const FLAG_ASKS: u8 = 1;
+const FLAG_WANTS_REPLY: u8 = 1;
 const FLAG_WITNESSES: u8 = 2;
 
 /// A member's capabilities, and whether it requests the receiver's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Greeting {
+pub(crate) struct Handshake {
     pub(crate) capacity: Capacity,
-    pub(crate) asks: bool,
+    pub(crate) wants_reply: bool,
 }
 
-pub(crate) fn is_greeting(frame: &[u8]) -> bool {
-    frame.first() == Some(&((GREETING_VERSION << 4) | KIND_GREETING))
+pub(crate) fn is_handshake(frame: &[u8]) -> bool {
+    frame.first() == Some(&((HANDSHAKE_VERSION << 4) | KIND_HANDSHAKE))
 }
 
-impl Pass<'_, '_> {
-    fn greeting(&mut self, greeting: &mut Greeting) {
-        let capacity = &mut greeting.capacity;
+impl Codec<'_, '_> {
+    fn handshake(&mut self, handshake: &mut Handshake) {
+        let capacity = &mut handshake.capacity;
         let (version, commands) = (capacity.version, capacity.commands_version);
         let mut numbers = [version, commands, capacity.members_max, 0];
         self.bytes(&mut numbers);
@@ -38,33 +38,33 @@ impl Pass<'_, '_> {
         self.short(&mut capacity.entry_bytes_max);
         self.short(&mut capacity.uncommitted_bytes_max);
         self.flag(&mut capacity.has_witnesses, FLAG_WITNESSES);
-        self.flag(&mut greeting.asks, FLAG_ASKS);
+        self.flag(&mut handshake.wants_reply, FLAG_WANTS_REPLY);
     }
 }
 
 /// Decodes a handshake. Trailing bytes and unknown flags are ignored, so that later versions can
 /// extend it.
-pub(crate) fn decode_greeting(frame: &[u8]) -> Result<(Sender, Greeting), DecodeError> {
-    let (_, sender, mut pass) = read(frame)?;
-    let mut greeting = Greeting {
+pub(crate) fn decode_handshake(frame: &[u8]) -> Result<(Sender, Handshake), DecodeError> {
+    let (_, sender, mut codec) = read(frame)?;
+    let mut handshake = Handshake {
         capacity: Capacity::unknown(0),
-        asks: false,
+        wants_reply: false,
     };
-    pass.greeting(&mut greeting);
-    if pass.is_cut {
+    codec.handshake(&mut handshake);
+    if codec.is_truncated {
         return Err(DecodeError::Truncated);
     }
-    Ok((sender, greeting))
+    Ok((sender, handshake))
 }
 
-pub(crate) fn encode_greeting<'f>(
+pub(crate) fn encode_handshake<'f>(
     sender: Sender,
-    greeting: &Greeting,
+    handshake: &Handshake,
     frame: &'f mut [u8],
 ) -> Result<&'f mut [u8], EncodeError> {
-    let mut greeting = *greeting;
-    let version_kind = (GREETING_VERSION << 4) | KIND_GREETING;
-    write(frame, version_kind, sender, |pass| {
-        pass.greeting(&mut greeting);
+    let mut handshake = *handshake;
+    let version_kind = (HANDSHAKE_VERSION << 4) | KIND_HANDSHAKE;
+    write(frame, version_kind, sender, |codec| {
+        codec.handshake(&mut handshake);
     })
 }

@@ -10,7 +10,7 @@ use crate::types::{EntryId, GroupId, Incarnation, LogIndex, Round, Term, low_hal
 /// Version and kind, flags, and the round's high bits. They are written last, once they are known.
 const TAG_BYTES: usize = 4;
 
-pub(super) struct Pass<'f, 'b> {
+pub(super) struct Codec<'f, 'b> {
     pub(super) is_reading: bool,
     /// When decoding: the remaining input.
     input: &'f [u8],
@@ -19,7 +19,7 @@ pub(super) struct Pass<'f, 'b> {
     /// The frame's length so far, including bytes that did not fit.
     len: usize,
     /// The input ended early.
-    pub(super) is_cut: bool,
+    pub(super) is_truncated: bool,
     /// When decoding, the flags not consumed yet. When encoding, the flags set so far.
     pub(super) flags: u8,
     round_high: u32,
@@ -31,55 +31,55 @@ pub(super) fn write<'f, 'b>(
     output: &'b mut [u8],
     version_kind: u8,
     mut sender: Sender,
-    fields: impl FnOnce(&mut Pass<'f, 'b>),
+    fields: impl FnOnce(&mut Codec<'f, 'b>),
 ) -> Result<&'b mut [u8], EncodeError> {
-    let mut pass = Pass {
+    let mut codec = Codec {
         is_reading: false,
         input: &[],
         output,
         len: TAG_BYTES,
-        is_cut: false,
+        is_truncated: false,
         flags: 0,
         round_high: 0,
     };
-    pass.sender(&mut sender);
-    fields(&mut pass);
-    let needed = pass.len;
+    codec.sender(&mut sender);
+    fields(&mut codec);
+    let needed = codec.len;
     let too_small = EncodeError::BufferTooSmall { needed };
-    let frame = pass.output.get_mut(..needed).ok_or(too_small)?;
-    let [low, high, ..] = pass.round_high.to_le_bytes();
+    let frame = codec.output.get_mut(..needed).ok_or(too_small)?;
+    let [low, high, ..] = codec.round_high.to_le_bytes();
     let tag = frame.first_chunk_mut().ok_or(too_small)?;
-    *tag = [version_kind, pass.flags, low, high];
+    *tag = [version_kind, codec.flags, low, high];
     Ok(frame)
 }
 
 /// Decodes a frame's header. Returns version and kind, the sender, and a codec for the rest.
-pub(super) fn read(frame: &[u8]) -> Result<(u8, Sender, Pass<'_, '_>), DecodeError> {
+pub(super) fn read(frame: &[u8]) -> Result<(u8, Sender, Codec<'_, '_>), DecodeError> {
     if frame.len() < HEADER_BYTES {
         return Err(DecodeError::Truncated);
     }
     let (tag, input) = frame.split_first_chunk().ok_or(DecodeError::Truncated)?;
     let [version_kind, flags, low, high] = *tag;
-    let mut pass = Pass {
+    let mut codec = Codec {
         is_reading: true,
         input,
         output: &mut [],
         len: TAG_BYTES,
-        is_cut: false,
+        is_truncated: false,
         flags,
         round_high: u32::from(u16::from_le_bytes([low, high])),
     };
     let mut sender = Sender::default();
-    pass.sender(&mut sender);
-    Ok((version_kind, sender, pass))
+    codec.sender(&mut sender);
+    Ok((version_kind, sender, codec))
 }
 
-impl<'f> Pass<'f, '_> {
+impl<'f> Codec<'f, '_> {
     /// Checks that decoding consumed exactly the frame and all its flags.
     pub(super) fn finish(&self, version_kind: u8) -> Result<(), DecodeError> {
         if self.flags != 0 {
             Err(DecodeError::UnknownKind(version_kind))
-        } else if self.is_cut {
+        } else if self.is_truncated {
             Err(DecodeError::Truncated)
         } else if !self.input.is_empty() {
             Err(DecodeError::TrailingBytes)
@@ -97,7 +97,7 @@ impl<'f> Pass<'f, '_> {
                     // Cannot fail: the lengths are equal.
                     let _ = copy(field, bytes);
                 }
-                None => self.is_cut = true,
+                None => self.is_truncated = true,
             }
         } else {
             self.put(field);
@@ -107,9 +107,9 @@ impl<'f> Pass<'f, '_> {
     /// Encodes raw bytes. The decoder reads them with [`part`](Self::part) or [`rest`](Self::rest).
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn put(&mut self, bytes: &[u8]) {
-        let place = self.output.get_mut(self.len..);
-        if let Some(place) = place.and_then(|place| place.get_mut(..bytes.len())) {
-            let _ = copy(place, bytes);
+        let dest = self.output.get_mut(self.len..);
+        if let Some(dest) = dest.and_then(|dest| dest.get_mut(..bytes.len())) {
+            let _ = copy(dest, bytes);
         }
         self.skip(bytes.len());
     }
@@ -122,7 +122,7 @@ impl<'f> Pass<'f, '_> {
     /// Borrows the next `len` bytes of the input.
     pub(super) fn part(&mut self, len: usize) -> &'f [u8] {
         let (part, rest) = self.input.split_at_checked(len).unwrap_or_else(|| {
-            self.is_cut = true;
+            self.is_truncated = true;
             (&[], &[])
         });
         self.input = rest;

@@ -10,7 +10,7 @@ use crate::slices::copy;
 use crate::types::{EntryId, GroupId, Incarnation, LogIndex, Round, Term, low_half};
 
 /// An append that borrows its entries.
-pub(crate) struct PlainAppend<'f> {
+pub(crate) struct FastAppend<'f> {
     pub(crate) sender: Sender,
     pub(crate) prev: EntryId,
     /// The commit index, relative to `prev`.
@@ -20,7 +20,7 @@ pub(crate) struct PlainAppend<'f> {
 }
 
 /// An acknowledgement.
-pub(crate) struct PlainAck {
+pub(crate) struct FastAck {
     pub(crate) sender: Sender,
     pub(crate) room: u32,
     pub(crate) verified: LogIndex,
@@ -55,13 +55,13 @@ const fn fits_32_bits(round: Round) -> bool {
     round.value() >> 32 == 0
 }
 
-impl<'f> PlainAppend<'f> {
+impl<'f> FastAppend<'f> {
     #[inline(always)]
     pub(crate) fn read(frame: &'f [u8]) -> Option<Self> {
         let (fixed, entries) = frame.split_first_chunk::<APPEND_HEADER_BYTES>()?;
         let commit_after_prev = u32_at(fixed, 32).cast_signed();
         (u32_at(fixed, 0) == tag(KIND_APPEND) && commit_after_prev != COMMIT_UNSTATED).then(|| {
-            PlainAppend {
+            FastAppend {
                 sender: sender(fixed),
                 prev: EntryId::new(
                     LogIndex::new(u64_at(fixed, 24)),
@@ -92,11 +92,11 @@ impl<'f> PlainAppend<'f> {
     }
 }
 
-impl PlainAck {
+impl FastAck {
     #[inline(always)]
     pub(crate) fn read(frame: &[u8]) -> Option<Self> {
         let fixed: &[u8; ACK_BYTES_MIN] = frame.try_into().ok()?;
-        (u32_at(fixed, 0) == tag(KIND_ACK)).then(|| PlainAck {
+        (u32_at(fixed, 0) == tag(KIND_ACK)).then(|| FastAck {
             sender: sender(fixed),
             room: u32_at(fixed, 20),
             verified: LogIndex::new(u64_at(fixed, 24)),
@@ -129,21 +129,21 @@ impl PlainAck {
 /// Reads a `u32` at an offset that is known to be in bounds, so the check is optimised away.
 #[inline(always)]
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    let place = bytes.get(at..).and_then(|bytes| bytes.first_chunk());
-    place.map_or(0, |bytes| u32::from_le_bytes(*bytes))
+    let field = bytes.get(at..).and_then(|bytes| bytes.first_chunk());
+    field.map_or(0, |bytes| u32::from_le_bytes(*bytes))
 }
 
 #[inline(always)]
 fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    let place = bytes.get(at..).and_then(|bytes| bytes.first_chunk());
-    place.map_or(0, |bytes| u64::from_le_bytes(*bytes))
+    let field = bytes.get(at..).and_then(|bytes| bytes.first_chunk());
+    field.map_or(0, |bytes| u64::from_le_bytes(*bytes))
 }
 
 fn put_at<const N: usize>(bytes: &mut [u8], at: usize, value: [u8; N]) {
-    if let Some(place) = bytes
+    if let Some(field) = bytes
         .get_mut(at..)
         .and_then(|bytes| bytes.first_chunk_mut())
     {
-        *place = value;
+        *field = value;
     }
 }

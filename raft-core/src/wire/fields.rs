@@ -1,6 +1,6 @@
 //! The field layout of each message type, used for both encoding and decoding.
 
-use super::codec::{Pass, read, write};
+use super::codec::{Codec, read, write};
 use super::*;
 use crate::entry::Entries;
 use crate::hollow::{HollowEntries, HollowRun};
@@ -13,7 +13,7 @@ use crate::types::{EntryId, LogIndex, Round, Snapshot};
 
 /// The number of bytes that [`encode()`] writes for this message.
 pub fn encoded_len(message: &Message<'_>) -> usize {
-    match encode_open(&mut { *message }, &mut []) {
+    match encode_without_chunk_data(&mut { *message }, &mut []) {
         Err(EncodeError::BufferTooSmall { needed }) => needed,
         // Unreachable: no frame is empty, and there is no other error.
         Ok(_) | Err(_) => 0,
@@ -29,7 +29,7 @@ pub fn encoded_len(message: &Message<'_>) -> usize {
 pub fn encode<'f>(message: &Message<'_>, frame: &'f mut [u8]) -> Result<&'f [u8], EncodeError> {
     match wanted(message) {
         wanted @ 1.. => Err(EncodeError::ChunkData { wanted }),
-        0 => Ok(encode_open(&mut { *message }, frame)?),
+        0 => Ok(encode_without_chunk_data(&mut { *message }, frame)?),
     }
 }
 
@@ -56,10 +56,10 @@ pub fn encode_chunk<'f>(
     if data.len() != wanted {
         return Err(wrong);
     }
-    let frame = encode_open(&mut { *message }, frame)?;
-    let place = frame.len().checked_sub(wanted);
-    let place = place.and_then(|place| frame.get_mut(place..));
-    copy(place.ok_or(wrong)?, data).ok_or(wrong)?;
+    let frame = encode_without_chunk_data(&mut { *message }, frame)?;
+    let dest = frame.len().checked_sub(wanted);
+    let dest = dest.and_then(|dest| frame.get_mut(dest..));
+    copy(dest.ok_or(wrong)?, data).ok_or(wrong)?;
     Ok(frame)
 }
 
@@ -79,13 +79,13 @@ const fn wanted(message: &Message<'_>) -> usize {
 /// `message` is mutable because decoding shares this code. The only change is that an omitted
 /// commit index becomes zero.
 #[inline(never)]
-pub(crate) fn encode_open<'f>(
+pub(crate) fn encode_without_chunk_data<'f>(
     message: &mut Message<'_>,
     frame: &'f mut [u8],
 ) -> Result<&'f mut [u8], EncodeError> {
     let version_kind = (VERSION << 4) | kind(&message.body);
-    write(frame, version_kind, message.sender(), |pass| {
-        pass.body(&mut message.body);
+    write(frame, version_kind, message.sender(), |codec| {
+        codec.body(&mut message.body);
     })
 }
 
@@ -94,7 +94,8 @@ pub(crate) fn encode_open<'f>(
 ///
 /// # Errors
 ///
-/// [`DecodeError`]: the sender uses another version, or the frame is corrupt. Drop it and count it; a bad frame is never fatal.
+/// [`DecodeError`]: the sender uses another version, or the frame is corrupt. Drop it and count it;
+/// a bad frame is never fatal.
 pub fn decode(frame: &[u8]) -> Result<Message<'_>, DecodeError> {
     let mut message = Sender::default().blank();
     decode_into(frame, &mut message)?;
@@ -108,14 +109,14 @@ pub(crate) fn decode_into<'f>(
     frame: &'f [u8],
     message: &mut Message<'f>,
 ) -> Result<(), DecodeError> {
-    let (version_kind, sender, mut pass) = read(frame)?;
+    let (version_kind, sender, mut codec) = read(frame)?;
     if version_kind >> 4 != VERSION {
         return Err(DecodeError::UnknownVersion(version_kind >> 4));
     }
     let body = blank(version_kind & 0x0f).ok_or(DecodeError::UnknownKind(version_kind))?;
-    *message = sender.says(body);
-    pass.body(&mut message.body);
-    pass.finish(version_kind)
+    *message = sender.with_body(body);
+    codec.body(&mut message.body);
+    codec.finish(version_kind)
 }
 
 const fn kind(body: &Body<'_>) -> u8 {
@@ -215,7 +216,7 @@ fn blank(kind: u8) -> Option<Body<'static>> {
     })
 }
 
-impl<'f> Pass<'f, '_> {
+impl<'f> Codec<'f, '_> {
     // Where code size does not matter, inline it to get a branch-free copy for each direction.
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn body(&mut self, body: &mut Body<'f>) {
@@ -267,7 +268,7 @@ impl<'f> Pass<'f, '_> {
     /// The fields that start an append. The commit index is a four-byte distance from `prev`, and
     /// is omitted if that overflows.
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
-    fn beginning(&mut self, prev: &mut EntryId, commit: &mut LogIndex, round: &mut Round) {
+    fn append_prefix(&mut self, prev: &mut EntryId, commit: &mut LogIndex, round: &mut Round) {
         self.entry_id(prev);
         let ahead = commit.value().checked_signed_diff(prev.index.value());
         let ahead = ahead.and_then(|ahead| i32::try_from(ahead).ok());
@@ -282,7 +283,7 @@ impl<'f> Pass<'f, '_> {
 
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     pub(super) fn append(&mut self, append: &mut Append<'f>) {
-        self.beginning(&mut append.prev, &mut append.commit, &mut append.round);
+        self.append_prefix(&mut append.prev, &mut append.commit, &mut append.round);
         if self.is_reading {
             append.entries = Entries::from_bytes(self.rest());
         } else {
@@ -292,7 +293,7 @@ impl<'f> Pass<'f, '_> {
 
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn hollow(&mut self, hollow: &mut Hollow<'f>) {
-        self.beginning(&mut hollow.prev, &mut hollow.commit, &mut hollow.round);
+        self.append_prefix(&mut hollow.prev, &mut hollow.commit, &mut hollow.round);
         if self.is_reading {
             hollow.entries = HollowEntries::from_bytes(self.rest());
         } else if let Some(bytes) = hollow.entries.received() {

@@ -24,9 +24,9 @@ struct Group {
     nodes: Vec<Machine>,
     frames: Vec<(NodeId, NodeId, Vec<u8>)>,
     now: Instant,
-    chance: Jitter,
+    rng: Jitter,
     /// The number of frames received and sent on the fast path.
-    usual: [u32; 2],
+    fast: [u32; 2],
 }
 
 /// If lending is compiled out, enabling it must have no effect: this driver never answers a fetch.
@@ -43,13 +43,13 @@ fn config(id: u64) -> Config {
 impl Group {
     fn new(seed: u64) -> Self {
         let now = Instant::from_micros(1);
-        let founder = Machine::found(config(1), vec![0; 2048], seed, now).expect("room");
+        let first_node = Machine::found(config(1), vec![0; 2048], seed, now).expect("room");
         let mut group = Group {
-            nodes: vec![founder],
+            nodes: vec![first_node],
             frames: Vec::new(),
             now,
-            chance: Jitter::new(seed),
-            usual: [0; 2],
+            rng: Jitter::new(seed),
+            fast: [0; 2],
         };
         group.settle();
         for id in 2..=3 {
@@ -69,8 +69,8 @@ impl Group {
         group
     }
 
-    fn below(&mut self, most: u64) -> usize {
-        usize::try_from(self.chance.next_u64() % most).expect("a small number")
+    fn below(&mut self, limit: u64) -> usize {
+        usize::try_from(self.rng.next_u64() % limit).expect("a small number")
     }
 
     /// Delivers all frames and advances time until the group is idle.
@@ -94,7 +94,7 @@ impl Group {
     /// What a driver does after an input.
     fn serve(&mut self, at: usize) {
         self.persist(at);
-        while self.speak(at) {}
+        while self.send_next(at) {}
         let node = &mut self.nodes[at];
         while let Some(committed) = node.poll_committed() {
             assert!(matches!(
@@ -116,8 +116,8 @@ impl Group {
     }
 
     /// Polls the next frame on both paths and compares the results.
-    fn speak(&mut self, at: usize) -> bool {
-        let some = [NodeId::new(1 + self.chance.next_u64() % 3)];
+    fn send_next(&mut self, at: usize) -> bool {
+        let some = [NodeId::new(1 + self.rng.next_u64() % 3)];
         let ready = match self.below(8) {
             0 => Ready::Only(&some),
             1 => Ready::Except(&some),
@@ -128,10 +128,10 @@ impl Group {
         let (mut buffer, mut other) = ([0; FRAME_BYTES], [0; FRAME_BYTES]);
         let mut probe = node.clone();
         let (twin, memory) = probe.parts();
-        let usual = twin
-            .say_usual(memory, self.now, ready, &mut other)
+        let fast = twin
+            .try_fast_send(memory, self.now, ready, &mut other)
             .is_some();
-        self.usual[1] += u32::from(usual && !was_silent);
+        self.fast[1] += u32::from(fast && !was_silent);
         let draft = node.poll_draft(self.now, ready, &mut buffer).expect("room");
         let frame = draft.map(|draft| draft.fill(0, &[]).expect("an empty snapshot"));
         let expected = {
@@ -155,8 +155,8 @@ impl Group {
     }
 
     /// Delivers a frame on both paths and compares the results.
-    fn deliver(&mut self, place: usize) {
-        let (from, to, frame) = self.frames.remove(place);
+    fn deliver(&mut self, position: usize) {
+        let (from, to, frame) = self.frames.remove(position);
         let Some(node) = self
             .nodes
             .iter_mut()
@@ -167,15 +167,15 @@ impl Group {
         let mut general = node.clone();
         let mut probe = node.clone();
         let (twin, memory) = probe.parts();
-        let usual = twin.take_usual(memory, self.now, from, &frame);
-        self.usual[0] += u32::from(usual.is_some());
+        let fast = twin.try_fast_receive(memory, self.now, from, &frame);
+        self.fast[0] += u32::from(fast.is_some());
         let piece = node.handle_frame(self.now, from, &frame);
         let mut expected = None;
         let done = general.handle_any_frame(self.now, from, &frame, &mut expected);
         assert_eq!(piece, done.map(|()| expected));
         assert!(*node == general, "{node:#?}\n{general:#?}");
         let view: &Node = &node.node;
-        let counted = view.agreed(&|slot| slot.progress.matched.value());
+        let counted = view.quorum_max(&|slot| slot.progress.matched.value());
         assert_eq!(view.matched_by_quorum().value(), counted);
         if let Ok(Some(piece)) = piece {
             let receipt = piece.into_receipt();
@@ -196,13 +196,13 @@ impl Group {
                 }
             }
             12..16 => {
-                self.speak(at);
+                self.send_next(at);
             }
             16..20 => self.persist(at),
             20..28 => self.serve(at),
             28..34 if !self.frames.is_empty() => {
-                let place = self.below(self.frames.len() as u64);
-                self.deliver(place);
+                let position = self.below(self.frames.len() as u64);
+                self.deliver(position);
             }
             34 if !self.frames.is_empty() => drop(self.frames.remove(0)),
             35 => self.now = now.saturating_add(Duration::from_millis(self.below(90) as u64)),
@@ -226,8 +226,8 @@ impl Group {
 }
 
 #[test]
-fn straight_way_does_what_the_general_way_does() {
-    let mut usual = [0; 2];
+fn fast_path_matches_the_general_path() {
+    let mut fast = [0; 2];
     for seed in 0..60 {
         let mut group = Group::new(seed);
         for _ in 0..600 {
@@ -235,10 +235,10 @@ fn straight_way_does_what_the_general_way_does() {
         }
         group.settle();
         assert!(group.nodes.iter().all(|node| node.term() > Term::ZERO));
-        let counted = usual.iter_mut().zip(group.usual);
+        let counted = fast.iter_mut().zip(group.fast);
         counted.for_each(|(all, one)| *all += one);
     }
-    assert!(usual.iter().all(|count| *count > 1000), "{usual:?}");
+    assert!(fast.iter().all(|count| *count > 1000), "{fast:?}");
 }
 
 /// The general path does the same, so only this test notices a fast path that is never taken.
@@ -265,7 +265,7 @@ fn every_frame_of_a_steady_group_takes_the_fast_path() {
             let (from, mut buffer) = (group.nodes[at].identity().node, [0; FRAME_BYTES]);
             loop {
                 let (node, memory) = group.nodes[at].parts();
-                let Some(written) = node.say_usual(memory, now, Ready::All, &mut buffer) else {
+                let Some(written) = node.try_fast_send(memory, now, Ready::All, &mut buffer) else {
                     break;
                 };
                 let frame = Draft(written.in_buffer(&mut buffer)).fill(0, &[]);
@@ -273,7 +273,10 @@ fn every_frame_of_a_steady_group_takes_the_fast_path() {
                 let mut nodes = group.nodes.iter_mut();
                 let receiver = nodes.find(|node| node.identity().node == frame.to);
                 let (node, memory) = receiver.expect("a member").parts();
-                assert_eq!(node.take_usual(memory, now, from, frame.bytes), Some(()));
+                assert_eq!(
+                    node.try_fast_receive(memory, now, from, frame.bytes),
+                    Some(())
+                );
                 frames += 1;
             }
         }
@@ -283,7 +286,7 @@ fn every_frame_of_a_steady_group_takes_the_fast_path() {
 
 /// CI also runs this with the flags of `compiled.rs`.
 #[test]
-fn group_works_with_a_part_and_without_it() {
+fn group_works_with_and_without_optional_parts() {
     let mut group = Group::new(1);
     let (now, successor) = (group.now, NodeId::new(2));
     group.nodes[0].transfer(now, successor).expect("a voter");

@@ -6,7 +6,7 @@ use super::*;
 
 /// At every size from the minimum on, an empty window accepts exactly `entry_bytes_max`.
 #[test]
-fn every_window_keeps_its_promises_when_empty() {
+fn empty_window_accepts_exactly_its_largest_entry() {
     for members in [1, 2, 3, 5, 7, 16, 17, 33, 64] {
         let smallest = Window::bytes_min(members);
         assert_eq!(Window::new(smallest - 1, members).err(), Some(smallest));
@@ -83,7 +83,7 @@ fn the_smallest_window_has_nothing_to_spare() {
 
 /// `has_room_to_lead` is true exactly when a leader's first entries fit.
 #[test]
-fn room_for_office_is_exact_in_a_window_that_has_not_come_round() {
+fn room_to_lead_is_exact_in_an_unwrapped_window() {
     let longest = vec![3; configuration_bytes_max(MEMBERS)];
     let (mut has_room, mut has_none) = (0, 0);
     for less in 0..100 {
@@ -91,14 +91,17 @@ fn room_for_office_is_exact_in_a_window_that_has_not_come_round() {
         let reached = Reached::default();
         pair.operate(&Operation::Fill(less), &reached);
         let (mut window, mut memory) = (pair.window, pair.memory);
-        let said = window.has_room_for_office();
+        let reported = window.has_room_to_lead();
         let term = Term::new(1);
         let fits = window
             .append(&mut memory, term, EntryKind::NoOp, &[])
             .and_then(|()| window.append(&mut memory, term, EntryKind::Configuration, &longest))
             .is_ok();
-        assert_eq!(said, fits, "{less} bytes are free");
-        (has_room, has_none) = (has_room + u32::from(said), has_none + u32::from(!said));
+        assert_eq!(reported, fits, "{less} bytes are free");
+        (has_room, has_none) = (
+            has_room + u32::from(reported),
+            has_none + u32::from(!reported),
+        );
     }
     assert!(has_room > 0 && has_none > 0);
     // The same holds when offsets run out.
@@ -107,7 +110,7 @@ fn room_for_office_is_exact_in_a_window_that_has_not_come_round() {
         let entry = (Term::new(1), EntryKind::NoOp, Vec::new());
         pair.append(entry, false).expect("there is room");
         let places = pair.window.offsets - used;
-        assert_eq!(pair.window.has_room_for_office(), places >= 2, "{places}");
+        assert_eq!(pair.window.has_room_to_lead(), places >= 2, "{places}");
     }
 }
 
