@@ -1,8 +1,8 @@
 //! A Multi-Paxos log on three nodes, with a crash, a restart and a change of members.
 //!
-//! It shows the order of the calls around [`Multi`]. The disks, the network and the clock are values
-//! in one thread. For real use take the `paxos-driver` crate, which has files, sockets and cluster
-//! ids, and notices a member that has lost its disk.
+//! It shows the order of the calls around [`Multi`]. The disks, the network and the clock are
+//! values in one thread. For real use take the `paxos-driver` crate, which has files, sockets and
+//! cluster ids, and notices a member that has lost its disk.
 
 use paxos_core::clocks::{Canonical as _, Duration, Instant};
 use paxos_core::multi::{Entry, Multi, Recovered, Role, Slot};

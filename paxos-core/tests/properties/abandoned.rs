@@ -28,7 +28,8 @@ fn a_log_offers_an_abandoned_write_again_and_ignores_its_ticket() {
     assert_eq!(table.applied[0], [1, 2].map(Entry::Command));
 }
 
-/// The machine has promised a ballot to member 1. `$now` is empty where tickets come without a time.
+/// Expects a node that has just promised a ballot to member 1. Omit `$now` if `handle_persisted`
+/// takes no time.
 macro_rules! promises_after_an_abandoned_write {
     ($node:ident, $poll:expr $(, $now:ident)?) => {
         let dropped = $node.poll_persist().expect("a promise").into_ticket();

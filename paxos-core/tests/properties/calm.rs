@@ -1,7 +1,7 @@
-//! Where nothing fails, nobody takes over.
+//! Without faults, the leader does not change.
 //!
-//! On a fast network each answer to the election's questions comes at the beginning of a round, and says nothing of a leader that
-//! turns up in the rest of it.
+//! On a fast network all heartbeat replies arrive at the start of a round, so they say nothing
+//! about a leader that appears later in that round.
 
 use clocks::{Duration, Instant};
 use paxos_core::multi::{Multi, Recovered, Role, Slot};
@@ -32,7 +32,7 @@ fn started(index: usize, count: usize, seed: u64) -> Node {
     Node::restore(config, blank, Slot::ZERO, 0, seed, Instant::ZERO).expect("sound settings")
 }
 
-/// Who leads after each round.
+/// The leaders after each round.
 fn leaders(count: usize, seed: u64, rounds: usize) -> Vec<Vec<usize>> {
     let mut nodes: Vec<_> = (0..count)
         .map(|index| started(index, count, seed))

@@ -1,4 +1,4 @@
-//! Faults that the other machines once had, each by its cause.
+//! Regression tests for synods, registers and elections, each named after its cause.
 
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::elect::{self, Election};
@@ -17,7 +17,7 @@ fn trio(me: usize) -> Config<Threshold, Threshold> {
     config(me, 3, Epoch::FIRST)
 }
 
-/// Lets three processes talk for a while. `is_lost` says which messages get lost.
+/// Runs three nodes for two seconds, and drops the messages for which `is_lost` holds.
 fn talk(nodes: &mut [One], now: &mut Instant, is_lost: impl Fn(Member, &Transmit<u8>) -> bool) {
     for _ in 0..2_000 {
         *now = now.saturating_add(Duration::from_millis(1));
@@ -52,7 +52,7 @@ fn who_has_heard_of_an_attempt_only_finds_out_what_came_of_it() {
     assert_eq!(nodes[0].chosen(), Some(&7));
     talk(&mut nodes, &mut now, |_, _| false);
     assert_eq!(nodes[2].chosen(), Some(&7));
-    // It keeps the choice in mind only, and asks again after a restart.
+    // The chosen value is not stored, so the node asks again after a restart.
     let mut blank = One::restore(trio(2), Memory::BLANK, 9, now);
     let ballot = Ballot::first(Epoch::FIRST, member(0));
     let prepare = Message::Prepare { ballot };
@@ -93,7 +93,7 @@ fn a_repeated_request_does_not_take_back_the_promise_to_somebody_else() {
     assert_eq!(acceptor.poll_transmit(), None);
 }
 
-/// A register uses up a ballot with each change, so those who sleep fall far behind.
+/// A register uses one round per change, so a member that was down is many rounds behind.
 #[test]
 fn a_member_that_slept_through_millions_of_changes_comes_back() {
     let now = Instant::ZERO;
@@ -104,7 +104,7 @@ fn a_member_that_slept_through_millions_of_changes_comes_back() {
     assert_eq!(heard, Ok(()));
 }
 
-/// It would lead with a ballot from before its restart, whose proposals it has forgotten.
+/// It has forgotten what it proposed in its ballot from before the restart.
 #[test]
 fn whoever_comes_back_does_not_lead_with_its_old_ballot() {
     let mut now = Instant::ZERO;
@@ -141,7 +141,7 @@ const DELETED: u8 = 0;
 const VALUE: u8 = 1;
 const GONE: u8 = 3;
 
-/// A state that somebody else wrote in this ballot.
+/// A state that another member wrote in this ballot.
 fn foreign(ballot: Ballot, version: u32, value: u8) -> Vote<State<u8>> {
     state(ballot, version, [VALUE, value])
 }
@@ -155,7 +155,7 @@ fn state(ballot: Ballot, version: u32, kind_and_value: [u8; 2]) -> Vote<State<u8
     Vote { ballot, value }
 }
 
-/// All versions are the same from then on, and do not tell any more whether a change was among those that led to the value.
+/// Saturated versions are all equal, so they no longer show whether a change led to the value.
 #[test]
 fn after_the_last_version_nobody_does_a_change_twice() {
     let mut now = Instant::ZERO;
@@ -184,7 +184,7 @@ fn after_the_last_version_nobody_does_a_change_twice() {
         }
     }
     assert!(node.poll_turn(now).is_none());
-    // What was found is proposed once more, so that it is sure when the caller hears of it.
+    // The found state is proposed again, so that it is chosen before the caller sees it.
     let ticket = stored(node.poll_persist());
     node.handle_persisted(now, &ticket).expect("its own ticket");
     let request = node.poll_transmit().expect("a request").message;
@@ -197,7 +197,7 @@ fn after_the_last_version_nobody_does_a_change_twice() {
     assert!(matches!(outcome, Some(Outcome::Unknown(Some(_)))));
 }
 
-/// Who accepts only together with everybody has to notice that its own vote is gone.
+/// If phase 2 needs all members, a proposer must notice that its own vote was replaced.
 #[test]
 fn a_vote_that_is_replaced_before_it_is_stored_is_no_reason_to_wait_for_ever() {
     let mut now = Instant::ZERO;
@@ -214,7 +214,7 @@ fn a_vote_that_is_replaced_before_it_is_stored_is_no_reason_to_wait_for_ever() {
     let Some(Message::Accept(vote)) = node.poll_transmit().map(|sent| sent.message) else {
         panic!("it does not ask the other one");
     };
-    // The other one accepts that, and changes the value at once. Only then the first write ends.
+    // The other member accepts that and changes the value at once, before the first write ends.
     let ballot = vote.ballot;
     let accepted = node.handle_message(now, member(1), Message::Accepted { ballot });
     accepted.expect("its own ballot");
@@ -235,7 +235,8 @@ fn a_vote_that_is_replaced_before_it_is_stored_is_no_reason_to_wait_for_ever() {
     assert!(node.poll_transmit().is_some(), "it has given up");
 }
 
-/// Versions begin anew when a deleted register is made again, so they tell nothing of a change before.
+/// Versions restart when a deleted register is recreated, so they say nothing about earlier
+/// changes.
 #[test]
 fn a_change_that_may_have_been_deleted_is_not_made_again() {
     let mut now = Instant::ZERO;
@@ -260,7 +261,7 @@ fn a_change_that_may_have_been_deleted_is_not_made_again() {
         if rival.round() == 1 {
             node.poll_turn(now).expect("a quorum").write(9);
             store(&mut node, now);
-            // Somebody has found that and deleted it, and later somebody has made the register again.
+            // Another member found the write and deleted it, and the register was later recreated.
             let later = ballot
                 .next(member(1))
                 .expect("another round")

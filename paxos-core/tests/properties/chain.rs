@@ -1,4 +1,4 @@
-//! Commands that say what has changed, in a network and with leaders that come and go.
+//! Primary order for deltas, under message loss, restarts and leader changes.
 
 use clocks::{Canonical, Duration, Instant, Jitter};
 use paxos_core::multi::{Chain, ChainError, Entry, Link, Multi, Recovered, Slot, Survey};
@@ -10,7 +10,7 @@ const WINDOW: usize = 8;
 const COUNT: usize = 3;
 type Node = Multi<Link<u32>, Threshold, Threshold, COUNT, WINDOW>;
 
-/// A command is the state that it was made for, and which one it is.
+/// Applies a command, which consists of the state that it was made for and an id.
 fn next(state: u16, id: u16) -> u16 {
     (state ^ id).wrapping_mul(40_503).rotate_left(5)
 }
@@ -18,7 +18,7 @@ fn next(state: u16, id: u16) -> u16 {
 struct Host {
     node: Node,
     journal: Vec<Vec<u8>>,
-    /// The state with its chain, as the medium has them, and how much it contains.
+    /// The application's durable state, its chain, and the number of slots that it covers.
     state: u16,
     chain: Chain,
     applied: u64,
@@ -32,7 +32,8 @@ struct World {
     random: Jitter,
     now: Instant,
     ids: u16,
-    /// Commands that counted, those that did not, and how many of those would have been wrong.
+    /// Commands that were applied, that were skipped, and that were skipped and made for another
+    /// state.
     counted: u32,
     passed: u32,
     wrong: u32,
@@ -124,7 +125,8 @@ impl World {
                 }
                 None if matches!(chosen.entry, Entry::Command(_)) => {
                     self.passed += 1;
-                    // A link shows its command to its chain alone; its bytes end with it.
+                    // Only a chain can unwrap a link, so read the command from the end of its
+                    // encoding.
                     let bytes = chosen.entry.to_bytes(&mut [0; 64]).expect("room").to_vec();
                     let made_for = &bytes[bytes.len() - 4..][..2];
                     self.wrong += u32::from(made_for != state.to_be_bytes());
@@ -201,7 +203,7 @@ impl World {
     }
 }
 
-/// The chain as it comes back from a medium.
+/// The chain after a round trip through its encoding.
 fn stored(chain: &Chain) -> Chain {
     let mut buffer = [0; Chain::LEN_MAX];
     Chain::from_bytes(chain.to_bytes(&mut buffer).expect("room")).expect("its own bytes")
@@ -219,7 +221,7 @@ fn what_counts_does_so_in_the_state_that_its_leader_had() {
         passed += world.passed;
         wrong += world.wrong;
     }
-    // Without the chain, those would have been applied.
+    // Without the chain, the `wrong` commands would have been applied.
     let is_enough = counted > 10_000 && passed > 100 && wrong > 100;
     assert!(
         is_enough,
@@ -227,11 +229,12 @@ fn what_counts_does_so_in_the_state_that_its_leader_had() {
     );
 }
 
-/// Whoever leads leaves slots empty that a survey has heard of. Commands after them did not count until somebody else led.
+/// A leader fills the slots that a survey waits for with no-ops. Commands after them were skipped
+/// until the leader changed.
 #[test]
 fn a_slot_that_was_left_empty_for_a_survey_broke_the_chain_for_good() {
     let now = Instant::ZERO;
-    // One decides, and the other one only asks.
+    // One member is the only voter, and the other is a learner.
     let [mut leader, mut learner] = [0, 1].map(|index| {
         let config = Config {
             me: member(index),

@@ -1,4 +1,4 @@
-//! A leader whose frames arrive, and that hears nobody or too few: links that work one way.
+//! Leases over one-way links: a leader that can send, but hears too few members.
 
 use clocks::Duration;
 use paxos_core::multi::{Entry, Role};
@@ -21,14 +21,15 @@ fn lent(count: usize) -> Table {
     table
 }
 
-/// From now on the first member hears the second one at most.
+/// From now on the first member hears only the second, or no member at all.
 fn deafen(table: &mut Table, hears_one: bool) {
     let first = 1 + usize::from(hears_one);
     let unheard = first..table.nodes.len();
     table.cut = unheard.map(|from| (member(from), member(0))).collect();
 }
 
-/// For how many milliseconds nobody else leads. The old leader must not answer from its own state any more when somebody does.
+/// The milliseconds until another member leads. Checks that the old leader's lease has ended by
+/// then.
 fn wait_for_another(table: &mut Table) -> Option<u64> {
     let leads = |node: &Node| node.role() == Role::Leader;
     (0..10_000).find(|_| {
@@ -39,7 +40,7 @@ fn wait_for_another(table: &mut Table) -> Option<u64> {
     })
 }
 
-/// Each of its heartbeats renewed the word that its followers had given it, so none of them could take over.
+/// Each of its heartbeats renewed the lease at its followers, so none of them could take over.
 #[test]
 fn a_leader_that_heard_too_few_held_its_followers_by_their_leases() {
     for (count, hears_one) in [(3, false), (5, false), (5, true)] {
@@ -50,7 +51,7 @@ fn a_leader_that_heard_too_few_held_its_followers_by_their_leases() {
         let mut table = lent(count);
         deafen(&mut table, hears_one);
         let waited = wait_for_another(&mut table).expect("a quorum hears each other");
-        // Its own lease has to end first, and then the last word that it was given.
+        // Its own lease must expire first, and then the last one that the followers granted.
         let longest = without + 2 * LEASE.as_millis() + 3 * PATIENCE.as_millis();
         assert!(waited <= longest, "{waited} ms instead of {without}");
 
@@ -68,7 +69,7 @@ fn a_leader_that_fell_silent_leads_on_when_it_hears_enough_members() {
     let ballot = table.nodes[0].ballot();
     table.away = [member(1), member(2)].into_iter().collect();
     table.pass(4 * LEASE.as_millis());
-    // It asks whether they are there, and proposes nothing: that would bind them.
+    // It sends only election heartbeats. A proposal would renew the lease.
     table.nodes[0].propose(7).expect("it leads");
     table.persist(0);
     assert!(
@@ -77,7 +78,7 @@ fn a_leader_that_fell_silent_leads_on_when_it_hears_enough_members() {
             .iter()
             .all(|(_, _, frame)| frame[0] == 0x41)
     );
-    // After a restart they wait for their last word to end: nobody else can lead so soon.
+    // After a restart they wait out a lease, so no other member can lead yet.
     for index in 1..3 {
         table.restart(index);
         lend(&mut table, index);

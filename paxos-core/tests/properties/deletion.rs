@@ -1,6 +1,6 @@
-//! A register that is deleted and made again, by members that keep nothing of it when they need not.
+//! Simulates a register that is deleted and recreated, on members that forget it whenever they may.
 //!
-//! Its value is the list of all changes since it was made. So an old value that comes back can be seen, and one that gets lost.
+//! Its value lists all changes since its creation, which exposes both resurrected and lost values.
 
 use clocks::{Canonical, Duration, Instant, Jitter};
 use paxos_core::register::{Floor, Outcome, Register, State};
@@ -17,47 +17,47 @@ type Node = Register<List, Threshold, Threshold>;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Wish {
     Change(u32),
-    /// A change that is given up if somebody else was faster.
+    /// A change that is abandoned if it is preempted.
     Once(u32),
     Read,
     Delete,
 }
 
-/// What was known when a wish began: how many changes were gone, and how many were there.
+/// The lengths of `gone` and `applied` when a request started.
 type Known = (usize, usize);
 
 #[derive(Default)]
 struct Host {
-    /// Nobody needs a machine all the time.
+    /// `None` while the register is idle.
     node: Option<Node>,
     medium: Option<Memory<State<List>>>,
     floor: Floor,
     wish: Option<(Wish, Known)>,
-    /// Whether it had a turn for what it wants.
+    /// Whether the current request has had a turn.
     has_tried: bool,
-    /// What its deletion takes away, whichever of its attempts it is that takes effect.
+    /// The changes that its deletion removes, whichever attempt takes effect.
     deleting: Option<List>,
 }
 
 struct World {
     hosts: Vec<Host>,
     promise: usize,
-    /// The last one decides nothing.
+    /// Whether the last member is a learner.
     has_learner: bool,
     network: Vec<(Member, Transmit<State<List>>)>,
     random: Jitter,
     now: Instant,
     changes: u32,
-    /// Who hears nothing for a while.
+    /// A member that currently receives nothing.
     away: Option<usize>,
-    /// Changes that were there when their deletion took effect, and those that were given up.
+    /// Changes that a completed deletion removed, and changes that were abandoned.
     gone: List,
-    /// Changes that took effect, and those that somebody wanted to delete.
+    /// Changes that took effect. `doomed` has those that any deletion tried to remove.
     applied: List,
     doomed: List,
-    /// How often a member let go of the register.
+    /// How often a member forgot the register.
     forgotten: u32,
-    /// Members forget what is deleted, although somebody may not have heard of it.
+    /// A planted bug: members forget a deletion that some member may have missed.
     is_hasty: bool,
 }
 
@@ -81,7 +81,7 @@ impl World {
         }
     }
 
-    /// The machine of a member, made of what its medium holds if there is none.
+    /// The state machine of a member, restored from storage if necessary.
     fn node(&mut self, index: usize) -> &mut Node {
         let learners = usize::from(self.has_learner);
         let voters = self.hosts.len() - learners;
@@ -104,7 +104,7 @@ impl World {
         })
     }
 
-    /// Lets go of what is not needed: the machine, and the memory too if nobody needs it.
+    /// Drops an idle state machine, and also its stored state if that may be forgotten.
     fn tidy(&mut self, index: usize) {
         let host = &mut self.hosts[index];
         let resting = host.node.as_ref().and_then(Node::resting).cloned();
@@ -122,7 +122,7 @@ impl World {
         };
         let Some(floor) = floor else { return };
         host.floor = host.floor.max(floor);
-        // It may crash before the memory is removed.
+        // Simulate a crash between storing the floor and removing the state.
         if self.random.below(4) > 0 {
             self.forgotten += u32::from(host.medium.take().is_some());
         }
@@ -264,7 +264,7 @@ impl World {
         }
     }
 
-    /// Everybody is there and nothing gets lost. Says whether the register leaves nothing behind once somebody wants that.
+    /// Runs without faults and deletes the register. Returns whether all members forget it.
     fn clear(&mut self) -> bool {
         (0..100).any(|round| {
             (0..4_000).for_each(|_| self.step(true));
@@ -272,7 +272,7 @@ impl World {
             if hosts.all(|host| host.medium.is_none() && host.node.is_none()) {
                 return true;
             }
-            // Whoever still holds it deletes it once more: the one that did may have been interrupted.
+            // Delete it again, because the previous deletion may have been interrupted.
             self.wish(round % self.hosts.len(), Wish::Delete);
             false
         })

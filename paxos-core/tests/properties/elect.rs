@@ -1,4 +1,4 @@
-//! A leader that can decide is found wherever there can be one, and stays.
+//! The election finds a leader that can decide whenever the topology allows one, and keeps it.
 
 use clocks::{Duration, Instant, Jitter};
 use paxos_core::elect::{Election, Transmit};
@@ -12,7 +12,7 @@ const ROUND: Duration = Duration::from_millis(10);
 
 struct World {
     nodes: Vec<Node>,
-    /// Whom each member reaches.
+    /// For each member, the members that it can send to.
     links: Vec<MemberSet>,
     network: Vec<(Instant, Member, Transmit)>,
     random: Jitter,
@@ -49,7 +49,6 @@ impl World {
         }
     }
 
-    /// Lets so much time pass.
     fn run(&mut self, duration: Duration) {
         let end = self.now.saturating_add(duration);
         while self.now < end {
@@ -75,7 +74,7 @@ impl World {
         }
     }
 
-    /// Whom a member hears, and is heard by.
+    /// A member and those that it has a two-way link with.
     fn around(&self, index: usize) -> MemberSet {
         let both = self.links[index].iter().filter(|other| {
             other.index() == index || self.links[other.index()].contains(member(index))
@@ -84,7 +83,7 @@ impl World {
             .union(MemberSet::single(member(index)))
     }
 
-    /// The latest leader, if it is one that can decide: enough of those around it follow it.
+    /// The highest leader, if a majority is connected to it and follows it.
     fn leader(&self) -> Option<Ballot> {
         let latest = self.nodes.iter().filter_map(Node::leader).max()?;
         let leader = latest.member().index();
@@ -100,7 +99,8 @@ impl World {
     }
 }
 
-/// Links that are cut while somebody leads. Each pair is linked, cut, or linked one way.
+/// Cuts links while there is a leader. Each digit of `graph` makes a pair connected, cut or
+/// one-way.
 fn check(count: usize, graph: u64, states: u64, seed: u64) {
     let mut world = World::new(count, seed, seed.is_multiple_of(2));
     world.run(ROUND.saturating_mul(8));

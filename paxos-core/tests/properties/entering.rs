@@ -38,7 +38,7 @@ fn stopped() -> Table {
 fn the_journal_of_the_epoch_before_does_not_stop_the_next_one() {
     let mut table = stopped();
     table.epoch = second();
-    // The journals never begin anew, so from the second start on they hold records of both epochs.
+    // The journals are never rewritten, so from the second start on they hold both epochs.
     for command in 1..4 {
         (0..3).for_each(|index| table.restart(index));
         table.lead(1);
@@ -121,8 +121,8 @@ fn last_state() -> State<u32> {
     }
 }
 
-/// What learner 5 reads in `epoch`. Members 2 to 4 are witnesses and a quorum of the first phase.
-/// Member 0 takes part if it has a memory, and member 1 is away.
+/// What learner 5 reads in `epoch`. Members 2 to 4 are witnesses and a phase 1 quorum. Member 0
+/// takes part if it is given a state, and member 1 is down.
 fn read(epoch: Epoch, keeper: Option<Memory<State<u32>>>) -> Option<Option<u32>> {
     let rule = Sizes { read: 2, write: 4 }.among(MemberSet::first(5));
     let (rule, learners) = (rule.expect("they meet"), MemberSet::single(member(5)));

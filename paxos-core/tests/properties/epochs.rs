@@ -1,7 +1,7 @@
-//! A register whose members change while it is used.
+//! Simulates a register whose membership changes while it is in use.
 //!
-//! Its value is the list of all changes that led to it, and who its members are in the next epoch, so a change that happened
-//! twice, or not, or in an epoch that had ended can be seen.
+//! Its value lists all changes that led to it, and the members of the next epoch. That exposes a
+//! change that was duplicated, lost, or applied in an epoch that had ended.
 
 use clocks::{Duration, Instant, Jitter};
 use paxos_core::register::{Outcome, Register, State};
@@ -21,16 +21,16 @@ const HOSTS: usize = 5;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Wish {
     Change(u32),
-    /// A change that is the last one.
+    /// A change that stops the epoch.
     Stop(u32),
     Read,
 }
 
 struct Host {
     epoch: Epoch,
-    /// The latest one that it has heard of.
+    /// The latest epoch that it has heard of.
     latest: Epoch,
-    /// Nobody gives a machine to who is no member.
+    /// `None` until the host is a member.
     node: Option<Node>,
     medium: Memory<State<Value>>,
     /// The last state of the epoch before.
@@ -44,13 +44,13 @@ struct World {
     random: Jitter,
     now: Instant,
     changes: u32,
-    /// The longest list that anybody was told of.
+    /// The longest list that any client has seen.
     known: Vec<u32>,
     applied: Vec<u32>,
-    /// Changes of which somebody was told that they never happened, and those that may have.
+    /// Changes that were reported as not applied. `unknown` has those with an unknown outcome.
     undone: Vec<u32>,
     unknown: Vec<u32>,
-    /// How often somebody learned of a later epoch from others.
+    /// How often a member learned of a later epoch from another's message.
     told: u32,
 }
 
@@ -94,7 +94,7 @@ impl World {
         }
     }
 
-    /// A list that was given as an answer: it holds everything that was known when the question was asked.
+    /// Checks that a returned list contains everything that was known when the request started.
     fn learn(&mut self, list: &[u32], before: usize) {
         assert!(
             list.len() >= before,
@@ -107,7 +107,7 @@ impl World {
         }
     }
 
-    /// What its medium holds goes on among the members of its epoch. What it wanted is lost.
+    /// Restarts a host from its storage, in its current epoch. Its pending request is lost.
     fn restart(&mut self, index: usize) {
         let host = &mut self.hosts[index];
         if let Some((Wish::Change(change) | Wish::Stop(change), _)) = host.wish.take() {
@@ -121,8 +121,8 @@ impl World {
         }
     }
 
-    /// A member knows how its epoch ended: it goes on in the next one, if it has a part in it. Otherwise it stays where it is,
-    /// for those who have heard of nothing.
+    /// Handles the final state of an epoch. A member of the next epoch enters it. Any other stays
+    /// in the old one, to answer members that missed the stop.
     fn begin(&mut self, index: usize, last: &State<Value>) {
         let host = &mut self.hosts[index];
         let memory = Memory::BLANK.enter(last);
@@ -171,7 +171,7 @@ impl World {
             return;
         };
         host.wish = None;
-        // An epoch that has ended says nothing of the next one, where more may be known already.
+        // The final state of an epoch may be older than what is known from the next one.
         let mut is_recent = true;
         let (state, last) = match (outcome, wish) {
             (Outcome::Applied(state), Wish::Change(change)) => {
@@ -205,7 +205,7 @@ impl World {
         );
         if let Some(last) = last {
             self.begin(index, &last);
-            // The state goes to those who need it. Some get it only when they hear of the next epoch.
+            // Send the state to the new members. Some get it only when they hear of the next epoch.
             let members = last.value().1;
             for to in members.iter() {
                 if !members.contains(member(index)) || self.random.below(2) == 0 {
@@ -236,7 +236,7 @@ impl World {
         let host = &mut self.hosts[transmit.to.index()];
         let heard = match &mut host.node {
             Some(node) => node.handle_message(self.now, from, transmit.message),
-            // The driver sees of which epoch a message is.
+            // Without a node, the driver compares the epochs itself.
             None if epoch > host.epoch => Err(Dropped::LaterEpoch),
             None => Ok(()),
         };

@@ -1,4 +1,4 @@
-//! What went wrong once, here or elsewhere: each test is named after the cause.
+//! Regression tests for registers, with scripted message delivery. Each is named after its cause.
 
 use clocks::{Duration, Instant};
 use paxos_core::register::{Outcome, Register, State};
@@ -9,7 +9,7 @@ use quorum::{Member, MemberSet};
 
 type Node = Register<u8, Threshold, Threshold>;
 
-/// At the end of time every timer is due.
+/// At `Instant::MAX` every timer is due.
 const NOW: Instant = Instant::MAX;
 
 fn config(index: usize) -> Config<Threshold, Threshold> {
@@ -26,14 +26,14 @@ fn node(index: usize) -> Node {
     Node::restore(config(index), Memory::BLANK, index as u64)
 }
 
-/// Three members, and what they have sent and nobody has got.
+/// Three members, and their undelivered messages.
 struct World {
     nodes: [Node; 3],
     mails: Vec<(usize, Transmit<State<u8>>)>,
 }
 
 impl World {
-    /// Writes what is to be written and sends what is to be sent.
+    /// Completes a member's writes and collects its messages.
     fn run(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         loop {
@@ -51,7 +51,7 @@ impl World {
         }
     }
 
-    /// Delivers whatever one member has for another.
+    /// Delivers all messages from one member to another.
     fn pass(&mut self, from: usize, to: usize) {
         self.run(from);
         let is_it = |(sender, mail): &mut (usize, Transmit<State<u8>>)| {
@@ -95,7 +95,7 @@ fn an_unknown_outcome_tells_only_what_is_chosen() {
     let nodes = [0, 1, 2].map(node);
     let mails = Vec::new();
     let mut world = World { nodes, mails };
-    // Member 0 writes 1. Before member 1 hears of it, it has begun an attempt of its own, and writes 2.
+    // Member 0 writes 1. Before member 1 hears of that, it starts its own attempt and writes 2.
     world.nodes[0].request(NOW).expect("it is idle");
     world.pass(0, 1);
     world.pass(1, 0);
@@ -104,11 +104,11 @@ fn an_unknown_outcome_tells_only_what_is_chosen() {
     world.pass(1, 0);
     world.pass(0, 1);
     world.write(1, 2);
-    // That is lost, so only member 1 has accepted it.
+    // The accept requests are lost, so only member 1 has accepted 2.
     let is_kept = |mail: &Transmit<_>| !matches!(mail.message, Message::Accept(_));
     world.mails.retain(|(_, mail)| is_kept(mail));
     world.pass(1, 0);
-    // Member 0 comes back with a ballot that is too early, then with a later one, and finds it.
+    // Member 0 retries with a ballot that is too low, then with a higher one, and finds 2.
     for _ in 0..2 {
         world.nodes[0].handle_timeout(Instant::MAX);
         world.pass(0, 1);
@@ -127,7 +127,7 @@ fn an_unknown_outcome_tells_only_what_is_chosen() {
     }
 }
 
-/// Who had answered was not asked again, and the third member was gone.
+/// Members that had replied were not asked again, and the third member was down.
 #[test]
 fn a_vote_that_gave_way_before_it_was_stored_was_waited_for_without_end() {
     let nodes = [0, 1, 2].map(node);
@@ -138,7 +138,8 @@ fn a_vote_that_gave_way_before_it_was_stored_was_waited_for_without_end() {
     world.pass(1, 0);
     let turn = world.nodes[0].poll_turn(NOW);
     turn.expect("two have promised").write(1);
-    // The medium of member 0 is slow. Member 1 has accepted the change, and makes one of its own, which arrives before that.
+    // Member 0's storage is slow. Member 1 accepts the change and makes its own, which arrives
+    // before the write ends.
     let write = world.nodes[0].poll_persist().expect("a vote");
     let ticket = write.into_ticket();
     world.pass(0, 1);
@@ -150,7 +151,7 @@ fn a_vote_that_gave_way_before_it_was_stored_was_waited_for_without_end() {
     world.pass(1, 0);
     let stored = world.nodes[0].handle_persisted(NOW, &ticket);
     stored.expect("its own ticket");
-    // Nobody hears from member 2 any more.
+    // Member 2 is down from here on.
     for _ in 0..9 {
         world.nodes[0].handle_timeout(NOW);
         world.pass(0, 1);
@@ -160,7 +161,7 @@ fn a_vote_that_gave_way_before_it_was_stored_was_waited_for_without_end() {
     assert!(matches!(outcome, Some(Outcome::Unknown(Some(_)))));
 }
 
-/// Somebody else completed the deletion, and all but the member that had begun it forgot the register.
+/// Another member completed the deletion, and all but its initiator forgot the register.
 #[test]
 fn a_deletion_that_others_completed_and_forgot_was_done_again() {
     let nodes = [0, 1, 2].map(node);
@@ -173,7 +174,7 @@ fn a_deletion_that_others_completed_and_forgot_was_done_again() {
     turn.expect("two have promised").delete();
     world.pass(0, 1);
     world.mails.clear();
-    // Member 1 finds it, and everybody accepts it.
+    // Member 1 finds the deletion, and all members accept it.
     world.nodes[1].request(NOW).expect("it is idle");
     world.pass(1, 2);
     world.pass(2, 1);

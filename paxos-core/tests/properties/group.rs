@@ -1,4 +1,4 @@
-//! Some members of a kind, and a network that loses, repeats and reorders.
+//! A simulated group of hosts, on a network that loses, duplicates and reorders messages.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::host::{Config, Host, PATIENCE};
 
 pub(crate) type Rule = ReadWrite<Expression<9>, Expression<9>>;
 
-/// So many of these promise, and as many accept as it takes.
+/// A rule in which any `count` members are a phase 1 quorum, with the dual for phase 2.
 pub(crate) fn counting(count: u32, members: MemberSet) -> Rule {
     let read = Builder::new().choose(count, members).build();
     ReadWrite::with_dual(read.expect("a rule"))
@@ -22,7 +22,7 @@ fn set(indexes: &[usize]) -> MemberSet {
     indexes.iter().copied().filter_map(Member::new).collect()
 }
 
-/// Majorities, flexible quorums, weights and a grid, none with members whose indexes follow each other.
+/// Majorities, flexible quorums, weights and a grid, mostly over sparse member indexes.
 pub(crate) fn rules() -> [Rule; 5] {
     let weighted = [(3, 2), (17, 1), (40, 1), (62, 1)]
         .map(|(index, votes)| (Member::new(index).expect("an index"), votes));
@@ -49,16 +49,16 @@ pub(crate) struct Group<H> {
     pub(crate) network: Vec<Letter>,
     pub(crate) random: Jitter,
     pub(crate) now: Instant,
-    /// Of a hundred messages, so many get lost.
+    /// The percentage of messages that are lost.
     pub(crate) loss: u64,
-    /// Somebody lies, so that nothing is sure.
+    /// A member is Byzantine, so safety is not checked.
     pub(crate) has_liar: bool,
-    /// Whoever crashes loses its medium, and starts as if it had never taken part.
+    /// A planted bug: a member that crashes loses its storage and restarts empty.
     pub(crate) is_forgetful: bool,
     configs: Vec<Config>,
     /// What was proposed in each ballot and slot.
     proposed: BTreeMap<(Ballot, u64), Vec<u8>>,
-    /// Everything that was ever decided, as far as all members share it.
+    /// The longest sequence of decisions on any member, for hosts that must agree on it.
     history: Vec<u32>,
 }
 
@@ -107,7 +107,7 @@ impl<H: Host> Group<H> {
         hosts.find(|(me, _)| *me == member).map(|(_, host)| host)
     }
 
-    /// Takes what a member wants to send. Nothing leaves that rests on a promise which the medium does not hold.
+    /// Sends a member's messages, and checks that the promise behind each is durable.
     pub(crate) fn send(&mut self, index: usize) -> usize {
         let mut count = 0;
         while let Some((to, bytes)) = self.hosts[index].1.transmit() {
@@ -171,7 +171,7 @@ impl<H: Host> Group<H> {
         }
     }
 
-    /// Copies of states go from those who have them to those who lack them.
+    /// Copies a snapshot to the member that needs one.
     fn transfer(&mut self, index: usize) {
         if let Some((from, to)) = self.hosts[index].1.transfer()
             && let Some(state) = self.host(from).cloned()
@@ -181,7 +181,7 @@ impl<H: Host> Group<H> {
         }
     }
 
-    /// One millisecond in which everybody does what there is to do.
+    /// Runs all members for one millisecond, without crashes.
     pub(crate) fn pass(&mut self) {
         self.now = self.now.saturating_add(Duration::from_millis(1));
         self.arrive();
@@ -193,7 +193,7 @@ impl<H: Host> Group<H> {
         self.check();
     }
 
-    /// One step of one driver, or something bad.
+    /// One random step of one driver, or a fault.
     pub(crate) fn step(&mut self) {
         let index = self.any();
         let now = self.now;
@@ -224,7 +224,7 @@ impl<H: Host> Group<H> {
         self.check();
     }
 
-    /// Nobody knows anything else than the others.
+    /// Checks agreement.
     fn check(&mut self) {
         if H::IS_FINAL && !self.has_liar {
             for (_, host) in &self.hosts {
@@ -236,7 +236,7 @@ impl<H: Host> Group<H> {
         }
     }
 
-    /// Whether something is decided, everybody knows it, and nothing is under way.
+    /// Whether something is decided, all members know it, and no request is pending.
     pub(crate) fn is_done(&self) -> bool {
         let mut known = self.hosts.iter().map(|(_, host)| host.decided());
         let most = known.clone().max_by_key(|known| known.len());
@@ -245,7 +245,7 @@ impl<H: Host> Group<H> {
         is_same && is_level && most.is_some_and(|most| !most.is_empty())
     }
 
-    /// Lets time pass without faults until everybody is done. Says whether that happens.
+    /// Runs without faults until the group is done. Returns `false` if that never happens.
     pub(crate) fn calm(&mut self) -> bool {
         self.loss = 0;
         (0..20_000).any(|_| {
@@ -254,15 +254,16 @@ impl<H: Host> Group<H> {
         })
     }
 
-    /// The same, with everybody wishing something now and then until something comes of it.
+    /// Submits requests until something is decided, and then runs until the group is done.
     pub(crate) fn work(&mut self) -> bool {
         self.goes_on() && self.calm()
     }
 
-    /// Whether more is decided if everybody wishes something now and then, or everything is that ever will be.
+    /// Whether repeated requests at all members lead to a new decision, or the only decision is
+    /// made.
     pub(crate) fn goes_on(&mut self) -> bool {
         self.loss = 0;
-        // The first one is who lies, where somebody does.
+        // Skip the first member, which is the Byzantine one if there is any.
         let known = |group: &Self| {
             let hosts = group.hosts.iter().skip(1);
             hosts.map(|(_, host)| host.decided().len()).sum::<usize>()

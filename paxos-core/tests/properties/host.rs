@@ -1,4 +1,5 @@
-//! The machines, each with its driver and its application, behind one interface: so that each law is said once.
+//! One interface over each state machine with its driver and application, so that each invariant is
+//! written once.
 
 mod log;
 mod witness;
@@ -18,55 +19,55 @@ pub(crate) use witness::Tied;
 
 pub(crate) type Config = paxos_core::Config<Expression<9>, Expression<9>>;
 
-/// Members are below this index.
+/// All member indexes are below this.
 pub(crate) const INDEXES: usize = 64;
 
 pub(crate) trait Host: Clone + Debug {
-    /// With a blank medium.
+    /// Starts with empty storage.
     fn start(config: Config, seed: u64, now: Instant) -> Self;
-    /// The process ends and comes back. A write that is under way may have reached the medium, or not.
+    /// Crashes and restarts. `is_stored` says whether the write in flight reached storage.
     fn restart(&mut self, seed: u64, now: Instant, is_stored: bool);
-    /// Whether the message was taken.
+    /// Delivers a message, and returns whether it was accepted.
     fn hear(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool;
     fn handle_timeout(&mut self, now: Instant);
     fn timer(&self) -> Option<Instant>;
-    /// Gives a write to the medium.
+    /// Starts the pending write, and returns whether there was one.
     fn write(&mut self) -> bool;
-    /// The medium is done with it.
+    /// Completes or fails the write in flight.
     fn end_write(&mut self, now: Instant, is_stored: bool);
     fn transmit(&mut self) -> Option<(Member, Vec<u8>)>;
-    /// The application wants something, unless it still waits for something.
+    /// Submits a client request, unless one is still pending.
     fn wish(&mut self, now: Instant);
-    /// The application takes what there is.
+    /// Lets the application consume the node's outputs.
     fn tend(&mut self, now: Instant);
     /// What this member knows to be decided.
     fn decided(&self) -> &[u32];
-    /// Whether everything that this member has begun has come to an end.
+    /// Whether all requests of this member have completed.
     fn is_level(&self) -> bool {
         true
     }
-    /// Who has to send a copy of the application's state to whom.
+    /// The sender and the receiver of a snapshot that is needed.
     fn transfer(&self) -> Option<(Member, Member)> {
         None
     }
-    /// The copy arrives.
+    /// Installs a snapshot of another host.
     fn install(&mut self, _: &Self) {}
-    /// Whether all members come to know the same.
+    /// Whether all members eventually learn the same decisions.
     const IS_SHARED: bool = true;
     /// Whether each member decides once.
     const IS_LAST: bool = false;
-    /// Whether what is decided stays so.
+    /// Whether decisions never change.
     const IS_FINAL: bool = true;
-    /// The latest promise that the medium holds.
+    /// The promise in storage.
     fn promised(&self) -> Option<Ballot>;
-    /// The promise that a message rests on: an answer on what its sender has promised, and a request on a ballot that its owner must
-    /// not use again.
+    /// The ballot that must be durable before a message is sent: the promise behind a reply, or the
+    /// ballot of a request, which its owner must not reuse.
     fn rests_on(bytes: &[u8]) -> Option<Ballot>;
     /// What a message proposes: the ballot, the slot and the value as bytes.
     fn proposals(bytes: &[u8]) -> Vec<(Ballot, u64, Vec<u8>)>;
 }
 
-/// A medium that holds one fact, and a write that is under way.
+/// Storage for one value, with at most one write in flight.
 #[derive(Clone, Debug)]
 struct Cell<F> {
     fact: F,
@@ -83,7 +84,7 @@ impl<F> Cell<F> {
     }
 }
 
-/// What a request of the second phase proposes.
+/// The proposal of a phase 2 request.
 fn proposal(bytes: &[u8]) -> Vec<(Ballot, u64, Vec<u8>)> {
     let is_accept = bytes[0] == 4;
     let ballot = Ballot::from_bytes(&bytes[1..bytes.len().min(9)]);
@@ -92,7 +93,7 @@ fn proposal(bytes: &[u8]) -> Vec<(Ballot, u64, Vec<u8>)> {
     proposal.into_iter().collect()
 }
 
-/// What a message rests on.
+/// The ballot that must be durable before this message is sent.
 fn promise_of<V>(message: &Message<V>) -> Option<Ballot> {
     match message {
         Message::Prepare { ballot }
@@ -198,16 +199,16 @@ impl Host for OneValue {
     }
 }
 
-/// The count at which the next one deletes the register.
+/// The count at which the next request deletes the register.
 const DELETED_AT: u32 = 3;
 
-/// A register that everybody adds 1 to, and that is deleted now and then.
+/// A register that all members increment, and delete at `DELETED_AT`.
 #[derive(Clone, Debug)]
 pub(crate) struct Counter {
     config: Config,
     node: Register<u32, Expression<9>, Expression<9>>,
     medium: Cell<Memory<State<u32>>>,
-    /// What it counted, one after the other.
+    /// The counts that this member has seen, in order.
     decided: Vec<u32>,
     is_waiting: bool,
 }
@@ -287,7 +288,7 @@ impl Host for Counter {
         if let Some(outcome) = self.node.poll_outcome() {
             self.is_waiting = false;
             match outcome {
-                // A liar can end the epoch.
+                // A Byzantine member can stop the epoch.
                 Outcome::Applied(state)
                 | Outcome::Unknown(Some(state))
                 | Outcome::Stopped(state) => {
@@ -319,7 +320,7 @@ impl Host for Counter {
     }
 }
 
-/// Who leads; nothing is stored, so a restart begins above the latest ballot that the member had.
+/// A leader election. It stores nothing, so a restart passes in the member's latest ballot.
 #[derive(Clone, Debug)]
 pub(crate) struct Leader {
     config: Config,

@@ -1,4 +1,4 @@
-//! What holds for every machine, whatever happens.
+//! The invariants that every state machine must keep.
 
 use clocks::{Duration, Instant, Jitter};
 
@@ -7,7 +7,7 @@ use quorum::Member;
 use crate::group::{Group, rules};
 use crate::host::{Counter, Host, Leader, Log, OneValue, PATIENCE, Tied};
 
-/// Each law for each machine.
+/// Generates a test of each invariant for each state machine.
 macro_rules! laws {
     ($($law:ident)*) => {
         $(mod $law {
@@ -44,7 +44,7 @@ laws! {
     no_panic_from_input persist_before_promise progress
 }
 
-/// Groups in the middle of something, with all kinds of quorums.
+/// Runs groups with every kind of quorum rule under faults, and calls `visit` after each step.
 fn busy<H: Host>(seeds: u64, steps: usize, mut visit: impl FnMut(&mut Group<H>)) {
     for seed in 0..seeds {
         for rule in rules() {
@@ -58,7 +58,7 @@ fn busy<H: Host>(seeds: u64, steps: usize, mut visit: impl FnMut(&mut Group<H>))
     }
 }
 
-/// Bytes that nobody sent: invented ones, or damaged ones.
+/// Corrupts a message at random.
 fn spoil(random: &mut Jitter, bytes: &mut Vec<u8>) {
     for _ in 0..=random.below(3) {
         let place = random.below(bytes.len() as u64 + 1) as usize;
@@ -76,7 +76,7 @@ fn spoil(random: &mut Jitter, bytes: &mut Vec<u8>) {
     }
 }
 
-/// A message that could be one of `liar`, with fields that nobody would think of.
+/// A message that could come from `liar`, with extreme and random field values.
 fn invent(random: &mut Jitter, liar: Member) -> Vec<u8> {
     let kinds = [1, 2, 3, 4, 5, 6, 7, 8, 9, 0x41, 0x42];
     let mut bytes = vec![kinds[random.below(11) as usize]];
@@ -150,7 +150,7 @@ fn early_timeout_is_a_no_op<H: Host>() {
     });
 }
 
-/// Somebody slept for days.
+/// A member is paused for up to days.
 fn late_timeout_is_safe<H: Host>() {
     for seed in 0..40 {
         for rule in rules() {
@@ -171,7 +171,8 @@ fn late_timeout_is_safe<H: Host>() {
     }
 }
 
-/// The clock jumps back now and then. Whoever set a timer before waits for it, and nothing else happens.
+/// The clock sometimes jumps back. Timers that were already set fire later, and nothing else
+/// changes.
 fn time_never_runs_back<H: Host>() {
     for seed in 0..40 {
         for rule in rules() {
@@ -202,7 +203,7 @@ fn deterministic<H: Host>() {
     }
 }
 
-/// However much was heard, what is said is bounded by the number of members.
+/// However many messages arrive, the output is bounded by the number of members.
 fn bounded_work<H: Host>() {
     busy::<H>(2, 300, |group| {
         let index = group.any();
@@ -220,7 +221,7 @@ fn bounded_work<H: Host>() {
     });
 }
 
-/// A member that lies about everything, among others who do not. When it has come to its senses, the others go on.
+/// One member sends arbitrary messages. When it stops, the others make progress again.
 fn no_panic_from_input<H: Host>() {
     let mut taken = 0;
     for seed in 0..60 {
@@ -245,7 +246,8 @@ fn no_panic_from_input<H: Host>() {
                     believed.extend(H::proposals(&lie));
                 }
             }
-            // What was decided may be nonsense by now, but more can be, unless the liar has given one of its ballots two values.
+            // Earlier decisions may be garbage, but new ones must be possible, unless the Byzantine
+            // member gave one of its ballots two values.
             let is_well = group.goes_on() || group.contradicts(&believed);
             assert!(is_well, "seed {seed}: {}", group.summary());
         }
@@ -253,12 +255,12 @@ fn no_panic_from_input<H: Host>() {
     assert!(taken > 2_000, "only {taken} lies were believed");
 }
 
-/// [`Group::send`] checks each message against the medium.
+/// [`Group::send`] checks each message against the sender's storage.
 fn persist_before_promise<H: Host>() {
     busy::<H>(40, 600, |_| {});
 }
 
-/// After any storm everything that was begun comes to an end, without anybody asking again.
+/// Once message loss stops, every pending request completes without a client retry.
 fn progress<H: Host>() {
     let mut idle = 0;
     for seed in 0..400 {
@@ -286,7 +288,7 @@ fn progress<H: Host>() {
     assert!(idle < 20, "{idle} of 400 did nothing");
 }
 
-/// The checks would notice: members that forget what they promised decide two things sooner or later.
+/// Tests the checker: members that forget their promises eventually violate agreement.
 fn sees_forgotten_promises<H: Host>() {
     let play = |seed| {
         let mut group = Group::<H>::new(rules()[seed as usize % 5], seed);

@@ -1,4 +1,4 @@
-//! Faults that the log once had, each by its cause.
+//! Regression tests for Multi-Paxos, each named after its cause.
 
 use paxos_core::multi::{Entry, ProposeError, ReadState, Role, Slot};
 
@@ -55,7 +55,7 @@ fn a_compaction_does_not_take_back_the_promise() {
     table.nodes[0].propose(7).expect("it leads");
     table.settle();
     table.nodes[0].compact(Slot::new(1));
-    // While the write that it may cause is under way, the leader leads on.
+    // The leader keeps sending while any write that the compaction causes is in flight.
     if let Some(write) = table.nodes[0].poll_persist() {
         let _ = write.into_ticket();
     }
@@ -134,7 +134,8 @@ fn a_candidate_that_lacks_a_state_leaves_the_lead_to_those_who_have_it() {
             table.nodes[index].compact(applied);
         }
     }
-    // The one that was away takes over, hears first from a member that it lacks a state, and that member dies.
+    // The member that was down campaigns and learns that it needs a snapshot from a member, which
+    // then fails.
     table.away.remove(member(4));
     table.nodes[4].campaign(table.now);
     table.settle();
@@ -199,7 +200,8 @@ fn a_state_that_reaches_the_end_of_all_slots_does_no_harm() {
     assert_eq!(table.nodes[1].chosen(), Slot::new(u64::MAX));
 }
 
-/// The state was stored, and the crash came before the window had moved on. Nobody would have stored that state again.
+/// The crash came after the snapshot was stored, but before `compact`. The application would never
+/// have stored that snapshot again.
 #[test]
 fn a_window_that_is_full_at_a_restart_moves_on_to_the_state() {
     let mut table = Table::led_by(3, 0);
@@ -207,7 +209,7 @@ fn a_window_that_is_full_at_a_restart_moves_on_to_the_state() {
         table.nodes[0].propose(command).expect("there is room");
     }
     table.settle();
-    // The promise is stored together with what is known to be decided.
+    // The record with the new promise also stores the chosen prefix.
     table.lead(1);
     table.restart(0);
     assert_eq!(table.applied[0].len(), WINDOW);

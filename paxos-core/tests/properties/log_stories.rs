@@ -1,4 +1,4 @@
-//! What becomes of a log when members leave, come, look on, or fall behind.
+//! Multi-Paxos scenarios: reconfiguration, learners, lagging members and deposed leaders.
 
 use clocks::Canonical;
 use paxos_core::elect;
@@ -28,7 +28,7 @@ fn three_members_stop_and_five_go_on() {
     let state = [Entry::Command(1), Entry::Stop(5), Entry::Command(3)];
     assert!(table.applied.iter().all(|applied| *applied == state));
 
-    // Who did not hear of the end is told so.
+    // A member that missed the stop learns that there is a later epoch.
     let (from, _, frame) = letters.last().expect("a proposal");
     let heard = left_behind.handle_frame(table.now, *from, frame);
     assert_eq!(heard, Err(FrameError::Refused(Refused::LaterEpoch)));
@@ -67,7 +67,7 @@ fn learners_hear_everything_and_decide_nothing() {
     table.nodes[0].propose(2).expect("it leads");
     table.settle();
     assert_eq!(table.applied[0].len(), 1);
-    // And no learner takes over, however long nobody leads.
+    // No learner takes over, however long there is no leader.
     table.away.insert(member(0));
     table.pass(20 * PATIENCE.as_micros() / 1000);
     assert!(
@@ -138,7 +138,7 @@ fn a_leader_that_was_replaced_without_knowing_it_answers_no_reads() {
     table.nodes[1].propose(7).expect("it leads");
     table.settle();
     let read = table.nodes[0].read().expect("it thinks that it leads");
-    // Its question arrives, and the answer that it is too late gets lost.
+    // Its heartbeat arrives, but the nack has not reached it yet.
     table.away.remove(member(0));
     let letters = table.letters(0);
     assert!(!letters.is_empty());

@@ -1,4 +1,4 @@
-//! What users of the log ran into, each by its cause.
+//! Regression tests for bugs that users of Multi-Paxos found, each named after its cause.
 
 use clocks::{Duration, Instant};
 use paxos_core::multi::{
@@ -12,7 +12,7 @@ use crate::table::{PATIENCE, Table, WINDOW, config, member};
 
 type Linked = Multi<Link<u32>, Threshold, Threshold, 3, WINDOW>;
 
-/// Members with a chain each, and what counted.
+/// Members with a chain each, and the commands that the chains admitted.
 struct Group {
     nodes: [Linked; 3],
     chains: [Chain; 3],
@@ -46,7 +46,7 @@ impl Group {
         }
     }
 
-    /// Sends what a member has to say to those who are there. Says whether that was anything.
+    /// Delivers a member's frames to the members in `there`, and returns whether there were any.
     fn send(&mut self, index: usize, there: &[usize]) -> bool {
         let (mut buffer, mut has_sent) = ([0; 256], false);
         while let Some(frame) = self.nodes[index].poll_frame(&mut buffer).expect("room") {
@@ -75,14 +75,14 @@ impl Group {
     }
 }
 
-/// The epoch was over, and nobody was told who goes on.
+/// The epoch ended, but the chain skipped the value that names the next members.
 #[test]
 fn a_stop_was_chosen_without_the_command_before_it_and_did_not_count() {
     let mut group = Group::led_by_the_first();
     let [leader, ..] = &mut group.nodes;
     assert_eq!(group.chains[0].propose(leader, 1), Ok(Slot::ZERO));
     group.settle(&[0, 1, 2]);
-    // Nobody hears of the second command.
+    // The second command is lost.
     let [leader, ..] = &mut group.nodes;
     assert_eq!(group.chains[0].propose(leader, 2), Ok(Slot::new(1)));
     group.store(0);
@@ -95,7 +95,7 @@ fn a_stop_was_chosen_without_the_command_before_it_and_did_not_count() {
     group.store(0);
     group.send(0, &[1]);
     group.store(1);
-    // The leader is gone, and the others go on.
+    // The leader fails, and the others elect a new one.
     let leader = loop {
         group.now = group.now.saturating_add(Duration::from_millis(10));
         for index in [1, 2] {
@@ -133,7 +133,7 @@ fn a_stop_waits_for_all_before_it_and_counts() {
     }
 }
 
-/// A stop of which nobody has heard is not in the log of a leader that has lost its office.
+/// A stop that was never sent is dropped when its leader steps down.
 #[test]
 fn a_stop_that_waits_ends_with_the_office() {
     let mut table = Table::led_by(3, 0);
@@ -152,7 +152,7 @@ fn a_stop_that_waits_ends_with_the_office() {
     }
 }
 
-/// It said that somebody had accepted all slots there can be, and each later question began from there.
+/// The answer claimed the highest possible slot, and every later query started from there.
 #[test]
 fn one_wrong_answer_ruined_a_survey_until_the_restart() {
     let mut table = Table::led_by(3, 0);
@@ -163,7 +163,7 @@ fn one_wrong_answer_ruined_a_survey_until_the_restart() {
         .poll_frame(&mut buffer, &table.nodes[1])
         .expect("room")
     {
-        // The question with another kind and another slot.
+        // Turn the query into a reply with a huge slot.
         let mut lie = frame.bytes.to_vec();
         lie[0] = 8;
         lie[8] = 2;
@@ -173,7 +173,7 @@ fn one_wrong_answer_ruined_a_survey_until_the_restart() {
     }
     let state = survey.read_state(&mut first, &table.nodes[1]);
     assert_eq!(state, ReadState::Pending);
-    // From now on everybody is honest.
+    // All answers are correct from here on.
     let mut later = survey.read(table.now, &table.nodes[1]);
     for _ in 0..3 * PATIENCE.as_millis() {
         survey.handle_timeout(table.now, &mut table.nodes[1]);
@@ -201,14 +201,14 @@ fn one_wrong_answer_ruined_a_survey_until_the_restart() {
     }
 }
 
-/// It had stored the state with the stop, and the driver started it in the old epoch once more.
+/// It had stored a snapshot with the stop, and the driver restarted it in the old epoch.
 #[test]
 fn a_member_that_had_the_end_of_its_epoch_answered_reads_after_a_restart() {
     let mut table = Table::led_by(3, 0);
     table.nodes[0].stop(9).expect("it leads");
     table.settle();
     assert!(table.nodes[2].is_over());
-    // What was decided is not written down for its own sake.
+    // Learning that a slot is chosen causes no write, so the restart forgets it.
     table.restart(2);
     let mut survey = Survey::new(7);
     let mut read = survey.read(table.now, &table.nodes[2]);
@@ -217,7 +217,7 @@ fn a_member_that_had_the_end_of_its_epoch_answered_reads_after_a_restart() {
     assert_eq!(state, ReadState::Lost);
 }
 
-/// The votes of the new epoch were gone, and with them a write that was acknowledged.
+/// The votes of the new epoch were lost, and with them an acknowledged write.
 #[test]
 fn a_log_began_its_epoch_twice() {
     let mut table = Table::led_by(3, 0);
@@ -239,13 +239,13 @@ fn a_log_began_its_epoch_twice() {
     assert!(recovered.enter(later, Slot::new(4)).is_ok());
 }
 
-/// It took the frames of the others for lies.
+/// It rejected the others' ballots as impossibly far ahead.
 #[test]
 fn a_member_of_a_log_that_slept_for_too_many_rounds_never_came_back() {
     let mut table = Table::new(3);
     let far = (9_u64 << 32 | 1) << 8 | 1;
     for index in 1..3 {
-        // A promise and nothing else.
+        // A record with only a promise.
         let record = [&far.to_be_bytes()[..], &[0; 16]].concat();
         table.journals[index].push(record);
         table.restart(index);
@@ -259,7 +259,7 @@ fn a_member_of_a_log_that_slept_for_too_many_rounds_never_came_back() {
     assert_eq!(table.applied[0], [Entry::Command(7)]);
 }
 
-/// A time that was asked for once went on after the leader had followed somebody else.
+/// A cached expiry time stayed in the future after the leader had stepped down.
 #[test]
 fn a_lease_outlived_the_office_for_those_who_kept_its_end() {
     let mut table = Table::new(3);
@@ -268,7 +268,7 @@ fn a_lease_outlived_the_office_for_those_who_kept_its_end() {
     table.nodes = nodes
         .map(|node| node.with_lease(now, length, 100))
         .collect();
-    // The third member has lent nothing.
+    // The third member has granted no lease.
     table.away.insert(member(2));
     table.lead(0);
     assert!(table.nodes[0].is_fresh(table.now));
@@ -278,7 +278,7 @@ fn a_lease_outlived_the_office_for_those_who_kept_its_end() {
     assert!(!table.nodes[0].is_fresh(table.now));
 }
 
-/// A node beside the group, whose proposals the others drop.
+/// The node is outside the group, so the others would drop its proposals.
 #[test]
 fn a_process_that_is_no_member_does_not_campaign() {
     let (config, blank) = (

@@ -1,4 +1,4 @@
-//! The machines against the papers, and against bad luck.
+//! Tests of all state machines: the papers' examples, regressions, and simulations with faults.
 
 mod abandoned;
 mod bytes;

@@ -1,4 +1,5 @@
-//! The log in a network that loses, repeats and reorders, with crashes between any two steps of the driver.
+//! Simulates Multi-Paxos with lost, duplicated and reordered frames, and crashes between any two
+//! steps.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -21,11 +22,11 @@ struct Host {
     /// The state of the application, which keeps all commands, as if each were durable at once.
     applied: Vec<Entry<u32>>,
     survey: Survey,
-    /// A read that waits, and how much had been applied anywhere when it came.
+    /// A pending read, and the most slots that any member had applied when it started.
     read: Option<(Read, usize)>,
 }
 
-/// Asked of the leader, or of whoever answers.
+/// A read at the leader, or a quorum read.
 #[derive(Clone, Copy)]
 enum Read {
     Led(ReadTicket),
@@ -152,7 +153,7 @@ impl World {
         }
     }
 
-    /// Lets this member become the leader.
+    /// Makes this member the leader.
     fn lead(&mut self, index: usize) {
         for step in 0..20_000 {
             if self.hosts[index].node.role() == Role::Leader {
@@ -202,7 +203,7 @@ impl World {
         host.read = None;
     }
 
-    /// A leader's driver sends its state to who lacks it.
+    /// Copies a snapshot to the member that needs one.
     fn transfer(&mut self, index: usize) {
         if let Some(from) = self.hosts[index].node.ahead() {
             self.copy_state(from.index(), index);
@@ -325,7 +326,7 @@ fn every_member_applies_the_same_whatever_happens() {
     assert!(is_enough, "only {most} commands, {reads:?} reads");
 }
 
-/// A value that holds memory, like those of a server.
+/// A value that owns heap memory, like those of a server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Shared(Rc<u32>);
 
@@ -419,7 +420,8 @@ fn who_cannot_be_reached_is_sent_nothing_and_forgotten_nothing() {
 fn a_vote_is_told_when_it_is_durable_and_not_with_the_next_heartbeat() {
     let mut world = World::new(3, 2, 7);
     world.lead(0);
-    // No time passes from here on, and a write ends only after the frames that came before it are answered.
+    // No time passes from here on, and a write ends only after the frames that came before it are
+    // answered.
     let deliver = |world: &mut World| {
         for index in 0..3 {
             for _ in 0..9 {

@@ -1,4 +1,4 @@
-//! The papers' examples: one thing happens, these messages follow, and nothing else.
+//! The papers' examples, with the exact messages that each step must produce.
 
 use clocks::Instant;
 use paxos_core::register::{Outcome, Register, State};
@@ -28,7 +28,7 @@ fn persist(node: &mut One) {
     assert!(node.poll_persist().is_none());
 }
 
-/// Everything that a process has to say.
+/// Drains a node's outgoing messages.
 fn said(node: &mut One) -> Vec<(usize, Message<u8>)> {
     let transmits = std::iter::from_fn(|| node.poll_transmit());
     transmits
@@ -79,7 +79,7 @@ fn a_value_is_chosen_in_two_phases() {
     assert!(proposer.poll_persist().is_none() && proposer.poll_timeout().is_none());
 }
 
-/// `[Lamport01 §2.2]`, P2c: who comes later proposes what may have been chosen.
+/// `[Lamport01 §2.2]`, P2c: a later proposer proposes what may have been chosen.
 #[test]
 fn a_later_proposer_proposes_the_value_that_it_finds() {
     let [_, mut later, mut acceptor] = trio();
@@ -156,7 +156,7 @@ fn the_second_change_in_a_row_needs_one_round_trip() {
     assert!(second.len() == 2 && second.iter().all(is_accept));
 }
 
-/// `[Lamport98 §3.1]`: the first phase once, then one round trip for each decree.
+/// `[Lamport98 §3.1]`: phase 1 once, then one round trip per decree.
 #[test]
 fn a_leader_needs_one_round_trip_for_a_command() {
     let mut table = Table::led_by(3, 0);

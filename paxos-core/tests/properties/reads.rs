@@ -1,4 +1,4 @@
-//! Reads at members that do not lead, and at a leader that asks nobody.
+//! Quorum reads and lease reads.
 
 use clocks::{Duration, Instant};
 use paxos_core::multi::{Entry, ReadState, Role, Survey};
@@ -8,7 +8,7 @@ use crate::table::{Node, PATIENCE, Table, member};
 const LEASE: Duration = Duration::from_millis(500);
 const DRIFT_PPM: u32 = 10_000;
 
-/// One question of `index` to the others, and their answers.
+/// Sends one query from `index` to the others, and delivers their replies.
 pub(crate) fn ask(table: &mut Table, survey: &mut Survey, index: usize) {
     let mut buffer = [0; Survey::FRAME_BYTES_MIN];
     let mut letters = Vec::new();
@@ -39,7 +39,7 @@ fn a_survey_waits_for_what_was_acknowledged_elsewhere() {
     table.nodes[0].propose(7).expect("it leads");
     table.settle();
     assert_eq!(table.applied[0], [Entry::Command(7)]);
-    // The third member has missed it, and hears of it from whoever answers first.
+    // The third member missed the write, and learns of it from the first reply.
     table.away = quorum::MemberSet::single(member(0));
     let mut survey = Survey::new(1);
     let mut read = survey.read(table.now, &table.nodes[2]);
@@ -64,7 +64,7 @@ fn a_survey_waits_for_what_was_acknowledged_elsewhere() {
 #[test]
 fn a_survey_ends_although_a_slot_was_proposed_in_vain() {
     let mut table = Table::led_by(3, 0);
-    // Only the third member accepts this, and whoever leads next does not hear of it.
+    // Only the third member accepts this, and the next leader does not hear of it.
     table.nodes[0].propose(7).expect("it leads");
     table.persist(0);
     let letters = table.letters(0);
@@ -74,7 +74,8 @@ fn a_survey_ends_although_a_slot_was_proposed_in_vain() {
     table.away = [member(0), member(2)].into_iter().collect();
     table.restart(1);
     table.away = quorum::MemberSet::single(member(0));
-    // Its promise is lost: the second member leads with its own and that of the first, who has restarted without the slot.
+    // The second member becomes leader without the third's promise. The first has restarted without
+    // the slot.
     table.journals[0].truncate(1);
     table.restart(0);
     table.away = quorum::MemberSet::single(member(2));
@@ -87,7 +88,7 @@ fn a_survey_ends_although_a_slot_was_proposed_in_vain() {
         survey.read_state(&mut read, &table.nodes[1]),
         ReadState::Pending
     );
-    // Nobody proposes anything.
+    // There are no new proposals.
     for _ in 0..5 {
         table.pass(PATIENCE.as_millis());
         survey.handle_timeout(table.now, &mut table.nodes[1]);
@@ -170,7 +171,8 @@ fn a_member_that_restarts_keeps_a_word_that_it_has_forgotten() {
 
 #[test]
 fn a_clock_that_runs_away_makes_two_members_fresh() {
-    // What the declared drift is for: the others live through the lease in no time.
+    // This is why the drift must be bounded: the lease expires for the others while the leader's
+    // clock stands still.
     let mut table = lent(3);
     let until = end(&table.nodes[0]).expect("it leads");
     let (now, leader) = (table.now, table.nodes[0].clone());
@@ -197,13 +199,14 @@ fn a_member_that_led_has_given_its_word_to_nobody() {
     table.lead(0);
 }
 
-/// It counted on what its own member had accepted when the question was made, and not when the read came.
+/// It used the end of the local log from when the query was made, not from when the read arrived.
 #[test]
 fn a_read_that_joined_a_question_missed_what_its_member_had_accepted_since() {
     let mut table = Table::led_by(3, 0);
     let mut survey = Survey::new(1);
     let _ = survey.read(table.now, &table.nodes[2]);
-    // Nobody has heard of the question. The leader and this member decide something, and only the leader knows.
+    // The query has not been sent. The leader and this member accept a command, and only the leader
+    // knows that it is chosen.
     table.away.insert(member(1));
     table.nodes[0].propose(7).expect("it leads");
     table.persist(0);
@@ -215,7 +218,7 @@ fn a_read_that_joined_a_question_missed_what_its_member_had_accepted_since() {
     table.apply(0);
     assert_eq!(table.applied[0], [Entry::Command(7)]);
     let mut read = survey.read(table.now, &table.nodes[2]);
-    // The one who answers has missed it.
+    // The member that replies has missed the command.
     table.away = quorum::MemberSet::single(member(0));
     ask(&mut table, &mut survey, 2);
     let state = survey.read_state(&mut read, &table.nodes[2]);

@@ -1,6 +1,6 @@
-//! A register in a network that loses, repeats and reorders, with crashes at every step.
+//! Simulates a register with lost, duplicated and reordered messages, and crashes at every step.
 //!
-//! Its value is the list of all changes that led to it, so a change that happened twice, or not, or too late can be seen.
+//! Its value lists all changes that led to it, which exposes duplicated, lost and late changes.
 
 use clocks::{Duration, Instant, Jitter};
 use paxos_core::register::{Outcome, Register, State};
@@ -12,7 +12,7 @@ use quorum::{Member, MemberSet};
 type List = Vec<u32>;
 type Node = Register<List, Threshold, Threshold>;
 
-/// What a member is doing for its caller.
+/// A client request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Wish {
     Change(u32),
@@ -22,22 +22,22 @@ enum Wish {
 struct Host {
     node: Node,
     medium: Memory<State<List>>,
-    /// With how long a list everybody was content when the wish began.
+    /// The pending request, and the length of `known` when it started.
     wish: Option<(Wish, usize)>,
 }
 
 struct World {
     hosts: Vec<Host>,
-    /// The last member keeps no value, if there is such a one.
+    /// The last member, if it is a witness.
     witness: Option<Witness<Threshold, Threshold>>,
     rule: ReadWrite<Threshold, Threshold>,
     network: Vec<(Member, Transmit<State<List>>)>,
     random: Jitter,
     now: Instant,
     changes: u32,
-    /// The longest list that anybody was told of.
+    /// The longest list that any client has seen.
     known: List,
-    /// Changes that took effect, and those that may have or not.
+    /// Changes that took effect. `unknown` has those with an unknown outcome.
     applied: Vec<u32>,
     unknown: Vec<u32>,
     fast: u32,
@@ -102,7 +102,7 @@ impl World {
         node.expect("others keep values")
     }
 
-    /// The witness stores and answers at once, or crashes before it has done so.
+    /// The witness stores and replies at once, or crashes before doing so.
     fn tell_witness(&mut self, from: Member, message: &Message<State<List>>) {
         let (me, crashes) = (member(self.hosts.len()), self.random.below(8) == 0);
         let Some(witness) = &mut self.witness else {
@@ -124,7 +124,7 @@ impl World {
         }
     }
 
-    /// A list that was given as an answer: it holds everything that was known when the question was asked.
+    /// Checks that a returned list contains everything that was known when the request started.
     fn learn(&mut self, list: &List, before: usize) {
         assert!(
             list.len() >= before,
@@ -264,7 +264,7 @@ fn every_change_happens_once_among_members_and_a_witness() {
     play(World::with_witness, 2);
 }
 
-/// Each of many worlds, where at least so many have to accept.
+/// Runs many simulations, with phase 2 quorums of at least `accept_min`.
 fn play(new: fn(usize, usize, u64) -> World, accept_min: usize) {
     let (mut fast, mut unknown, mut applied) = (0, 0, 0);
     for seed in harness::soak::seeds(0..3_000) {

@@ -1,4 +1,4 @@
-//! Registers that nobody uses rest as their memory alone.
+//! An idle register can be dropped, and restored from its stored state.
 
 use clocks::Instant;
 use paxos_core::register::{Outcome, Register, State};
@@ -59,7 +59,7 @@ fn whoever_owes_something_does_not_rest() {
     assert!(node.resting().is_none(), "an outcome");
     assert!(matches!(node.poll_outcome(), Some(Outcome::Applied(_))));
 
-    // Its next attempt is a new one, although it was promised the next ballot.
+    // After a restore it runs phase 1 with a new ballot, although the next one was promised to it.
     let memory = *node.resting().expect("nothing is left to do");
     let mut node = Node::restore(config(0, 3, Epoch::FIRST), memory, 3);
     node.request(NOW).expect("it is idle");

@@ -68,7 +68,7 @@ fn config_returns_unless_it_is_of_a_non_member() {
     );
 }
 
-/// What a leader has proposed is its own affair, and must not reach others in a snapshot.
+/// What a leader has proposed is local state, and must not reach others in a snapshot.
 #[test]
 fn chain_holds_only_its_replicated_part() {
     let chain: Chain = reread(&Some(ballot(1))).unwrap();

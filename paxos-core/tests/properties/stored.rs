@@ -1,6 +1,6 @@
-//! What members stored with the first release: it means the same, and they go on from there.
+//! Members recover from the journals and registers that the first release stored.
 //!
-//! `tests/specimens/README.md` says how it was made. It never changes.
+//! `tests/specimens/README.md` says how the fixture was made. It never changes.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ const SPECIMENS: &str = include_str!("../specimens/members.txt");
 /// A register of one member.
 type Value = Register<u32, Threshold, Threshold>;
 
-/// What was stored, by name: a line for each record, in hexadecimal digits.
+/// The fixture's records by name. The file has one per line, in hexadecimal.
 fn specimens() -> BTreeMap<&'static str, Vec<Vec<u8>>> {
     let mut specimens = BTreeMap::<_, Vec<_>>::new();
     for line in SPECIMENS.lines() {
@@ -30,8 +30,8 @@ fn specimens() -> BTreeMap<&'static str, Vec<Vec<u8>>> {
     specimens
 }
 
-/// A log with two leaders. The first member has forgotten what is before slot 3, and the last one has accepted, in its own
-/// ballot, what nobody else has heard of.
+/// The history behind the fixture, with two leaders. The first member has compacted the slots
+/// before 3, and the last has a vote in its own ballot that no other member has seen.
 fn life() -> Table {
     let mut table = Table::led_by(3, 0);
     for command in 1..=5 {
@@ -49,7 +49,7 @@ fn life() -> Table {
     table
 }
 
-/// Takes a turn in a register, which has this value before, and gives it the next one. Returns what is stored then.
+/// Changes a register from `before` to `next`, and returns its stored state.
 #[allow(deprecated, reason = "the first release knows no other")]
 fn change(memory: Memory<State<u32>>, before: Option<u32>, next: u32) -> Memory<State<u32>> {
     let mut node: Value = Register::restore(config(0, 1, Epoch::FIRST), memory, 9);
@@ -98,7 +98,7 @@ fn members_go_on_from_the_log_that_the_first_release_stored() {
     let mut table = Table::new(3);
     for (index, name) in ["log 0", "log 1", "log 2"].into_iter().enumerate() {
         table.journals[index] = stored.remove(name).expect(name);
-        // The state of the first one's application is all that is left of its first slots.
+        // The first member's compacted slots survive only in its application's state.
         table.applied[index] = match index {
             0 => commands[..3].to_vec(),
             _ => Vec::new(),
@@ -106,7 +106,7 @@ fn members_go_on_from_the_log_that_the_first_release_stored() {
         table.restart(index);
         table.apply(index);
     }
-    // What a member had heard to be chosen it has at once.
+    // Each member can apply at once what its journal records as chosen.
     assert_eq!(table.applied[0], commands[..5]);
     assert_eq!(table.applied[1], commands);
     assert_eq!(table.applied[2], commands);
@@ -114,7 +114,7 @@ fn members_go_on_from_the_log_that_the_first_release_stored() {
     assert!(table.nodes.iter().all(|node| node.role() == Role::Follower));
     assert!(table.nodes[2].ballot().is_some_and(|ballot| ballot > first));
 
-    // The next leader has to ask the last one, and completes what nobody else had accepted.
+    // The next leader's quorum includes the last member, so it completes that member's proposal.
     table.away.insert(member(0));
     table.lead(1);
     table.away.remove(member(0));
@@ -155,7 +155,7 @@ fn a_damaged_specimen_is_refused_by_name() {
     let mut other = memory.clone();
     other[0] = 3;
     assert_eq!(read(&other), Some(DecodeError::NotCanonical), "three parts");
-    // A promise of round 0, which is none, under a vote.
+    // A vote under an invalid promise of round 0.
     let mut other = memory.clone();
     other[1..9].fill(0);
     assert_eq!(read(&other), Some(DecodeError::NotCanonical));
@@ -165,7 +165,7 @@ fn a_damaged_specimen_is_refused_by_name() {
     assert_eq!(replay(record), None);
     let cut = &record[..record.len() - 1];
     assert_eq!(replay(cut), Some(DecodeError::TooShort));
-    // Its vote is later than what it has promised.
+    // A vote above the promise.
     let mut other = record.clone();
     other[..8].fill(0);
     assert_eq!(replay(&other), Some(DecodeError::NotCanonical));

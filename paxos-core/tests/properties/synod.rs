@@ -1,4 +1,5 @@
-//! Single-decree Paxos in a network that loses, repeats and reorders, with crashes at every step.
+//! Simulates single-decree Paxos with lost, duplicated and reordered messages, and crashes at every
+//! step.
 
 use clocks::{Duration, Instant, Jitter};
 use paxos_core::synod::{Memory, Synod, Transmit};
@@ -12,7 +13,7 @@ const PATIENCE: Duration = Duration::from_millis(10);
 
 struct World {
     nodes: Vec<Node>,
-    /// What the medium of each holds.
+    /// The stored state of each node.
     media: Vec<Memory<u8>>,
     rule: ReadWrite<Threshold, Threshold>,
     network: Vec<(Member, Transmit<u8>)>,
@@ -93,7 +94,7 @@ impl World {
         }
     }
 
-    /// The value that somebody knows to be chosen.
+    /// The value that any node has learned. Checks that all nodes agree on it.
     fn chosen(&self) -> Option<u8> {
         let mut known = self.nodes.iter().filter_map(Node::chosen);
         let first = known.next().copied();

@@ -1,4 +1,4 @@
-//! A log of a few members at one table: every step of the driver is the test's own.
+//! A small Multi-Paxos cluster in which the test controls every step of the drivers.
 
 use clocks::{Duration, Instant};
 use paxos_core::multi::{Entry, Multi, Recovered, Role, Slot};
@@ -25,24 +25,24 @@ pub(crate) fn config(me: usize, count: usize, epoch: Epoch) -> Config<Threshold,
     }
 }
 
-/// A frame on its way: from whom, to whom, what.
+/// A frame in flight: sender, recipient and bytes.
 pub(crate) type Letter = (Member, Member, Vec<u8>);
 
 pub(crate) struct Table {
     pub(crate) nodes: Vec<Node>,
     pub(crate) journals: Vec<Vec<Vec<u8>>>,
-    /// What each application was given.
+    /// The entries that each member has applied.
     pub(crate) applied: Vec<Vec<Entry<u32>>>,
     pub(crate) now: Instant,
     pub(crate) epoch: Epoch,
-    /// Who neither sends nor hears.
+    /// Members that neither send nor receive.
     pub(crate) away: MemberSet,
-    /// Links that carry nothing: from whom, and to whom.
+    /// Links that drop every frame, as sender and recipient.
     pub(crate) cut: Vec<(Member, Member)>,
     /// The members whose writes never end, and those whose writes fail.
     pub(crate) hung: MemberSet,
     pub(crate) full: MemberSet,
-    /// So many of the last ones decide nothing.
+    /// How many of the last members are learners.
     learners: usize,
     seed: u64,
 }
@@ -95,13 +95,13 @@ impl Table {
         Node::restore(config, recovered, applied, 0, self.seed, self.now).expect("a sound state")
     }
 
-    /// The process ends and comes back with what it has stored.
+    /// Crashes a member and restarts it from its journal.
     pub(crate) fn restart(&mut self, index: usize) {
         let applied = Slot::new(self.applied[index].len() as u64);
         self.nodes[index] = self.started(index, self.nodes.len(), applied);
     }
 
-    /// The epoch has stopped: so many members go on, with the state of the first one.
+    /// After a stop: starts the next epoch with `count` members, all with the first member's state.
     pub(crate) fn begin_next_epoch(&mut self, count: usize) {
         self.epoch = self.epoch.next().expect("a next one");
         let state = self.applied[0].clone();
@@ -115,7 +115,7 @@ impl Table {
         self.applied = vec![state; count];
     }
 
-    /// Copies of states go from those who have them to those who lack them.
+    /// Sends snapshots from the leader to lagging members.
     pub(crate) fn transfer(&mut self) {
         for index in 0..self.nodes.len() {
             for to in self.nodes[index].lagging().iter() {
@@ -126,7 +126,7 @@ impl Table {
         }
     }
 
-    /// Stores what is to be stored.
+    /// Completes a member's pending writes.
     pub(crate) fn persist(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         while let Some(write) = node.poll_persist() {
@@ -145,7 +145,7 @@ impl Table {
         }
     }
 
-    /// Whatever a member has to say now.
+    /// Drains a member's outgoing frames.
     pub(crate) fn letters(&mut self, index: usize) -> Vec<Letter> {
         let mut letters = Vec::new();
         let mut buffer = [0; 512];
@@ -172,7 +172,7 @@ impl Table {
         }
     }
 
-    /// Writes, sends and applies until nobody has anything to do, in no time.
+    /// Writes, sends and applies until all members are idle, without advancing the clock.
     pub(crate) fn settle(&mut self) {
         loop {
             let mut letters = Vec::new();
@@ -190,7 +190,7 @@ impl Table {
         }
     }
 
-    /// Lets so many milliseconds pass.
+    /// Runs the cluster for this many milliseconds.
     pub(crate) fn pass(&mut self, milliseconds: u64) {
         for _ in 0..milliseconds {
             self.now = self.now.saturating_add(Duration::from_millis(1));
@@ -203,7 +203,8 @@ impl Table {
         }
     }
 
-    /// Offers a command to every member that is present, and says whether it is chosen in a second.
+    /// Proposes a command at every reachable leader, and returns whether it is chosen within a
+    /// second.
     pub(crate) fn chooses(&mut self, command: u32) -> bool {
         for index in 0..self.nodes.len() {
             if !self.away.contains(member(index)) && self.nodes[index].role() == Role::Leader {
@@ -215,7 +216,7 @@ impl Table {
         applied.any(|entry| *entry == Entry::Command(command))
     }
 
-    /// Every member lends its leader this much time.
+    /// Enables leases of this length on all members.
     pub(crate) fn with_leases(mut self, length: Duration) -> Self {
         let leased = |node: Node| node.with_lease(self.now, length, 100);
         self.nodes = self.nodes.into_iter().map(leased).collect();

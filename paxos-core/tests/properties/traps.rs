@@ -1,4 +1,4 @@
-//! What other implementations got wrong, each by its cause.
+//! Bugs known from other Paxos implementations, each named after its cause.
 
 use clocks::Instant;
 use paxos_core::multi::{Entry, Slot};
@@ -57,7 +57,7 @@ fn to_accept_is_to_promise() {
 fn an_attempt_that_failed_does_not_get_its_ballot_back() {
     let mut proposer = Proposer::new(Epoch::FIRST, member(0), None);
     let first = proposer.prepare::<u8>().expect("a round").ballot();
-    // Somebody refuses, and says something that is older than what this member knows.
+    // A refusal reports a ballot that is no higher than what this proposer knows.
     proposer.observe(Ballot::first(Epoch::FIRST, member(0)));
     let second = proposer.prepare::<u8>().expect("a round").ballot();
     assert!(second > first);
@@ -163,7 +163,7 @@ fn who_forgets_old_slots_remembers_its_promise() {
         table.persist(index);
         table.restart(index);
     }
-    // The old leader knows nothing of the new one, and nobody accepts anything from it.
+    // The old leader does not know of the new one, and no member accepts its proposal.
     table.nodes[0] = old;
     table.nodes[0].compact(Slot::new(WINDOW as u64));
     table.nodes[0].propose(99).expect("it thinks that it leads");
@@ -187,7 +187,7 @@ fn a_write_that_failed_is_no_promise() {
     assert!(acceptor.poll_transmit().is_some());
 }
 
-/// Nothing is proposed afterwards that would bring the lost frame along.
+/// No later proposal follows that would carry the lost entry along.
 #[test]
 fn the_last_proposal_is_decided_although_each_request_for_it_got_lost() {
     let mut table = Table::led_by(3, 0);
@@ -223,8 +223,9 @@ fn the_last_proposal_is_decided_although_each_answer_got_lost() {
     );
 }
 
-/// The first change reaches one other member of five, and its proposer restarts. The second one is acknowledged without that
-/// member. Who asks it afterwards must see the second change, so the ballots of the two must differ.
+/// The first change reaches one other member of five, and its proposer restarts. The second is
+/// acknowledged without that member. A later quorum that includes it must see the second change, so
+/// the two ballots must differ.
 #[test]
 fn an_acknowledged_change_survives_an_earlier_one_that_got_lost() {
     let members = MemberSet::first(5);

@@ -1,4 +1,4 @@
-//! What users of registers and single values ran into, each by its cause.
+//! Regression tests for bugs that users of registers, synods and elections found.
 
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::elect::{self, Election};
@@ -25,7 +25,7 @@ fn ballot(round: u64, member: u64) -> Ballot {
     Ballot::from_bytes(&(round << 8 | member).to_be_bytes()).expect("a ballot")
 }
 
-/// Members that share a register. Nothing gets lost between those who are there.
+/// Members that share a register. No message is lost between the members in `there`.
 struct Shared {
     nodes: Vec<Node>,
     now: Instant,
@@ -56,7 +56,7 @@ impl Shared {
                     let to = transmit.to.index();
                     if there.contains(&to) {
                         has_news = true;
-                        // Members that differ about their members take each other for strangers.
+                        // Members that disagree about the membership reject each other's messages.
                         let _ = self.nodes[to].handle_message(
                             self.now,
                             member(*index),
@@ -68,7 +68,7 @@ impl Shared {
         }
     }
 
-    /// Lets `index` do something with the value, and returns what has become of it: the state if there is a value.
+    /// Runs a request at `index`, and returns the resulting state if there is a value.
     fn change(
         &mut self,
         index: usize,
@@ -137,7 +137,7 @@ fn a_learner_that_the_deleting_member_did_not_know_brought_the_value_back() {
     assert_eq!(shared.read(0, &EVERYBODY), None, "a member that asks it");
 }
 
-/// The memory of a member that has seen so many rounds.
+/// The stored state of a member with a vote in this round.
 fn after_rounds(round: u64, version: u32) -> Memory<State<u32>> {
     let mut bytes = vec![2];
     let ballot = ballot(round, 0);
@@ -156,7 +156,7 @@ fn a_member_that_slept_for_more_rounds_than_a_ballot_may_leap_never_came_back() 
         _ => after_rounds(5 << 32, 9),
     };
     let start = |me| Node::restore(trio(me, Epoch::FIRST, MemberSet::EMPTY), memory(me), 3);
-    // The third one is away, so nobody decides anything without the sleeper.
+    // The third member is down, so every quorum needs the member that is behind.
     let mut shared = Shared::new([0, 1, 2].map(start));
     assert_eq!(shared.read(1, &[0, 1]), Some(5));
     let mut shared = Shared::new([0, 1, 2].map(start));
@@ -178,7 +178,7 @@ fn two_messages_of_a_liar_locked_a_member_out_of_its_group() {
     assert_eq!(shared.read(0, &[0, 1]), Some(7));
 }
 
-/// One message moves what a member knows by one leap at most, so that nobody uses up an epoch with a few.
+/// One message raises the known ballot by at most 2^32 rounds, so a few cannot exhaust an epoch.
 #[test]
 fn a_far_ballot_is_not_promised() {
     let mut node = Node::restore(trio(0, Epoch::FIRST, MemberSet::EMPTY), Memory::BLANK, 3);
@@ -237,7 +237,7 @@ fn an_election_hears_of_a_leader_that_is_far_ahead() {
     assert_eq!((node.leader(), node.is_content()), (Some(leader), true));
 }
 
-/// "Change it only if nobody else has": after the last version all states look the same.
+/// Compare-and-swap on the version fails once versions saturate, because all states look the same.
 #[test]
 fn equal_versions_hid_a_change_of_somebody_else() {
     let memory = after_rounds(1, u32::MAX);
@@ -324,7 +324,7 @@ fn an_election_without_room_for_all_never_ended() {
 
 type One = Synod<u32, Threshold, Threshold>;
 
-/// Lets these processes talk for a minute.
+/// Runs the nodes in `there` for a minute.
 fn talk(nodes: &mut [One], there: &[usize], now: &mut Instant) {
     for _ in 0..6_000 {
         *now = now.saturating_add(Duration::from_millis(10));
@@ -379,7 +379,7 @@ fn a_learner_that_was_away_when_the_choice_was_made_asks_for_it() {
         One::restore(config, Memory::BLANK, me as u64, now)
     };
     let mut nodes = EVERYBODY.map(start);
-    // Nobody has proposed anything, and whoever asks gives up.
+    // Nothing has been proposed, so all nodes eventually stop asking.
     talk(&mut nodes, &EVERYBODY, &mut now);
     assert!(nodes.iter().all(|node| node.poll_timeout().is_none()));
     nodes[0].propose(now, 5).expect("nobody has yet");

@@ -1,4 +1,4 @@
-//! Bytes: those of docs/WIRE.md exactly, and one form for each message.
+//! The encodings match docs/WIRE.md exactly, and each message has only one.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -13,7 +13,8 @@ use crate::table::{Node, PATIENCE, Table, WINDOW, config, member};
 
 const DOCUMENT: &str = include_str!("../../../docs/WIRE.md");
 
-/// The blocks of the document that begin with "```paxos NAME": bytes in hexadecimal up to a bar, then what they mean.
+/// The document's test vectors: the code blocks tagged `paxos NAME`. Each line has hexadecimal
+/// bytes, a bar and a description.
 fn vectors() -> BTreeMap<&'static str, Vec<u8>> {
     let mut vectors = BTreeMap::new();
     for block in DOCUMENT.split("```paxos ").skip(1) {
@@ -35,7 +36,7 @@ fn bytes_of(value: &impl Canonical) -> Vec<u8> {
     value.to_bytes(&mut buffer).expect("room").to_vec()
 }
 
-/// What the code makes, by name.
+/// The encodings that the code produces, by name.
 #[derive(Default)]
 struct Made(Vec<(&'static str, Vec<u8>)>);
 
@@ -46,7 +47,7 @@ impl Made {
         self.0.push((name, bytes));
     }
 
-    /// The first frame of this kind that a member wants to send, and all that it wants to.
+    /// Records a member's first frame of this kind, and delivers all of its frames.
     fn frame(&mut self, name: &'static str, kind: u8, table: &mut Table, from: usize) {
         table.persist(from);
         let letters = table.letters(from);
@@ -145,7 +146,7 @@ fn frames(made: &mut Made) {
     made.0.push(("log-record", table.journals[1][1].clone()));
 }
 
-/// Frames around reads, and commands that build on each other.
+/// The frames for quorum reads and leases, and the encodings of chains.
 fn extras(made: &mut Made) {
     let mut table = Table::new(3);
     let now = table.now;
@@ -207,7 +208,7 @@ fn the_document_has_what_the_code_makes() {
     assert!(vectors.is_empty(), "nobody makes {vectors:?}");
 }
 
-/// Whatever can be read has been written in the only way there is.
+/// Checks that bytes which decode are exactly what encoding the result gives.
 fn check<T: Canonical>(bytes: &[u8]) -> bool {
     let read = T::take(bytes);
     if let Ok((value, rest)) = &read {

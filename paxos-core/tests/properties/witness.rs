@@ -1,4 +1,4 @@
-//! Acceptors that keep no value: what a group gains, and what it pays.
+//! Witnesses: their safety rules, and their effect on availability.
 
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::register::{Outcome, Register, State};
@@ -16,7 +16,7 @@ use crate::table::{config, member};
 
 type One = Synod<u8, Threshold, Threshold>;
 
-/// The third of three.
+/// The index of the witness in a group of three.
 const WITNESS: usize = 2;
 
 fn restored(me: usize, memory: Memory<u8>, now: Instant) -> One {
@@ -26,7 +26,7 @@ fn restored(me: usize, memory: Memory<u8>, now: Instant) -> One {
         .expect("two others keep values")
 }
 
-/// Two members and a witness; who is away neither sends nor hears.
+/// Two full members and a witness. Members in `away` neither send nor receive.
 struct Trio {
     members: [One; 2],
     witness: Witness<Threshold, Threshold>,
@@ -45,7 +45,7 @@ impl Trio {
         }
     }
 
-    /// Lets a minute pass without those who are away.
+    /// Runs for a minute with these members down.
     fn run_without(&mut self, away: &[usize]) {
         self.away = away.iter().map(|index| member(*index)).collect();
         for _ in 0..60_000 {
@@ -121,7 +121,8 @@ fn a_value_that_only_an_absent_member_keeps_is_waited_for() {
 #[test]
 fn a_witness_that_is_asked_too_early_hides_what_nobody_keeps() {
     let mut trio = Trio::new();
-    // Member 0 has stored its promise and not its vote. The witness has accepted the ballot, and then member 0 crashes.
+    // Member 0 has stored its promise and not its vote. The witness has accepted the ballot, and
+    // then member 0 crashes.
     let node = &mut trio.members[0];
     node.propose(trio.now, 7).expect("nobody has yet");
     let memory = *node.poll_persist().expect("a promise").fact();
@@ -138,12 +139,13 @@ fn a_witness_that_is_asked_too_early_hides_what_nobody_keeps() {
         .expect("it has forgotten");
     trio.run_without(&[1]);
     assert_eq!(trio.chosen(), [None, None], "member 1 might have the value");
-    // Together the members with values know that there is none.
+    // Together, the full members know that there is no value.
     trio.run_without(&[WITNESS]);
     assert_eq!(trio.chosen(), [Some(7), Some(7)]);
 }
 
-/// After any storm, a member that never comes back is only missed if it made the attempt that the witness has accepted.
+/// After random faults, a member that stays down blocks the group only if it owns the ballot of the
+/// witness's vote.
 #[test]
 fn only_the_owner_of_a_ballot_is_waited_for() {
     let (mut decided, mut missed) = (0, 0);
@@ -172,7 +174,7 @@ fn ballots() -> [Ballot; 3] {
     [first, second, second.next(member(1)).expect("a third")]
 }
 
-/// The attempt of the third ballot.
+/// Phase 1 of the third ballot.
 fn third() -> Preparation<u8> {
     let [_, second, third] = ballots();
     let mut proposer = Proposer::new(Epoch::FIRST, member(1), Some(second));
@@ -181,8 +183,9 @@ fn third() -> Preparation<u8> {
     preparation
 }
 
-/// Three of six promise, four accept; 4 and 5 are witnesses. Members 0, 2, 4 and 5 have accepted 7 in the first ballot, so it
-/// is chosen. Then 2 and 4 have accepted it in the second ballot. Now 0 and 2 are away.
+/// Of six members, phase 1 needs three and phase 2 four, and 4 and 5 are witnesses. Members 0, 2, 4
+/// and 5 accepted 7 in the first ballot, so it is chosen. Then 2 and 4 accepted it in the second
+/// ballot. Now 0 and 2 are down.
 #[test]
 fn the_latest_vote_of_a_witness_hides_its_earlier_ones() {
     let rule = read_write(MemberSet::first(6), 3, 4).expect("they meet");
@@ -196,8 +199,9 @@ fn the_latest_vote_of_a_witness_hides_its_earlier_ones() {
         let heard = preparation.handle_unseen(member(index), third_ballot, voted);
         heard.expect("everybody is honest");
     }
-    // Members 1, 3 and 5 are a quorum without a vote in the second ballot, so nothing was chosen there. By the same count, with
-    // the latest vote of 4, nothing was chosen in the first one either, and that is wrong.
+    // Members 1, 3 and 5 are a quorum without a vote in the second ballot, so nothing was chosen
+    // there. The same argument with the last vote of 4 would wrongly conclude that nothing was
+    // chosen in the first ballot either.
     let Err(mut preparation) = preparation.permit(rule.read()) else {
         panic!("7 is chosen, and nobody has told it");
     };
@@ -244,7 +248,7 @@ fn witnesses_have_a_vote_and_are_no_quorum_and_propose_nothing() {
 
 const DOCUMENT: &str = include_str!("../../src/synod/witness.rs");
 
-/// Whether those who are left may propose something after `voters` have accepted a value.
+/// Whether the members in `left` can complete phase 1 after `voters` have accepted a value.
 fn is_permitted(rule: &Rule, keepers: MemberSet, left: MemberSet, voters: MemberSet) -> bool {
     let [ballot, _, third_ballot] = ballots();
     let mut preparation = third();
@@ -263,7 +267,7 @@ fn is_permitted(rule: &Rule, keepers: MemberSet, left: MemberSet, voters: Member
     preparation.permit(rule.read()).is_ok()
 }
 
-/// A value that witnesses have accepted and nobody keeps stops no group that has a right to be one.
+/// A vote that only witnesses hold never blocks a valid configuration.
 #[test]
 fn the_members_with_values_need_no_witness_unless_those_are_a_quorum() {
     let everybody = MemberSet::first(5);
@@ -277,7 +281,8 @@ fn the_members_with_values_need_no_witness_unless_those_are_a_quorum() {
     }
 }
 
-/// Whether those who are left can go on, whoever of all has accepted a value that a member proposed.
+/// Whether the members in `left` can decide. With `is_sure`, that must hold whichever members
+/// accepted an earlier proposal.
 fn goes_on(rule: &Rule, keepers: MemberSet, left: MemberSet, is_sure: bool) -> bool {
     let everybody = rule.read().members();
     let can_go_on = |voters| is_permitted(rule, keepers, left, MemberSet::from_bits(voters));
@@ -290,7 +295,7 @@ fn goes_on(rule: &Rule, keepers: MemberSet, left: MemberSet, is_sure: bool) -> b
     rule.write().is_quorum(left) && (can_go_on(0) && (!is_sure || histories.all(can_go_on)))
 }
 
-/// How many may be away, whoever they are.
+/// How many arbitrary members may be down.
 fn spared(rule: &Rule, keepers: MemberSet, is_sure: bool) -> usize {
     let everybody = rule.read().members();
     let sets = (0..=everybody.bits()).map(MemberSet::from_bits);
@@ -301,7 +306,7 @@ fn spared(rule: &Rule, keepers: MemberSet, is_sure: bool) -> usize {
     stopped.map(MemberSet::len).min().unwrap_or(0) - 1
 }
 
-/// Three accept, and two of them keep the value.
+/// A rule whose phase 2 needs three members, two of them full ones.
 fn two_keep(everybody: MemberSet, keepers: MemberSet) -> Rule {
     let accept = Builder::new().choose(3, everybody).choose(2, keepers);
     let pair = ReadWrite::with_dual(accept.all_of(2).build().expect("a rule"));
@@ -326,7 +331,7 @@ fn the_document_says_what_witnesses_cost() {
     }
 }
 
-/// Everybody who is asked, as the members know it.
+/// Full members send a witness only prepare requests and accept requests without a value.
 #[test]
 fn a_witness_is_told_no_value() {
     let mut trio = Trio::new();
@@ -365,7 +370,7 @@ fn a_witness_is_told_no_value() {
     assert_eq!(trio.chosen(), [Some(7), None]);
 }
 
-/// The last state of an epoch is what its members begin the next one with. The witness just has its old vote.
+/// Full members enter the next epoch with the final state. The witness just keeps its old vote.
 #[test]
 fn a_witness_goes_on_in_the_next_epoch_with_its_memory() {
     let now = Instant::ZERO;
@@ -381,7 +386,7 @@ fn a_witness_goes_on_in_the_next_epoch_with_its_memory() {
 
     let mut bytes = [0; 14];
     ballot.to_bytes(&mut bytes).expect("room");
-    // Version 1, the last one of its epoch, 7.
+    // Version 1, a stop, and the value 7.
     bytes[11..].copy_from_slice(&[1, 2, 7]);
     let last = State::<u8>::from_bytes(&bytes).expect("a state");
     let next = Epoch::FIRST.next().expect("a second epoch");

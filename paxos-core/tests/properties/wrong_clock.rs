@@ -31,7 +31,8 @@ fn a_reading_far_ahead_at_the_followers_does_not_prevent_the_next_election() {
     for mut table in [Table::led_by(3, 0), leased()] {
         table.pass(500);
         table.nodes[0].propose(1).expect("it leads");
-        // It comes with the last frame of the leader, which renews the lease, and with a timeout.
+        // The wrong reading comes with the leader's last frame, which renews the lease, and with a
+        // timeout.
         let now = std::mem::replace(&mut table.now, TOMORROW);
         let letters = table.letters(0);
         table.deliver(letters);
@@ -141,7 +142,7 @@ fn a_proposal_made_at_a_reading_far_ahead_is_repeated() {
     let mut register = Register::<u8, _, _>::restore(config, Memory::BLANK, 1);
     register.request(TOMORROW).expect("it is idle");
     let (now, ballot) = (at(5), Ballot::first(Epoch::FIRST, member(0)));
-    // Each call that takes a time does it.
+    // Every call that takes a time corrects the timer.
     for call in 0..3 {
         let (mut synod, mut register) = (synod.clone(), register.clone());
         if call == 0 {

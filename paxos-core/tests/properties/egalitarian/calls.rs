@@ -242,7 +242,7 @@ fn time_never_runs_back() {
     node.handle_timeout(at(5_000));
     node.handle_timeout(at(10));
     assert_eq!(node.poll_timeout(), at(5_000).checked_add(TIMEOUT));
-    // Until two readings show that the latest one was wrong.
+    // That holds until two readings show that the latest one was wrong.
     for now in [at(86_400_000), at(6_000), at(6_001)] {
         node.handle_timeout(now);
     }

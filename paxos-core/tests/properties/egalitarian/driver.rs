@@ -29,9 +29,9 @@ pub(super) struct Plan {
     pub shape: (usize, u64),
     pub cluster: u32,
     pub habits: Habits,
-    /// Of a thousand wishes, this many start a recovery for no reason.
+    /// How many requests in a thousand start a needless recovery.
     pub meddling: u64,
-    /// This many members stop for ever during the run.
+    /// How many members stop permanently during the run.
     pub retirements: usize,
     pub is_overloaded: bool,
     /// Most models leave out status frames, which multiply their states.
@@ -128,7 +128,7 @@ fn op(Request { number, key, want }: Request) -> Op {
     op
 }
 
-/// The model checker's clocks stand at the end of time, where [`Wish::Timeout`] could add nothing.
+/// The model checker's clocks are at `Instant::MAX`, which [`Wish::Timeout`] could not advance.
 fn clock(now: Instant) -> Instant {
     if now == Instant::MAX {
         Instant::ZERO
@@ -142,7 +142,7 @@ thread_local! {
 }
 
 impl Driver {
-    /// Says whether there was anything to do.
+    /// Returns whether there was anything to do.
     fn turn(&mut self, buffer: &mut [u8], out: &mut Out<Told>) -> bool {
         let Some(machine) = &mut self.machine else {
             return false;

@@ -129,7 +129,7 @@ impl Group {
         self.try_propose(me, |id| Op::write(key, id)).unwrap()
     }
 
-    /// Commits a write on the fast path with these members, and tells them.
+    /// Commits a write on the fast path with these members, and sends them the commit.
     pub(super) fn commit(&mut self, me: usize, key: u8, with: &[usize]) -> Instance {
         let instance = self.write(me, key);
         self.ask(me, instance, with);
@@ -164,7 +164,7 @@ impl Group {
         }
     }
 
-    /// The latest message of `from` about an instance reaches these members.
+    /// Delivers the latest message of `from` about an instance to these members.
     pub(super) fn tell(&mut self, from: usize, instance: Instance, members: &[usize]) {
         for to in members {
             let is_meant = |it: &Packet| (it.from, it.to) == (from, *to) && it.is_about(instance);
@@ -175,7 +175,7 @@ impl Group {
         }
     }
 
-    /// The same, and their answers come back.
+    /// Like `tell`, and also delivers their replies.
     pub(super) fn ask(&mut self, from: usize, instance: Instance, members: &[usize]) {
         self.tell(from, instance, members);
         members
@@ -192,7 +192,7 @@ impl Group {
         }
     }
 
-    /// A timeout passes, and these members notice.
+    /// Advances the clock by a timeout, and fires the timers of these members.
     pub(super) fn tick(&mut self, members: &[usize]) {
         self.now = self.now.saturating_add(TIMEOUT);
         for me in members {

@@ -11,7 +11,7 @@ const C: usize = 2;
 const D: usize = 3;
 const E: usize = 4;
 
-/// A coordinator talks to the same members until it has nothing more to say.
+/// Exchanges messages between a coordinator and these members until it has none left.
 fn finish(group: &mut Group, me: usize, instance: Instance, with: &[usize]) {
     (0..4).for_each(|_| group.ask(me, instance, with));
 }

@@ -145,7 +145,8 @@ pub(super) struct Taken {
     pub ticket: Ticket,
 }
 
-/// The calls of [`Egalitarian`], without its constants. The harnesses are compiled only once so.
+/// The methods of [`Egalitarian`] without its const generics, so that the harnesses compile only
+/// once.
 pub(super) trait Machine: Debug {
     fn propose(&mut self, op: Op) -> Result<Instance, ProposeError<Op>>;
     fn recover(&mut self, instance: Instance) -> bool;

@@ -68,7 +68,7 @@ impl Watch {
     }
 }
 
-/// What the instances of one owner come to, up to some number.
+/// A summary of one owner's instances up to some number.
 #[derive(Clone, Copy, Hash, Default, Debug)]
 struct Prefix {
     deps: Vector,

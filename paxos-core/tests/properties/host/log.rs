@@ -139,7 +139,7 @@ impl Host for Log {
     }
 
     fn rests_on(bytes: &[u8]) -> Option<Ballot> {
-        // Requests, promises and what was accepted.
+        // Prepare, promise, accept and accepted frames.
         matches!(bytes[0], 1..=4 | 6).then(|| Ballot::from_bytes(&bytes[1..9]).expect("a ballot"))
     }
 

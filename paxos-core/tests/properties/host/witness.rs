@@ -1,4 +1,4 @@
-//! Groups whose last member keeps no value.
+//! Groups whose last member is a witness.
 
 use clocks::{Canonical, Instant};
 use paxos_core::Ballot;
@@ -8,10 +8,10 @@ use quorum::{Member, MemberSet};
 
 use super::{Cell, Config, Counter, Host, OneValue, bytes_of};
 
-/// The first byte of a request to a witness to accept something.
+/// The tag of `Message::AcceptUnseen`.
 const ASK_WITNESS: u8 = 8;
 
-/// Who keeps no value.
+/// The member that is the witness.
 fn witness(config: &Config) -> Member {
     let members = config.rule.read().members();
     members.iter().next_back().expect("a member")
@@ -20,9 +20,9 @@ fn witness(config: &Config) -> Member {
 /// A host that can have witnesses.
 pub(crate) trait Keeper: Host {
     fn config(&self) -> &Config;
-    /// The same, after a start.
+    /// Declares the witnesses, as is needed after each start.
     fn with_witnesses(self, witnesses: MemberSet) -> Self;
-    /// In which ballot its medium has a vote.
+    /// The ballot of the stored vote.
     fn voted(&self) -> Option<Ballot>;
 }
 
@@ -69,18 +69,18 @@ pub(crate) struct Tie {
     config: Config,
     node: Witness<Expression<9>, Expression<9>>,
     medium: Cell<Memory<[u8; 0]>>,
-    /// The application is told by somebody else.
+    /// Copied from a full member, because a witness learns no values.
     decided: Vec<u32>,
 }
 
-/// As it was started, and it knows the witness.
+/// Tells a freshly started full member which member is the witness.
 fn informed<M: Keeper>(member: M) -> Tied<M> {
     let witnesses = MemberSet::single(witness(member.config()));
     Tied::Member(member.with_witnesses(witnesses))
 }
 
 impl<M: Keeper> Tied<M> {
-    /// In which ballot its medium has a vote.
+    /// The ballot of the stored vote.
     pub(crate) fn voted(&self) -> Option<Ballot> {
         match self {
             Self::Member(member) => member.voted(),
