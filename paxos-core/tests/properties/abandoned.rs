@@ -6,14 +6,14 @@ use paxos_core::register::Register;
 use paxos_core::synod::{Memory, Message, Synod, Witness};
 use paxos_core::{Ballot, Epoch};
 
-use crate::table::{Table, config, member};
+use crate::table::{Cluster, config, member};
 
 const NOW: Instant = Instant::ZERO;
 
 #[test]
 fn a_log_offers_an_abandoned_write_again_and_ignores_its_ticket() {
-    let mut table = Table::led_by(1, 0);
-    let node = &mut table.nodes[0];
+    let mut cluster = Cluster::led_by(1, 0);
+    let node = &mut cluster.nodes[0];
     node.handle_persist_abandoned();
     assert!(node.poll_persist().is_none(), "no write was outstanding");
     node.propose(1).expect("it leads");
@@ -24,8 +24,8 @@ fn a_log_offers_an_abandoned_write_again_and_ignores_its_ticket() {
     node.handle_persisted(NOW, &dropped).expect("its own");
     assert_eq!(node.poll_chosen(), None);
     assert_eq!(node.poll_persist().expect("both votes").slots().count(), 2);
-    table.settle();
-    assert_eq!(table.applied[0], [1, 2].map(Entry::Command));
+    cluster.settle();
+    assert_eq!(cluster.applied[0], [1, 2].map(Entry::Command));
 }
 
 /// Expects a node that has just promised a ballot to member 1. Omit `$now` if `handle_persisted`
@@ -51,17 +51,17 @@ fn every_acceptor_offers_an_abandoned_write_again_and_ignores_its_ticket() {
     let ballot = Ballot::first(Epoch::FIRST, from);
 
     let mut synod = Synod::<u8, _, _>::restore(config, Memory::BLANK, 1, NOW);
-    let heard = synod.handle_message(NOW, from, Message::Prepare { ballot });
-    heard.expect("a member");
+    let handled = synod.handle_message(NOW, from, Message::Prepare { ballot });
+    handled.expect("a member");
     promises_after_an_abandoned_write!(synod, synod.poll_transmit(), NOW);
 
     let mut register = Register::<u8, _, _>::restore(config, Memory::BLANK, 1);
-    let heard = register.handle_message(NOW, from, Message::Prepare { ballot });
-    heard.expect("a member");
+    let handled = register.handle_message(NOW, from, Message::Prepare { ballot });
+    handled.expect("a member");
     promises_after_an_abandoned_write!(register, register.poll_transmit(), NOW);
 
     let mut witness = Witness::restore(config, Memory::BLANK, 1);
-    let heard = witness.handle_message(from, &Message::<u8>::Prepare { ballot });
-    heard.expect("a member");
+    let handled = witness.handle_message(from, &Message::<u8>::Prepare { ballot });
+    handled.expect("a member");
     promises_after_an_abandoned_write!(witness, witness.poll_transmit::<u8>());
 }

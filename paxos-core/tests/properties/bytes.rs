@@ -19,7 +19,7 @@ proptest! {
     }
 
     #[test]
-    fn it_returns_from_its_encoding_and_leaves_the_rest(content in vec(any::<u8>(), 0..=8)) {
+    fn it_round_trips_and_leaves_the_remaining_bytes(content in vec(any::<u8>(), 0..=8)) {
         let (bytes, mut buffer) = (Bytes::<8>::new(&content).unwrap(), [7; 12]);
         let len = 12 - bytes.put(&mut buffer).unwrap().len();
         prop_assert_eq!(len, 2 + content.len());

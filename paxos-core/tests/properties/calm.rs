@@ -24,12 +24,12 @@ fn started(index: usize, count: usize, seed: u64) -> Node {
     let config = Config {
         me: member(index),
         epoch: Epoch::FIRST,
-        rule: ReadWrite::new(majority, majority).expect("majorities meet"),
+        rule: ReadWrite::new(majority, majority).expect("majorities intersect"),
         learners: MemberSet::EMPTY,
         patience: STEP.saturating_mul(ROUND_STEPS as u64),
     };
     let (blank, seed) = (Recovered::blank(), seed << 8 | index as u64);
-    Node::restore(config, blank, Slot::ZERO, 0, seed, Instant::ZERO).expect("sound settings")
+    Node::restore(config, blank, Slot::ZERO, 0, seed, Instant::ZERO).expect("valid settings")
 }
 
 /// The leaders after each round.
@@ -43,8 +43,8 @@ fn leaders(count: usize, seed: u64, rounds: usize) -> Vec<Vec<usize>> {
     for step in 1..=rounds * ROUND_STEPS {
         now = now.saturating_add(STEP);
         for (from, to, frame) in core::mem::take(&mut network) {
-            let heard = nodes[to.index()].handle_frame(now, from, &frame);
-            heard.expect("everybody is honest");
+            let handled = nodes[to.index()].handle_frame(now, from, &frame);
+            handled.expect("a valid message");
         }
         for (index, node) in nodes.iter_mut().enumerate() {
             node.handle_timeout(now);
@@ -67,7 +67,7 @@ fn leaders(count: usize, seed: u64, rounds: usize) -> Vec<Vec<usize>> {
 }
 
 #[test]
-fn a_leader_stays_on_a_fast_network_although_all_began_at_once() {
+fn the_leader_is_stable_on_a_fast_network_after_a_simultaneous_start() {
     for count in [2, 3, 5] {
         for seed in 0..40 {
             let leaders = leaders(count, seed, 40);

@@ -32,8 +32,8 @@ fn talk(nodes: &mut [One], now: &mut Instant, is_lost: impl Fn(Member, &Transmit
                 let from = member(index);
                 if !is_lost(from, &transmit) {
                     let to = &mut nodes[transmit.to.index()];
-                    let heard = to.handle_message(*now, from, transmit.message);
-                    heard.expect("everybody is honest");
+                    let handled = to.handle_message(*now, from, transmit.message);
+                    handled.expect("a valid message");
                 }
             }
         }
@@ -41,10 +41,10 @@ fn talk(nodes: &mut [One], now: &mut Instant, is_lost: impl Fn(Member, &Transmit
 }
 
 #[test]
-fn who_has_heard_of_an_attempt_only_finds_out_what_came_of_it() {
+fn a_node_that_saw_only_the_prepare_learns_the_chosen_value() {
     let mut now = Instant::ZERO;
     let mut nodes = [0, 1, 2].map(|me| One::restore(trio(me), Memory::BLANK, me as u64, now));
-    nodes[0].propose(now, 7).expect("nobody has yet");
+    nodes[0].propose(now, 7).expect("the first proposal");
     talk(&mut nodes, &mut now, |_, transmit| {
         let is_prepare = matches!(transmit.message, Message::Prepare { .. });
         transmit.to == member(2) && !is_prepare
@@ -56,8 +56,8 @@ fn who_has_heard_of_an_attempt_only_finds_out_what_came_of_it() {
     let mut blank = One::restore(trio(2), Memory::BLANK, 9, now);
     let ballot = Ballot::first(Epoch::FIRST, member(0));
     let prepare = Message::Prepare { ballot };
-    let heard = blank.handle_message(now, member(0), prepare);
-    heard.expect("everybody is honest");
+    let handled = blank.handle_message(now, member(0), prepare);
+    handled.expect("a valid message");
     let memory = *blank.poll_persist().expect("a promise").fact();
     nodes[2] = One::restore(trio(2), memory, 9, now);
     talk(&mut nodes, &mut now, |_, _| false);
@@ -70,7 +70,7 @@ fn stored<F>(write: Option<paxos_core::Write<'_, F>>) -> Ticket {
 }
 
 #[test]
-fn a_repeated_request_does_not_take_back_the_promise_to_somebody_else() {
+fn a_duplicate_accept_does_not_cancel_the_promise_to_another_proposer() {
     let first = Ballot::first(Epoch::FIRST, member(0));
     let second = first.next(member(1)).expect("a second round");
     let mut acceptor = Acceptor::restore(Memory::BLANK, 1);
@@ -95,18 +95,18 @@ fn a_repeated_request_does_not_take_back_the_promise_to_somebody_else() {
 
 /// A register uses one round per change, so a member that was down is many rounds behind.
 #[test]
-fn a_member_that_slept_through_millions_of_changes_comes_back() {
+fn a_member_that_missed_millions_of_changes_rejoins() {
     let now = Instant::ZERO;
-    let mut sleeper = Shared::restore(trio(0), Memory::BLANK, 1);
+    let mut lagging = Shared::restore(trio(0), Memory::BLANK, 1);
     let far = [0, 0, 0, 0x10, 0, 0, 0, 1];
     let ballot = Ballot::from_bytes(&far).expect("a ballot");
-    let heard = sleeper.handle_message(now, member(1), Message::Prepare { ballot });
-    assert_eq!(heard, Ok(()));
+    let handled = lagging.handle_message(now, member(1), Message::Prepare { ballot });
+    assert_eq!(handled, Ok(()));
 }
 
 /// It has forgotten what it proposed in its ballot from before the restart.
 #[test]
-fn whoever_comes_back_does_not_lead_with_its_old_ballot() {
+fn a_restarted_member_does_not_lead_with_its_old_ballot() {
     let mut now = Instant::ZERO;
     let start = |me: usize, above, now| {
         let node = Election::<_, _, 3>::restore(trio(me), above, 0, me as u64 + 1, now);
@@ -124,8 +124,8 @@ fn whoever_comes_back_does_not_lead_with_its_old_ballot() {
         for index in 0..3 {
             nodes[index].handle_timeout(now);
             while let Some(elect::Transmit { to, message }) = nodes[index].poll_transmit() {
-                let heard = nodes[to.index()].handle_message(member(index), message);
-                heard.expect("everybody is honest");
+                let handled = nodes[to.index()].handle_message(member(index), message);
+                handled.expect("a valid message");
             }
             let leads = nodes[index]
                 .leader()
@@ -157,7 +157,7 @@ fn state(ballot: Ballot, version: u32, kind_and_value: [u8; 2]) -> Vote<State<u8
 
 /// Saturated versions are all equal, so they no longer show whether a change led to the value.
 #[test]
-fn after_the_last_version_nobody_does_a_change_twice() {
+fn a_change_is_not_repeated_after_versions_saturate() {
     let mut now = Instant::ZERO;
     let mut node = Shared::restore(trio(2), Memory::BLANK, 1);
     node.request(now).expect("it is idle");
@@ -171,14 +171,14 @@ fn after_the_last_version_nobody_does_a_change_twice() {
         };
         let vote = Some(foreign(rival, u32::MAX, value));
         let promise = Message::Promise { ballot, vote };
-        let heard = node.handle_message(now, member(1), promise);
-        heard.expect("a later ballot");
+        let handled = node.handle_message(now, member(1), promise);
+        handled.expect("a later ballot");
         if value == 1 {
             node.poll_turn(now).expect("a quorum").write(9);
             rival = ballot.next(member(1)).expect("another round");
             let refused = Message::Refused { promised: rival };
-            let heard = node.handle_message(now, member(1), refused);
-            heard.expect("a later ballot");
+            let handled = node.handle_message(now, member(1), refused);
+            handled.expect("a later ballot");
             now = now.saturating_add(Duration::from_secs(10));
             node.handle_timeout(now);
         }
@@ -191,18 +191,18 @@ fn after_the_last_version_nobody_does_a_change_twice() {
     let Message::Accept(Vote { ballot, .. }) = request else {
         panic!("{request:?}");
     };
-    let heard = node.handle_message(now, member(1), Message::Accepted { ballot });
-    heard.expect("its own ballot");
+    let handled = node.handle_message(now, member(1), Message::Accepted { ballot });
+    handled.expect("its own ballot");
     let outcome = node.poll_outcome();
     assert!(matches!(outcome, Some(Outcome::Unknown(Some(_)))));
 }
 
 /// If phase 2 needs all members, a proposer must notice that its own vote was replaced.
 #[test]
-fn a_vote_that_is_replaced_before_it_is_stored_is_no_reason_to_wait_for_ever() {
+fn a_proposer_retries_if_its_own_vote_is_replaced_before_it_is_stored() {
     let mut now = Instant::ZERO;
     let mut pair = config(0, 2, Epoch::FIRST);
-    pair.rule = read_write(MemberSet::first(2), 1, 2).expect("they meet");
+    pair.rule = read_write(MemberSet::first(2), 1, 2).expect("the quorums intersect");
     let mut node = Shared::restore(pair, Memory::BLANK, 1);
     node.request(now).expect("it is idle");
     let ticket = stored(node.poll_persist());
@@ -223,8 +223,8 @@ fn a_vote_that_is_replaced_before_it_is_stored_is_no_reason_to_wait_for_ever() {
         .expect("another round")
         .next(member(1));
     let later = foreign(later.expect("another round"), 2, 2);
-    let heard = node.handle_message(now, member(1), Message::Accept(later));
-    heard.expect("a later ballot");
+    let handled = node.handle_message(now, member(1), Message::Accept(later));
+    handled.expect("a later ballot");
     node.handle_persisted(now, &ticket).expect("its own ticket");
     let ticket = stored(node.poll_persist());
     node.handle_persisted(now, &ticket).expect("its own ticket");
@@ -256,8 +256,8 @@ fn a_change_that_may_have_been_deleted_is_not_made_again() {
         });
         let ballot = ballot.expect("a request");
         let vote = vote.map(|version| foreign(rival, version, 5));
-        let heard = node.handle_message(now, member(1), Message::Promise { ballot, vote });
-        heard.expect("its own ballot");
+        let handled = node.handle_message(now, member(1), Message::Promise { ballot, vote });
+        handled.expect("its own ballot");
         if rival.round() == 1 {
             node.poll_turn(now).expect("a quorum").write(9);
             store(&mut node, now);
@@ -279,12 +279,15 @@ fn a_change_that_may_have_been_deleted_is_not_made_again() {
             node.handle_timeout(now);
         }
     }
-    assert!(node.poll_turn(now).is_none(), "it would happen twice");
+    assert!(
+        node.poll_turn(now).is_none(),
+        "the change would be applied twice"
+    );
 }
 
 /// A value may have been accepted between the two ballots.
 #[test]
-fn a_deletion_that_is_proposed_again_is_not_complete() {
+fn a_deletion_proposed_again_in_a_higher_ballot_cannot_be_forgotten() {
     let ballot = Ballot::first(Epoch::FIRST, member(1));
     let later = ballot.next(member(0)).expect("another round");
     let may_forget = |accepted: Ballot| {

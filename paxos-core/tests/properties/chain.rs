@@ -26,7 +26,7 @@ struct Host {
     ahead: u16,
 }
 
-struct World {
+struct Simulation {
     hosts: Vec<Host>,
     network: Vec<(Member, Member, Vec<u8>)>,
     random: Jitter,
@@ -34,8 +34,8 @@ struct World {
     ids: u16,
     /// Commands that were applied, that were skipped, and that were skipped and made for another
     /// state.
-    counted: u32,
-    passed: u32,
+    admitted: u32,
+    skipped: u32,
     wrong: u32,
 }
 
@@ -43,21 +43,21 @@ fn member(index: usize) -> Member {
     Member::new(index).expect("few members")
 }
 
-impl World {
+impl Simulation {
     fn new(seed: u64) -> Self {
-        let mut world = Self {
+        let mut sim = Self {
             hosts: Vec::new(),
             network: Vec::new(),
             random: Jitter::new(seed),
             now: Instant::ZERO,
             ids: 0,
-            counted: 0,
-            passed: 0,
+            admitted: 0,
+            skipped: 0,
             wrong: 0,
         };
         for index in 0..COUNT {
-            let node = world.started(index, &[], 0);
-            world.hosts.push(Host {
+            let node = sim.started(index, &[], 0);
+            sim.hosts.push(Host {
                 node,
                 journal: Vec::new(),
                 state: 0,
@@ -66,11 +66,11 @@ impl World {
                 ahead: 0,
             });
         }
-        world
+        sim
     }
 
     fn started(&mut self, index: usize, journal: &[Vec<u8>], applied: u64) -> Node {
-        let rule = read_write(MemberSet::first(COUNT), 2, 2).expect("they meet");
+        let rule = read_write(MemberSet::first(COUNT), 2, 2).expect("the quorums intersect");
         let config = Config {
             me: member(index),
             epoch: Epoch::FIRST,
@@ -84,7 +84,7 @@ impl World {
         }
         let seed = self.random.next_u64();
         let applied = Slot::new(applied);
-        Multi::restore(config, recovered, applied, 0, seed, self.now).expect("a sound state")
+        Multi::restore(config, recovered, applied, 0, seed, self.now).expect("a valid state")
     }
 
     fn persist(&mut self, index: usize) {
@@ -119,12 +119,12 @@ impl World {
             match host.chain.admit(&chosen) {
                 Some(command) => {
                     let [made_for, id] = [(command >> 16) as u16, *command as u16];
-                    assert_eq!(made_for, state, "a change of another state");
+                    assert_eq!(made_for, state, "a delta for another state");
                     host.state = next(state, id);
-                    self.counted += 1;
+                    self.admitted += 1;
                 }
                 None if matches!(chosen.entry, Entry::Command(_)) => {
-                    self.passed += 1;
+                    self.skipped += 1;
                     // Only a chain can unwrap a link, so read the command from the end of its
                     // encoding.
                     let bytes = chosen.entry.to_bytes(&mut [0; 64]).expect("room").to_vec();
@@ -152,9 +152,9 @@ impl World {
         }
     }
 
-    fn step(&mut self, is_calm: bool) {
+    fn step(&mut self, is_fault_free: bool) {
         let index = self.random.below(COUNT as u64) as usize;
-        match self.random.below(if is_calm { 18 } else { 20 }) {
+        match self.random.below(if is_fault_free { 18 } else { 20 }) {
             0..=2 => self.persist(index),
             3..=5 => {
                 let mut buffer = [0; 64];
@@ -166,12 +166,12 @@ impl World {
                 self.network.extend(frame);
             }
             6..=11 if !self.network.is_empty() => {
-                let place = self.random.below(self.network.len() as u64) as usize;
-                let (from, to, bytes) = self.network.swap_remove(place);
-                if is_calm || self.random.below(4) > 0 {
+                let position = self.random.below(self.network.len() as u64) as usize;
+                let (from, to, bytes) = self.network.swap_remove(position);
+                if is_fault_free || self.random.below(4) > 0 {
                     let node = &mut self.hosts[to.index()].node;
-                    let heard = node.handle_frame(self.now, from, &bytes);
-                    heard.expect("everybody is honest");
+                    let handled = node.handle_frame(self.now, from, &bytes);
+                    handled.expect("a valid message");
                 }
             }
             6..=12 => {
@@ -210,44 +210,44 @@ fn stored(chain: &Chain) -> Chain {
 }
 
 #[test]
-fn what_counts_does_so_in_the_state_that_its_leader_had() {
-    let (mut counted, mut passed, mut wrong) = (0, 0, 0);
+fn a_command_is_applied_only_to_the_state_that_its_leader_had() {
+    let (mut admitted, mut skipped, mut wrong) = (0, 0, 0);
     for seed in harness::soak::seeds(0..1_000) {
-        let mut world = World::new(seed);
+        let mut sim = Simulation::new(seed);
         for step in 0..4_000 {
-            world.step(step % 1_000 > 700);
+            sim.step(step % 1_000 > 700);
         }
-        counted += world.counted;
-        passed += world.passed;
-        wrong += world.wrong;
+        admitted += sim.admitted;
+        skipped += sim.skipped;
+        wrong += sim.wrong;
     }
     // Without the chain, the `wrong` commands would have been applied.
-    let is_enough = counted > 10_000 && passed > 100 && wrong > 100;
+    let is_enough = admitted > 10_000 && skipped > 100 && wrong > 100;
     assert!(
         is_enough,
-        "{counted} counted, {passed} did not, {wrong} of them wrong"
+        "{admitted} admitted, {skipped} skipped, {wrong} of them wrong"
     );
 }
 
 /// A leader fills the slots that a survey waits for with no-ops. Commands after them were skipped
 /// until the leader changed.
 #[test]
-fn a_slot_that_was_left_empty_for_a_survey_broke_the_chain_for_good() {
+fn a_noop_for_a_quorum_read_does_not_break_the_chain_permanently() {
     let now = Instant::ZERO;
     // One member is the only voter, and the other is a learner.
     let [mut leader, mut learner] = [0, 1].map(|index| {
         let config = Config {
             me: member(index),
             epoch: Epoch::FIRST,
-            rule: read_write(MemberSet::first(1), 1, 1).expect("they meet"),
+            rule: read_write(MemberSet::first(1), 1, 1).expect("the quorums intersect"),
             learners: MemberSet::single(member(1)),
             patience: Duration::from_millis(50),
         };
         let node = Node::restore(config, Recovered::blank(), Slot::ZERO, 0, 7, now);
-        node.expect("a sound state")
+        node.expect("a valid state")
     });
     let mut chain = Chain::default();
-    let mut counted = Vec::new();
+    let mut admitted = Vec::new();
     let mut work = |leader: &mut Node, chain: &mut Chain| {
         while let Some(write) = leader.poll_persist() {
             let ticket = write.into_ticket();
@@ -255,9 +255,9 @@ fn a_slot_that_was_left_empty_for_a_survey_broke_the_chain_for_good() {
             done.expect("its own ticket");
         }
         while let Some(chosen) = leader.poll_chosen() {
-            counted.extend(chain.admit(&chosen).copied());
+            admitted.extend(chain.admit(&chosen).copied());
         }
-        counted.clone()
+        admitted.clone()
     };
     leader.campaign(now);
     work(&mut leader, &mut chain);
@@ -269,8 +269,8 @@ fn a_slot_that_was_left_empty_for_a_survey_broke_the_chain_for_good() {
     let mut buffer = [0; Survey::FRAME_BYTES_MIN];
     let question = survey.poll_frame(&mut buffer, &learner).expect("room");
     let question = question.expect("a question").bytes;
-    let heard = leader.handle_frame(now, member(1), question);
-    heard.expect("everybody is honest");
+    let handled = leader.handle_frame(now, member(1), question);
+    handled.expect("a valid message");
     assert_eq!(leader.window().end, Slot::new(2));
     let refused = chain.propose(&mut leader, 2);
     assert_eq!(refused, Err(ChainError::Beginning(2)));

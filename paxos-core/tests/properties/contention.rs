@@ -9,7 +9,7 @@ use crate::table::{config, member};
 
 /// Every write and every message takes one step of 10 ms. Member 2 wins ties between ballots.
 #[test]
-fn a_busy_writer_does_not_outrun_the_ballots_of_another_for_ever() {
+fn a_busy_writer_does_not_starve_another() {
     let start =
         |me| Register::<u32, _, _>::restore(config(me, 3, Epoch::FIRST), Memory::BLANK, me as u64);
     let mut nodes = [0, 1, 2].map(start);
@@ -18,8 +18,8 @@ fn a_busy_writer_does_not_outrun_the_ballots_of_another_for_ever() {
     for step in 0..3_000 {
         let now = Instant::from_micros(step * 10_000);
         for (from, Transmit { to, message }) in std::mem::take(&mut network) {
-            let heard = nodes[to.index()].handle_message(now, member(from), message);
-            heard.expect("an honest member");
+            let handled = nodes[to.index()].handle_message(now, member(from), message);
+            handled.expect("an honest member");
         }
         for (me, node) in nodes.iter_mut().enumerate() {
             if let Some(ticket) = tickets[me].take() {

@@ -15,7 +15,7 @@ type List = Vec<u32>;
 type Node = Register<List, Threshold, Threshold>;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Wish {
+enum Request {
     Change(u32),
     /// A change that is abandoned if it is preempted.
     Once(u32),
@@ -30,16 +30,16 @@ type Known = (usize, usize);
 struct Host {
     /// `None` while the register is idle.
     node: Option<Node>,
-    medium: Option<Memory<State<List>>>,
+    storage: Option<Memory<State<List>>>,
     floor: Floor,
-    wish: Option<(Wish, Known)>,
+    request: Option<(Request, Known)>,
     /// Whether the current request has had a turn.
     has_tried: bool,
     /// The changes that its deletion removes, whichever attempt takes effect.
     deleting: Option<List>,
 }
 
-struct World {
+struct Simulation {
     hosts: Vec<Host>,
     promise: usize,
     /// Whether the last member is a learner.
@@ -49,7 +49,7 @@ struct World {
     now: Instant,
     changes: u32,
     /// A member that currently receives nothing.
-    away: Option<usize>,
+    down: Option<usize>,
     /// Changes that a completed deletion removed, and changes that were abandoned.
     gone: List,
     /// Changes that took effect. `doomed` has those that any deletion tried to remove.
@@ -58,10 +58,10 @@ struct World {
     /// How often a member forgot the register.
     forgotten: u32,
     /// A planted bug: members forget a deletion that some member may have missed.
-    is_hasty: bool,
+    forgets_early: bool,
 }
 
-impl World {
+impl Simulation {
     fn new(seed: u64) -> Self {
         let count = 1 + seed as usize % 4;
         Self {
@@ -72,12 +72,12 @@ impl World {
             random: Jitter::new(seed),
             now: Instant::ZERO,
             changes: 0,
-            away: None,
+            down: None,
             gone: List::new(),
             applied: List::new(),
             doomed: List::new(),
             forgotten: 0,
-            is_hasty: false,
+            forgets_early: false,
         }
     }
 
@@ -85,19 +85,21 @@ impl World {
     fn node(&mut self, index: usize) -> &mut Node {
         let learners = usize::from(self.has_learner);
         let voters = self.hosts.len() - learners;
-        let (everybody, deciding) = (MemberSet::first(self.hosts.len()), MemberSet::first(voters));
+        let (all_members, deciding) =
+            (MemberSet::first(self.hosts.len()), MemberSet::first(voters));
         let promise = self.promise.min(voters);
         let config = Config {
             me: member(index),
             epoch: Epoch::FIRST,
-            rule: read_write(deciding, promise, voters + 1 - promise).expect("they meet"),
-            learners: everybody.difference(deciding),
+            rule: read_write(deciding, promise, voters + 1 - promise)
+                .expect("the quorums intersect"),
+            learners: all_members.difference(deciding),
             patience: Duration::from_millis(10),
         };
         let seed = self.random.next_u64();
         let host = &mut self.hosts[index];
         host.node.get_or_insert_with(|| {
-            let memory = host.medium.clone();
+            let memory = host.storage.clone();
             let above = Memory::above_in(Epoch::FIRST, host.floor);
             let memory = memory.or(above).expect("there is one epoch");
             Register::restore(config, memory, seed)
@@ -108,13 +110,13 @@ impl World {
     fn tidy(&mut self, index: usize) {
         let host = &mut self.hosts[index];
         let resting = host.node.as_ref().and_then(Node::resting).cloned();
-        let Some(memory) = resting.filter(|_| host.wish.is_none()) else {
+        let Some(memory) = resting.filter(|_| host.request.is_none()) else {
             return;
         };
         host.node = None;
         let is_deleted = memory.vote().is_some_and(|vote| vote.value.is_deleted());
         let floor = match (memory.forget(), memory.promised()) {
-            (None, Some(promised)) if self.is_hasty && is_deleted => {
+            (None, Some(promised)) if self.forgets_early && is_deleted => {
                 let mut bytes = [0; Floor::LEN_MAX];
                 Floor::from_bytes(promised.to_bytes(&mut bytes).expect("room")).ok()
             }
@@ -124,29 +126,31 @@ impl World {
         host.floor = host.floor.max(floor);
         // Simulate a crash between storing the floor and removing the state.
         if self.random.below(4) > 0 {
-            self.forgotten += u32::from(host.medium.take().is_some());
+            self.forgotten += u32::from(host.storage.take().is_some());
         }
     }
 
     fn decide(&mut self, index: usize) {
         let now = self.now;
         let host = &mut self.hosts[index];
-        let Some((wish, _)) = host.wish else { return };
+        let Some((request, _)) = host.request else {
+            return;
+        };
         let Some(turn) = host.node.as_mut().and_then(|node| node.poll_turn(now)) else {
             return;
         };
         let list = turn.current().map(|state| state.value().clone());
         let mut list = list.unwrap_or_default();
-        match wish {
-            Wish::Once(_) if host.has_tried => turn.keep(),
-            Wish::Change(change) | Wish::Once(change) => {
+        match request {
+            Request::Once(_) if host.has_tried => turn.keep(),
+            Request::Change(change) | Request::Once(change) => {
                 host.has_tried = true;
-                assert!(!list.contains(&change), "it would happen twice");
+                assert!(!list.contains(&change), "the change would be applied twice");
                 list.push(change);
                 turn.write(list);
             }
-            Wish::Read => turn.keep(),
-            Wish::Delete => {
+            Request::Read => turn.keep(),
+            Request::Delete => {
                 turn.delete();
                 self.doomed.extend(&list);
                 let deleting = host.deleting.get_or_insert_with(|| list.clone());
@@ -158,34 +162,34 @@ impl World {
     fn fetch(&mut self, index: usize) {
         let host = &mut self.hosts[index];
         let outcome = host.node.as_mut().and_then(Node::poll_outcome);
-        let (Some(outcome), Some((wish, (gone, applied)))) = (outcome, host.wish) else {
+        let (Some(outcome), Some((request, (gone, applied)))) = (outcome, host.request) else {
             return;
         };
-        let list = match (outcome, wish) {
-            (Outcome::Applied(state), Wish::Change(change) | Wish::Once(change)) => {
+        let list = match (outcome, request) {
+            (Outcome::Applied(state), Request::Change(change) | Request::Once(change)) => {
                 assert_eq!(state.value().last(), Some(&change));
                 self.applied.push(change);
                 Some(state.value().clone())
             }
-            (Outcome::Applied(state), Wish::Delete) => {
+            (Outcome::Applied(state), Request::Delete) => {
                 assert!(state.is_deleted() && state.value().is_empty());
                 self.gone.extend(host.deleting.take().into_iter().flatten());
                 None
             }
-            (Outcome::Kept(state), Wish::Read) => {
+            (Outcome::Kept(state), Request::Read) => {
                 Some(state.map_or(List::new(), |state| state.value().clone()))
             }
-            (Outcome::Kept(_), Wish::Once(change)) => {
+            (Outcome::Kept(_), Request::Once(change)) => {
                 self.gone.push(change);
                 None
             }
-            (Outcome::Unknown(_), Wish::Change(_) | Wish::Once(_) | Wish::Delete) => None,
-            (outcome, _) => panic!("nobody asked for {outcome:?}"),
+            (Outcome::Unknown(_), Request::Change(_) | Request::Once(_) | Request::Delete) => None,
+            (outcome, _) => panic!("unexpected {outcome:?}"),
         };
-        host.wish = None;
+        host.request = None;
         let Some(list) = list else { return };
         let is_back = |change| self.gone[..gone].contains(change);
-        assert!(!list.iter().any(is_back), "{list:?} is back");
+        assert!(!list.iter().any(is_back), "{list:?} was resurrected");
         let is_there = |change| list.contains(change) || self.doomed.contains(change);
         assert!(
             self.applied[..applied].iter().all(is_there),
@@ -193,12 +197,12 @@ impl World {
         );
     }
 
-    fn wish(&mut self, index: usize, wish: Wish) {
+    fn request(&mut self, index: usize, request: Request) {
         let now = self.now;
-        if self.hosts[index].wish.is_none() && self.node(index).request(now).is_ok() {
+        if self.hosts[index].request.is_none() && self.node(index).request(now).is_ok() {
             let known = (self.gone.len(), self.applied.len());
             let host = &mut self.hosts[index];
-            (host.wish, host.deleting, host.has_tried) = (Some((wish, known)), None, false);
+            (host.request, host.deleting, host.has_tried) = (Some((request, known)), None, false);
         }
     }
 
@@ -206,17 +210,17 @@ impl World {
         let host = &mut self.hosts[index];
         let Some(node) = &mut host.node else { return };
         if let Some(write) = node.poll_persist() {
-            host.medium = Some(write.fact().clone());
+            host.storage = Some(write.fact().clone());
             let ticket = write.into_ticket();
             let done = node.handle_persisted(self.now, &ticket);
             done.expect("its own ticket");
         }
     }
 
-    fn step(&mut self, is_calm: bool) {
+    fn step(&mut self, is_fault_free: bool) {
         let now = self.now;
         let index = self.random.below(self.hosts.len() as u64) as usize;
-        match self.random.below(if is_calm { 19 } else { 21 }) {
+        match self.random.below(if is_fault_free { 19 } else { 21 }) {
             0..=2 => self.write(index),
             3..=5 => {
                 let node = self.hosts[index].node.as_mut();
@@ -225,16 +229,16 @@ impl World {
                 }
             }
             6..=11 if !self.network.is_empty() => {
-                let place = self.random.below(self.network.len() as u64) as usize;
+                let position = self.random.below(self.network.len() as u64) as usize;
                 let (from, transmit) = match self.random.below(8) {
-                    0 if !is_calm => self.network[place].clone(),
-                    _ => self.network.swap_remove(place),
+                    0 if !is_fault_free => self.network[position].clone(),
+                    _ => self.network.swap_remove(position),
                 };
-                let is_away = self.away == Some(transmit.to.index());
-                if is_calm || (!is_away && self.random.below(8) > 0) {
+                let is_down = self.down == Some(transmit.to.index());
+                if is_fault_free || (!is_down && self.random.below(8) > 0) {
                     let node = self.node(transmit.to.index());
-                    let heard = node.handle_message(now, from, transmit.message);
-                    heard.expect("everybody is honest");
+                    let handled = node.handle_message(now, from, transmit.message);
+                    handled.expect("a valid message");
                 }
             }
             6..=12 => {
@@ -247,18 +251,18 @@ impl World {
             17..=18 => self.tidy(index),
             19 => {
                 self.changes += 1;
-                let wish = match self.random.below(5) {
-                    0 => Wish::Change(self.changes),
-                    1 => Wish::Once(self.changes),
-                    2 | 3 => Wish::Read,
-                    _ => Wish::Delete,
+                let request = match self.random.below(5) {
+                    0 => Request::Change(self.changes),
+                    1 => Request::Once(self.changes),
+                    2 | 3 => Request::Read,
+                    _ => Request::Delete,
                 };
-                self.wish(index, wish);
+                self.request(index, request);
             }
             _ => match self.random.below(8) {
-                0..=2 => (self.hosts[index].node, self.hosts[index].wish) = (None, None),
-                3 => self.away = Some(index),
-                4 => self.away = None,
+                0..=2 => (self.hosts[index].node, self.hosts[index].request) = (None, None),
+                3 => self.down = Some(index),
+                4 => self.down = None,
                 _ => {}
             },
         }
@@ -269,35 +273,35 @@ impl World {
         (0..100).any(|round| {
             (0..4_000).for_each(|_| self.step(true));
             let mut hosts = self.hosts.iter();
-            if hosts.all(|host| host.medium.is_none() && host.node.is_none()) {
+            if hosts.all(|host| host.storage.is_none() && host.node.is_none()) {
                 return true;
             }
             // Delete it again, because the previous deletion may have been interrupted.
-            self.wish(round % self.hosts.len(), Wish::Delete);
+            self.request(round % self.hosts.len(), Request::Delete);
             false
         })
     }
 }
 
 #[test]
-fn what_is_deleted_leaves_nothing_and_never_comes_back() {
+fn a_deleted_value_leaves_no_tombstone_and_is_never_resurrected() {
     let mut forgotten = 0;
     for seed in harness::soak::seeds(0..1_500) {
-        let mut world = World::new(seed);
-        (0..3_000).for_each(|_| world.step(false));
-        forgotten += world.forgotten;
-        assert!(world.clear(), "seed {seed}: somebody still holds it");
+        let mut sim = Simulation::new(seed);
+        (0..3_000).for_each(|_| sim.step(false));
+        forgotten += sim.forgotten;
+        assert!(sim.clear(), "seed {seed}: a member still stores it");
     }
     println!("{forgotten} times forgotten");
     assert!(forgotten > 3_000);
 }
 
 #[test]
-fn values_that_come_back_are_seen() {
+fn the_checker_detects_resurrected_values() {
     let play = |seed| {
-        let mut world = World::new(seed);
-        world.is_hasty = true;
-        (0..3_000).for_each(|_| world.step(false));
+        let mut sim = Simulation::new(seed);
+        sim.forgets_early = true;
+        (0..3_000).for_each(|_| sim.step(false));
     };
     assert!((0..2_000).any(|seed| std::panic::catch_unwind(|| play(seed)).is_err()));
 }

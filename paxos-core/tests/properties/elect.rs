@@ -10,7 +10,7 @@ type Node = Election<Threshold, Threshold, 5>;
 
 const ROUND: Duration = Duration::from_millis(10);
 
-struct World {
+struct Simulation {
     nodes: Vec<Node>,
     /// For each member, the members that it can send to.
     links: Vec<MemberSet>,
@@ -24,7 +24,7 @@ fn member(index: usize) -> Member {
     Member::new(index).expect("few members")
 }
 
-impl World {
+impl Simulation {
     fn new(count: usize, seed: u64, has_repeats: bool) -> Self {
         let majority = count / 2 + 1;
         let rule = read_write(MemberSet::first(count), majority, majority);
@@ -32,7 +32,7 @@ impl World {
             let config = Config {
                 me: member(index),
                 epoch: Epoch::FIRST,
-                rule: rule.expect("majorities meet"),
+                rule: rule.expect("majorities intersect"),
                 learners: MemberSet::EMPTY,
                 patience: ROUND,
             };
@@ -68,8 +68,9 @@ impl World {
             }
             let now = self.now;
             for (_, from, transmit) in self.network.extract_if(.., |(at, ..)| *at <= now) {
-                let heard = self.nodes[transmit.to.index()].handle_message(from, transmit.message);
-                heard.expect("everybody is honest");
+                let handled =
+                    self.nodes[transmit.to.index()].handle_message(from, transmit.message);
+                handled.expect("a valid message");
             }
         }
     }
@@ -102,36 +103,32 @@ impl World {
 /// Cuts links while there is a leader. Each digit of `graph` makes a pair connected, cut or
 /// one-way.
 fn check(count: usize, graph: u64, states: u64, seed: u64) {
-    let mut world = World::new(count, seed, seed.is_multiple_of(2));
-    world.run(ROUND.saturating_mul(8));
-    assert!(world.leader().is_some(), "a whole network has a leader");
+    let mut sim = Simulation::new(count, seed, seed.is_multiple_of(2));
+    sim.run(ROUND.saturating_mul(8));
+    assert!(sim.leader().is_some(), "a whole network has a leader");
     let mut graph = graph;
     for one in 0..count {
         for other in 0..one {
             let state = graph % states;
             graph /= states;
             if matches!(state, 0 | 2) {
-                world.links[one].remove(member(other));
+                sim.links[one].remove(member(other));
             }
             if matches!(state, 0 | 3) {
-                world.links[other].remove(member(one));
+                sim.links[other].remove(member(one));
             }
         }
     }
-    world.run(ROUND.saturating_mul(12));
-    if world.can_have_a_leader() {
-        let leader = world.leader();
-        assert!(
-            leader.is_some(),
-            "{count} {graph} {seed}: {:?}",
-            world.links
-        );
-        world.run(ROUND.saturating_mul(12));
+    sim.run(ROUND.saturating_mul(12));
+    if sim.can_have_a_leader() {
+        let leader = sim.leader();
+        assert!(leader.is_some(), "{count} {graph} {seed}: {:?}", sim.links);
+        sim.run(ROUND.saturating_mul(12));
         assert_eq!(
-            world.leader(),
+            sim.leader(),
             leader,
             "it is replaced without need: {:?}",
-            world.links
+            sim.links
         );
     }
 }
@@ -149,7 +146,7 @@ fn every_topology_that_can_have_a_leader_gets_one_and_keeps_it() {
 }
 
 #[test]
-fn links_that_work_one_way_are_as_good_as_none() {
+fn one_way_links_count_as_cut() {
     let mut random = Jitter::new(7);
     for seed in harness::soak::seeds(0..4_000) {
         check(5, random.next_u64(), 4, seed);

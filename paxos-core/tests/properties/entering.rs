@@ -8,7 +8,7 @@ use paxos_core::{Config, EnterError, Epoch};
 use quorum::MemberSet;
 use quorum::systems::{Sizes, Threshold};
 
-use crate::table::{Node, PATIENCE, Table, WINDOW, config, member};
+use crate::table::{Cluster, Node, TIMEOUT, WINDOW, config, member};
 
 const NOW: Instant = Instant::ZERO;
 
@@ -25,71 +25,76 @@ fn replayed(journal: &[Vec<u8>]) -> Recovered<u32, WINDOW> {
 }
 
 /// A group whose first epoch has ended in slot 1.
-fn stopped() -> Table {
-    let mut table = Table::led_by(3, 0);
-    table.nodes[0].propose(7).expect("it leads");
-    table.nodes[0].stop(9).expect("it leads");
-    table.settle();
-    assert!(table.nodes.iter().all(Node::is_over));
-    table
+fn stopped() -> Cluster {
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.nodes[0].propose(7).expect("it leads");
+    cluster.nodes[0].stop(9).expect("it leads");
+    cluster.settle();
+    assert!(cluster.nodes.iter().all(Node::is_over));
+    cluster
 }
 
 #[test]
-fn the_journal_of_the_epoch_before_does_not_stop_the_next_one() {
-    let mut table = stopped();
-    table.epoch = second();
+fn the_journal_of_the_previous_epoch_does_not_stop_the_next_one() {
+    let mut cluster = stopped();
+    cluster.epoch = second();
     // The journals are never rewritten, so from the second start on they hold both epochs.
     for command in 1..4 {
-        (0..3).for_each(|index| table.restart(index));
-        table.lead(1);
-        assert!(table.chooses(command));
+        (0..3).for_each(|index| cluster.restart(index));
+        cluster.lead(1);
+        assert!(cluster.chooses(command));
     }
     let commands = [1, 2, 3].map(Entry::Command);
-    assert!(table.applied.iter().all(|applied| applied[2..] == commands));
+    assert!(
+        cluster
+            .applied
+            .iter()
+            .all(|applied| applied[2..] == commands)
+    );
 }
 
 #[test]
 fn a_vote_after_the_stop_is_not_replayed_into_the_next_epoch() {
-    let mut table = Table::led_by(3, 0);
+    let mut cluster = Cluster::led_by(3, 0);
     for command in 1..4 {
-        table.nodes[0].propose(command).expect("it leads");
+        cluster.nodes[0].propose(command).expect("it leads");
     }
-    table.persist(0);
-    table.letters(0);
-    table.away.insert(member(0));
-    table.lead(1);
-    table.nodes[1].stop(9).expect("it leads");
-    table.settle();
-    table.applied[0] = vec![Entry::Stop(9)];
-    (table.epoch, table.away) = (second(), MemberSet::EMPTY);
+    cluster.persist(0);
+    cluster.outbox(0);
+    cluster.down.insert(member(0));
+    cluster.lead(1);
+    cluster.nodes[1].stop(9).expect("it leads");
+    cluster.settle();
+    cluster.applied[0] = vec![Entry::Stop(9)];
+    (cluster.epoch, cluster.down) = (second(), MemberSet::EMPTY);
     for _ in 0..2 {
-        (0..3).for_each(|index| table.restart(index));
-        table.lead(0);
-        assert_eq!(table.applied, [[Entry::Stop(9)]; 3]);
+        (0..3).for_each(|index| cluster.restart(index));
+        cluster.lead(0);
+        assert_eq!(cluster.applied, [[Entry::Stop(9)]; 3]);
         // Replaying all records again changes nothing.
-        table.journals[0].extend_from_within(..);
+        cluster.journals[0].extend_from_within(..);
     }
-    assert_eq!(table.nodes[0].propose(4), Ok(Slot::new(1)));
+    assert_eq!(cluster.nodes[0].propose(4), Ok(Slot::new(1)));
 }
 
 #[test]
 fn the_journal_of_a_later_epoch_is_refused() {
-    let mut table = stopped();
-    table.begin_next_epoch(3);
-    table.lead(0);
+    let mut cluster = stopped();
+    cluster.begin_next_epoch(3);
+    cluster.lead(0);
     let (old, base) = (config(0, 3, Epoch::FIRST), Slot::new(2));
-    let restored = Node::restore(old, replayed(&table.journals[0]), base, 0, 9, NOW);
+    let restored = Node::restore(old, replayed(&cluster.journals[0]), base, 0, 9, NOW);
     assert_eq!(restored.err(), Some(RestoreError::StateTooOld { base }));
 }
 
 #[test]
 fn a_running_log_enters_an_epoch_once() {
-    let (table, stop) = (stopped(), Slot::new(1));
-    let entered = table.nodes[0].enter(second(), stop).expect("a new epoch");
+    let (cluster, stop) = (stopped(), Slot::new(1));
+    let entered = cluster.nodes[0].enter(second(), stop).expect("a new epoch");
     let restore =
         |applied| Node::restore(config(0, 3, second()), entered.clone(), applied, 0, 9, NOW);
     assert!(restore(stop).is_err(), "the state must contain the stop");
-    let node = restore(stop.plus(1)).expect("a sound state");
+    let node = restore(stop.plus(1)).expect("a valid state");
     assert_eq!(node.window(), stop.plus(1)..stop.plus(1));
     for epoch in [Epoch::FIRST, second()] {
         assert_eq!(node.enter(epoch, stop).err(), Some(EnterError::Entered));
@@ -123,18 +128,21 @@ fn last_state() -> State<u32> {
 
 /// What learner 5 reads in `epoch`. Members 2 to 4 are witnesses and a phase 1 quorum. Member 0
 /// takes part if it is given a state, and member 1 is down.
-fn read(epoch: Epoch, keeper: Option<Memory<State<u32>>>) -> Option<Option<u32>> {
+fn read(epoch: Epoch, full_member: Option<Memory<State<u32>>>) -> Option<Option<u32>> {
     let rule = Sizes { read: 2, write: 4 }.among(MemberSet::first(5));
-    let (rule, learners) = (rule.expect("they meet"), MemberSet::single(member(5)));
-    let config = |me| Config::new(member(me), epoch, rule, learners, PATIENCE).expect("a member");
+    let (rule, learners) = (
+        rule.expect("the quorums intersect"),
+        MemberSet::single(member(5)),
+    );
+    let config = |me| Config::new(member(me), epoch, rule, learners, TIMEOUT).expect("a member");
     let start = |me, memory| {
         let node = Shared::restore(config(me), memory, me as u64);
         node.with_witnesses(MemberSet::from_bits(0b11100))
             .expect("allowed")
     };
-    let (mut learner, mut keeper) = (
+    let (mut learner, mut full_member) = (
         start(5, Memory::BLANK),
-        keeper.map(|memory| start(0, memory)),
+        full_member.map(|memory| start(0, memory)),
     );
     let mut witnesses = [2, 3, 4].map(|me| Witness::restore(config(me), Memory::BLANK, 1));
     learner.request(NOW).expect("it is idle");
@@ -142,19 +150,19 @@ fn read(epoch: Epoch, keeper: Option<Memory<State<u32>>>) -> Option<Option<u32>>
         serve(&mut learner, |turn| turn.keep());
         let mut answers = Vec::new();
         while let Some(sent) = learner.poll_transmit() {
-            match (sent.to.index(), &mut keeper) {
-                (0, Some(keeper)) => {
-                    keeper
+            match (sent.to.index(), &mut full_member) {
+                (0, Some(full_member)) => {
+                    full_member
                         .handle_message(NOW, member(5), sent.message)
-                        .expect("honest");
-                    serve(keeper, |turn| turn.keep());
-                    answers.extend(keeper.poll_transmit().map(|answer| (sent.to, answer)));
+                        .expect("a valid message");
+                    serve(full_member, |turn| turn.keep());
+                    answers.extend(full_member.poll_transmit().map(|answer| (sent.to, answer)));
                 }
                 (index @ 2..=4, _) => {
                     let witness = &mut witnesses[index - 2];
                     witness
                         .handle_message(member(5), &sent.message)
-                        .expect("honest");
+                        .expect("a valid message");
                     let ticket = witness.poll_persist().expect("news").into_ticket();
                     witness.handle_persisted(&ticket).expect("its own");
                     answers.extend(witness.poll_transmit().map(|answer| (sent.to, answer)));
@@ -166,7 +174,7 @@ fn read(epoch: Epoch, keeper: Option<Memory<State<u32>>>) -> Option<Option<u32>>
         for (from, answer) in answers.into_iter().rev() {
             learner
                 .handle_message(NOW, from, answer.message)
-                .expect("honest");
+                .expect("a valid message");
         }
         if let Some(Outcome::Kept(state)) = learner.poll_outcome() {
             return Some(state.map(|state| *state.value()));

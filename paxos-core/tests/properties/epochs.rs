@@ -19,7 +19,7 @@ type Node = Register<Value, Threshold, Threshold>;
 const HOSTS: usize = 5;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Wish {
+enum Request {
     Change(u32),
     /// A change that stops the epoch.
     Stop(u32),
@@ -32,13 +32,13 @@ struct Host {
     latest: Epoch,
     /// `None` until the host is a member.
     node: Option<Node>,
-    medium: Memory<State<Value>>,
+    storage: Memory<State<Value>>,
     /// The last state of the epoch before.
     began: Option<State<Value>>,
-    wish: Option<(Wish, usize)>,
+    request: Option<(Request, usize)>,
 }
 
-struct World {
+struct Simulation {
     hosts: Vec<Host>,
     network: Vec<(Member, Epoch, Transmit<State<Value>>)>,
     random: Jitter,
@@ -51,7 +51,7 @@ struct World {
     undone: Vec<u32>,
     unknown: Vec<u32>,
     /// How often a member learned of a later epoch from another's message.
-    told: u32,
+    redirects: u32,
 }
 
 fn config(me: usize, epoch: Epoch, members: MemberSet) -> Config<Threshold, Threshold> {
@@ -59,13 +59,13 @@ fn config(me: usize, epoch: Epoch, members: MemberSet) -> Config<Threshold, Thre
     Config {
         me: member(me),
         epoch,
-        rule: read_write(members, majority, majority).expect("majorities meet"),
+        rule: read_write(members, majority, majority).expect("majorities intersect"),
         learners: MemberSet::EMPTY,
         patience: Duration::from_millis(10),
     }
 }
 
-impl World {
+impl Simulation {
     fn new(seed: u64) -> Self {
         let (mut random, first) = (Jitter::new(seed), MemberSet::first(3));
         let mut started = |index| {
@@ -75,9 +75,9 @@ impl World {
                 epoch: Epoch::FIRST,
                 latest: Epoch::FIRST,
                 node: is_member.then(|| Node::restore(config, Memory::BLANK, random.next_u64())),
-                medium: Memory::BLANK,
+                storage: Memory::BLANK,
                 began: None,
-                wish: None,
+                request: None,
             }
         };
         Self {
@@ -90,7 +90,7 @@ impl World {
             applied: Vec::new(),
             undone: Vec::new(),
             unknown: Vec::new(),
-            told: 0,
+            redirects: 0,
         }
     }
 
@@ -110,13 +110,13 @@ impl World {
     /// Restarts a host from its storage, in its current epoch. Its pending request is lost.
     fn restart(&mut self, index: usize) {
         let host = &mut self.hosts[index];
-        if let Some((Wish::Change(change) | Wish::Stop(change), _)) = host.wish.take() {
+        if let Some((Request::Change(change) | Request::Stop(change), _)) = host.request.take() {
             self.unknown.push(change);
         }
         let members = host.began.as_ref().map(|last| last.value().1);
         let config = config(index, host.epoch, members.unwrap_or(MemberSet::first(3)));
         if config.rule.read().members().contains(config.me) {
-            let (memory, seed) = (host.medium.clone(), self.random.next_u64());
+            let (memory, seed) = (host.storage.clone(), self.random.next_u64());
             host.node = Some(Node::restore(config, memory, seed));
         }
     }
@@ -131,9 +131,9 @@ impl World {
         let is_member = last.value().1.contains(member(index));
         host.latest = host.latest.max(epoch);
         if epoch > host.epoch && is_member {
-            (host.epoch, host.medium, host.began) = (epoch, memory, Some(last.clone()));
+            (host.epoch, host.storage, host.began) = (epoch, memory, Some(last.clone()));
             self.restart(index);
-        } else if host.wish.is_some() {
+        } else if host.request.is_some() {
             self.restart(index);
         }
     }
@@ -142,61 +142,61 @@ impl World {
         let now = self.now;
         let host = &mut self.hosts[index];
         let turn = host.node.as_mut().and_then(|node| node.poll_turn(now));
-        let (Some(turn), Some((wish, _))) = (turn, host.wish) else {
+        let (Some(turn), Some((request, _))) = (turn, host.request) else {
             return;
         };
         let value = turn.current().map(|state| state.value().clone());
         let (mut list, _) = value.unwrap_or_default();
-        match wish {
-            Wish::Change(change) | Wish::Stop(change) => {
-                assert!(!list.contains(&change), "it would happen twice");
+        match request {
+            Request::Change(change) | Request::Stop(change) => {
+                assert!(!list.contains(&change), "the change would be applied twice");
                 list.push(change);
             }
-            Wish::Read => {}
+            Request::Read => {}
         }
-        match wish {
-            Wish::Change(_) => turn.write((list, MemberSet::EMPTY)),
-            Wish::Stop(_) => {
+        match request {
+            Request::Change(_) => turn.write((list, MemberSet::EMPTY)),
+            Request::Stop(_) => {
                 let bits = 1 + self.random.below((1 << HOSTS) - 1);
                 turn.stop((list, MemberSet::from_bits(bits)));
             }
-            Wish::Read => turn.keep(),
+            Request::Read => turn.keep(),
         }
     }
 
     fn fetch(&mut self, index: usize) {
         let host = &mut self.hosts[index];
         let outcome = host.node.as_mut().and_then(Node::poll_outcome);
-        let (Some(outcome), Some((wish, before))) = (outcome, host.wish) else {
+        let (Some(outcome), Some((request, before))) = (outcome, host.request) else {
             return;
         };
-        host.wish = None;
+        host.request = None;
         // The final state of an epoch may be older than what is known from the next one.
         let mut is_recent = true;
-        let (state, last) = match (outcome, wish) {
-            (Outcome::Applied(state), Wish::Change(change)) => {
+        let (state, last) = match (outcome, request) {
+            (Outcome::Applied(state), Request::Change(change)) => {
                 assert_eq!(state.value().0.last(), Some(&change));
                 self.applied.push(change);
                 (Some(state.clone()), None)
             }
-            (Outcome::Kept(state), Wish::Read) => (state.cloned(), None),
-            (Outcome::Unknown(state), Wish::Change(change) | Wish::Stop(change)) => {
+            (Outcome::Kept(state), Request::Read) => (state.cloned(), None),
+            (Outcome::Unknown(state), Request::Change(change) | Request::Stop(change)) => {
                 self.unknown.push(change);
                 is_recent = false;
                 (state.cloned(), None)
             }
             (Outcome::Stopped(state), _) => {
                 is_recent = false;
-                match wish {
-                    Wish::Stop(change) if state.value().0.last() == Some(&change) => {
+                match request {
+                    Request::Stop(change) if state.value().0.last() == Some(&change) => {
                         self.applied.push(change);
                     }
-                    Wish::Stop(change) | Wish::Change(change) => self.undone.push(change),
-                    Wish::Read => {}
+                    Request::Stop(change) | Request::Change(change) => self.undone.push(change),
+                    Request::Read => {}
                 }
                 (Some(state.clone()), Some(state.clone()))
             }
-            (outcome, _) => panic!("nobody asked for {outcome:?}"),
+            (outcome, _) => panic!("unexpected {outcome:?}"),
         };
         let list = state.map(|state| state.value().0.clone());
         self.learn(
@@ -215,52 +215,52 @@ impl World {
         }
     }
 
-    fn wish(&mut self, index: usize) {
+    fn request(&mut self, index: usize) {
         self.changes += 1;
-        let wish = match self.random.below(8) {
-            0 => Wish::Stop(self.changes),
-            1..=4 => Wish::Change(self.changes),
-            _ => Wish::Read,
+        let request = match self.random.below(8) {
+            0 => Request::Stop(self.changes),
+            1..=4 => Request::Change(self.changes),
+            _ => Request::Read,
         };
         let (now, known, host) = (self.now, self.known.len(), &mut self.hosts[index]);
         if let Some(node) = &mut host.node
-            && host.wish.is_none()
+            && host.request.is_none()
             && host.epoch == host.latest
             && node.request(now).is_ok()
         {
-            host.wish = Some((wish, known));
+            host.request = Some((request, known));
         }
     }
 
     fn deliver(&mut self, from: Member, epoch: Epoch, transmit: Transmit<State<Value>>) {
         let host = &mut self.hosts[transmit.to.index()];
-        let heard = match &mut host.node {
+        let handled = match &mut host.node {
             Some(node) => node.handle_message(self.now, from, transmit.message),
             // Without a node, the driver compares the epochs itself.
             None if epoch > host.epoch => Err(Dropped::LaterEpoch),
             None => Ok(()),
         };
-        match heard {
+        match handled {
             Ok(()) | Err(Dropped::Stranger) => {}
             Err(Dropped::LaterEpoch) => {
-                self.told += 1;
+                self.redirects += 1;
                 let last = self.hosts[from.index()].began.clone();
                 self.begin(transmit.to.index(), &last.expect("it began with one"));
             }
-            Err(error) => panic!("everybody is honest: {error:?}"),
+            Err(error) => panic!("a valid message was dropped: {error:?}"),
         }
     }
 
-    fn step(&mut self, is_calm: bool) {
+    fn step(&mut self, is_fault_free: bool) {
         let index = self.random.below(HOSTS as u64) as usize;
         let (now, host) = (self.now, &mut self.hosts[index]);
         match (
-            self.random.below(if is_calm { 17 } else { 19 }),
+            self.random.below(if is_fault_free { 17 } else { 19 }),
             &mut host.node,
         ) {
             (0..=2, Some(node)) => {
                 if let Some(write) = node.poll_persist() {
-                    host.medium = write.fact().clone();
+                    host.storage = write.fact().clone();
                     let ticket = write.into_ticket();
                     let done = node.handle_persisted(now, &ticket);
                     done.expect("its own ticket");
@@ -272,12 +272,12 @@ impl World {
                 }
             }
             (6..=11, _) if !self.network.is_empty() => {
-                let place = self.random.below(self.network.len() as u64) as usize;
+                let position = self.random.below(self.network.len() as u64) as usize;
                 let (from, epoch, transmit) = match self.random.below(8) {
-                    0 => self.network[place].clone(),
-                    _ => self.network.swap_remove(place),
+                    0 => self.network[position].clone(),
+                    _ => self.network.swap_remove(position),
                 };
-                if is_calm || self.random.below(8) > 0 {
+                if is_fault_free || self.random.below(8) > 0 {
                     self.deliver(from, epoch, transmit);
                 }
             }
@@ -288,7 +288,7 @@ impl World {
             }
             (13..=14, _) => self.decide(index),
             (15..=16, _) => self.fetch(index),
-            (17, _) => self.wish(index),
+            (17, _) => self.request(index),
             (18, _) if self.random.below(8) == 0 => self.restart(index),
             _ => {}
         }
@@ -296,29 +296,29 @@ impl World {
 }
 
 #[test]
-fn members_change_and_every_change_happens_once() {
-    let (mut epochs, mut told, mut undone, mut applied) = (0, 0, 0, 0);
+fn every_change_is_applied_once_across_reconfigurations() {
+    let (mut epochs, mut redirects, mut undone, mut applied) = (0, 0, 0, 0);
     for seed in harness::soak::seeds(0..500) {
-        let mut world = World::new(seed);
-        (0..12_000).for_each(|_| world.step(false));
+        let mut sim = Simulation::new(seed);
+        (0..12_000).for_each(|_| sim.step(false));
         let mut steps = 0;
-        while world.hosts.iter().any(|host| host.wish.is_some()) {
-            world.step(true);
+        while sim.hosts.iter().any(|host| host.request.is_some()) {
+            sim.step(true);
             steps += 1;
-            assert!(steps < 200_000, "seed {seed}: nothing comes of it");
+            assert!(steps < 200_000, "seed {seed}: no progress");
         }
-        for change in &world.applied {
-            let times = world.known.iter().filter(|other| *other == change).count();
-            assert_eq!(times, 1, "seed {seed}: {change} in {:?}", world.known);
+        for change in &sim.applied {
+            let times = sim.known.iter().filter(|other| *other == change).count();
+            assert_eq!(times, 1, "seed {seed}: {change} in {:?}", sim.known);
         }
-        let mut all = world.known.iter();
-        let is_undone = all.any(|change| world.undone.contains(change));
-        assert!(!is_undone, "seed {seed}: {:?}", world.undone);
-        let latest = world.hosts.iter().map(|host| host.epoch.number()).max();
+        let mut all = sim.known.iter();
+        let is_undone = all.any(|change| sim.undone.contains(change));
+        assert!(!is_undone, "seed {seed}: {:?}", sim.undone);
+        let latest = sim.hosts.iter().map(|host| host.epoch.number()).max();
         epochs += latest.unwrap_or(0);
-        (told, undone) = (told + world.told, undone + world.undone.len());
-        applied += world.applied.len();
+        (redirects, undone) = (redirects + sim.redirects, undone + sim.undone.len());
+        applied += sim.applied.len();
     }
-    println!("{epochs} epochs, {told} told by others, {undone} too late, {applied} applied");
-    assert!(epochs > 1_000 && told > 1_000 && undone > 100 && applied > 3_000);
+    println!("{epochs} epochs, {redirects} redirects, {undone} too late, {applied} applied");
+    assert!(epochs > 1_000 && redirects > 1_000 && undone > 100 && applied > 3_000);
 }

@@ -8,7 +8,7 @@ use quorum::expression::{Builder, Expression};
 use quorum::systems::{ReadWrite, grid, weighted_majority};
 use quorum::{Member, MemberSet};
 
-use crate::host::{Config, Host, PATIENCE};
+use crate::host::{Config, Host, TIMEOUT};
 
 pub(crate) type Rule = ReadWrite<Expression<9>, Expression<9>>;
 
@@ -36,7 +36,7 @@ pub(crate) fn rules() -> [Rule; 5] {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Letter {
+pub(crate) struct Envelope {
     arrival: Instant,
     pub(crate) from: Member,
     pub(crate) to: Member,
@@ -46,13 +46,13 @@ pub(crate) struct Letter {
 #[derive(Clone, Debug)]
 pub(crate) struct Group<H> {
     pub(crate) hosts: Vec<(Member, H)>,
-    pub(crate) network: Vec<Letter>,
+    pub(crate) network: Vec<Envelope>,
     pub(crate) random: Jitter,
     pub(crate) now: Instant,
     /// The percentage of messages that are lost.
     pub(crate) loss: u64,
     /// A member is Byzantine, so safety is not checked.
-    pub(crate) has_liar: bool,
+    pub(crate) has_byzantine_member: bool,
     /// A planted bug: a member that crashes loses its storage and restarts empty.
     pub(crate) is_forgetful: bool,
     configs: Vec<Config>,
@@ -64,10 +64,10 @@ pub(crate) struct Group<H> {
 
 impl<H: Host> Group<H> {
     pub(crate) fn new(rule: Rule, seed: u64) -> Self {
-        Self::with_patience(rule, seed, PATIENCE)
+        Self::with_timeout(rule, seed, TIMEOUT)
     }
 
-    pub(crate) fn with_patience(rule: Rule, seed: u64, patience: Duration) -> Self {
+    pub(crate) fn with_timeout(rule: Rule, seed: u64, patience: Duration) -> Self {
         let mut random = Jitter::new(seed);
         let members = rule.read().members().union(rule.write().members());
         let configured = |me| Config {
@@ -92,7 +92,7 @@ impl<H: Host> Group<H> {
             random,
             now: Instant::ZERO,
             loss: 0,
-            has_liar: false,
+            has_byzantine_member: false,
             proposed: BTreeMap::new(),
             history: Vec::new(),
         }
@@ -112,8 +112,11 @@ impl<H: Host> Group<H> {
         let mut count = 0;
         while let Some((to, bytes)) = self.hosts[index].1.transmit() {
             let (from, host) = &self.hosts[index];
-            assert!(H::rests_on(&bytes) <= host.promised(), "an empty promise");
-            assert_ne!(*from, to, "nobody writes to itself");
+            assert!(
+                H::required_promise(&bytes) <= host.promised(),
+                "the promise is not durable"
+            );
+            assert_ne!(*from, to, "a message to its own sender");
             for (ballot, slot, value) in H::proposals(&bytes) {
                 let known = self.proposed.entry((ballot, slot));
                 let known = known.or_insert_with(|| value.clone());
@@ -122,7 +125,7 @@ impl<H: Host> Group<H> {
             count += 1;
             while self.random.below(100) >= self.loss {
                 let delay = Duration::from_micros(self.random.below(4_000));
-                self.network.push(Letter {
+                self.network.push(Envelope {
                     arrival: self.now.saturating_add(delay),
                     from: *from,
                     to,
@@ -148,7 +151,7 @@ impl<H: Host> Group<H> {
     pub(crate) fn drain(&mut self, index: usize) {
         loop {
             let host = &mut self.hosts[index].1;
-            host.tend(self.now);
+            host.run_app(self.now);
             let has_written = host.write();
             host.end_write(self.now, true);
             if self.send(index) == 0 && !has_written {
@@ -159,14 +162,14 @@ impl<H: Host> Group<H> {
 
     pub(crate) fn arrive(&mut self) {
         let now = self.now;
-        let arrived: Vec<Letter> = self
+        let arrived: Vec<Envelope> = self
             .network
-            .extract_if(.., |letter| letter.arrival <= now)
+            .extract_if(.., |envelope| envelope.arrival <= now)
             .collect();
-        for letter in arrived {
-            if let Some(host) = self.host(letter.to) {
-                let is_taken = host.hear(now, letter.from, &letter.bytes);
-                assert!(is_taken || self.has_liar, "everybody is honest");
+        for envelope in arrived {
+            if let Some(host) = self.host(envelope.to) {
+                let is_taken = host.receive(now, envelope.from, &envelope.bytes);
+                assert!(is_taken || self.has_byzantine_member, "a valid message");
             }
         }
     }
@@ -212,8 +215,8 @@ impl<H: Host> Group<H> {
                 self.hosts[index].1.end_write(now, is_stored);
             }
             31..=45 => _ = self.send(index),
-            46..=50 => self.hosts[index].1.wish(now),
-            51..=59 => self.hosts[index].1.tend(now),
+            46..=50 => self.hosts[index].1.submit(now),
+            51..=59 => self.hosts[index].1.run_app(now),
             60 => self.transfer(index),
             61..=80 => self.arrive(),
             _ => {
@@ -226,7 +229,7 @@ impl<H: Host> Group<H> {
 
     /// Checks agreement.
     fn check(&mut self) {
-        if H::IS_FINAL && !self.has_liar {
+        if H::IS_FINAL && !self.has_byzantine_member {
             for (_, host) in &self.hosts {
                 let known = host.decided();
                 let both = known.len().min(self.history.len());
@@ -241,12 +244,12 @@ impl<H: Host> Group<H> {
         let mut known = self.hosts.iter().map(|(_, host)| host.decided());
         let most = known.clone().max_by_key(|known| known.len());
         let is_same = !H::IS_SHARED || known.all(|known| Some(known) == most);
-        let is_level = self.hosts.iter().all(|(_, host)| host.is_level());
-        is_same && is_level && most.is_some_and(|most| !most.is_empty())
+        let is_idle = self.hosts.iter().all(|(_, host)| host.is_idle());
+        is_same && is_idle && most.is_some_and(|most| !most.is_empty())
     }
 
     /// Runs without faults until the group is done. Returns `false` if that never happens.
-    pub(crate) fn calm(&mut self) -> bool {
+    pub(crate) fn run_without_faults(&mut self) -> bool {
         self.loss = 0;
         (0..20_000).any(|_| {
             self.pass();
@@ -256,12 +259,12 @@ impl<H: Host> Group<H> {
 
     /// Submits requests until something is decided, and then runs until the group is done.
     pub(crate) fn work(&mut self) -> bool {
-        self.goes_on() && self.calm()
+        self.makes_progress() && self.run_without_faults()
     }
 
     /// Whether repeated requests at all members lead to a new decision, or the only decision is
     /// made.
-    pub(crate) fn goes_on(&mut self) -> bool {
+    pub(crate) fn makes_progress(&mut self) -> bool {
         self.loss = 0;
         // Skip the first member, which is the Byzantine one if there is any.
         let known = |group: &Self| {
@@ -271,16 +274,16 @@ impl<H: Host> Group<H> {
         let before = known(self);
         (0..100).any(|_| {
             for index in 0..self.hosts.len() {
-                self.hosts[index].1.wish(self.now);
+                self.hosts[index].1.submit(self.now);
             }
             (0..100).for_each(|_| self.pass());
-            known(self) > before || (H::IS_LAST && known(self) + 1 >= self.hosts.len())
+            known(self) > before || (H::DECIDES_ONCE && known(self) + 1 >= self.hosts.len())
         })
     }
 
     pub(crate) fn summary(&self) -> String {
         let hosts = self.hosts.iter();
-        let hosts = hosts.map(|(me, host)| (me.index(), host.decided(), host.is_level()));
+        let hosts = hosts.map(|(me, host)| (me.index(), host.decided(), host.is_idle()));
         format!("{:?}", hosts.collect::<Vec<_>>())
     }
 }

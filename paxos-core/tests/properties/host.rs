@@ -15,7 +15,7 @@ use quorum::Member;
 use quorum::expression::Expression;
 
 pub(crate) use log::Log;
-pub(crate) use witness::Tied;
+pub(crate) use witness::WithWitness;
 
 pub(crate) type Config = paxos_core::Config<Expression<9>, Expression<9>>;
 
@@ -28,7 +28,7 @@ pub(crate) trait Host: Clone + Debug {
     /// Crashes and restarts. `is_stored` says whether the write in flight reached storage.
     fn restart(&mut self, seed: u64, now: Instant, is_stored: bool);
     /// Delivers a message, and returns whether it was accepted.
-    fn hear(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool;
+    fn receive(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool;
     fn handle_timeout(&mut self, now: Instant);
     fn timer(&self) -> Option<Instant>;
     /// Starts the pending write, and returns whether there was one.
@@ -37,13 +37,13 @@ pub(crate) trait Host: Clone + Debug {
     fn end_write(&mut self, now: Instant, is_stored: bool);
     fn transmit(&mut self) -> Option<(Member, Vec<u8>)>;
     /// Submits a client request, unless one is still pending.
-    fn wish(&mut self, now: Instant);
+    fn submit(&mut self, now: Instant);
     /// Lets the application consume the node's outputs.
-    fn tend(&mut self, now: Instant);
+    fn run_app(&mut self, now: Instant);
     /// What this member knows to be decided.
     fn decided(&self) -> &[u32];
     /// Whether all requests of this member have completed.
-    fn is_level(&self) -> bool {
+    fn is_idle(&self) -> bool {
         true
     }
     /// The sender and the receiver of a snapshot that is needed.
@@ -55,14 +55,14 @@ pub(crate) trait Host: Clone + Debug {
     /// Whether all members eventually learn the same decisions.
     const IS_SHARED: bool = true;
     /// Whether each member decides once.
-    const IS_LAST: bool = false;
+    const DECIDES_ONCE: bool = false;
     /// Whether decisions never change.
     const IS_FINAL: bool = true;
     /// The promise in storage.
     fn promised(&self) -> Option<Ballot>;
     /// The ballot that must be durable before a message is sent: the promise behind a reply, or the
     /// ballot of a request, which its owner must not reuse.
-    fn rests_on(bytes: &[u8]) -> Option<Ballot>;
+    fn required_promise(bytes: &[u8]) -> Option<Ballot>;
     /// What a message proposes: the ballot, the slot and the value as bytes.
     fn proposals(bytes: &[u8]) -> Vec<(Ballot, u64, Vec<u8>)>;
 }
@@ -110,18 +110,18 @@ fn promise_of<V>(message: &Message<V>) -> Option<Ballot> {
 pub(crate) struct OneValue {
     config: Config,
     node: Synod<u32, Expression<9>, Expression<9>>,
-    medium: Cell<Memory<u32>>,
+    storage: Cell<Memory<u32>>,
     decided: Vec<u32>,
 }
 
 impl Host for OneValue {
-    const IS_LAST: bool = true;
+    const DECIDES_ONCE: bool = true;
 
     fn start(config: Config, seed: u64, now: Instant) -> Self {
         Self {
             config,
             node: Synod::restore(config, Memory::BLANK, seed, now),
-            medium: Cell {
+            storage: Cell {
                 fact: Memory::BLANK,
                 write: None,
             },
@@ -130,11 +130,11 @@ impl Host for OneValue {
     }
 
     fn restart(&mut self, seed: u64, now: Instant, is_stored: bool) {
-        self.medium.end(is_stored);
-        self.node = Synod::restore(self.config, self.medium.fact, seed, now);
+        self.storage.end(is_stored);
+        self.node = Synod::restore(self.config, self.storage.fact, seed, now);
     }
 
-    fn hear(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool {
+    fn receive(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool {
         let message = Message::from_bytes(bytes);
         message.is_ok_and(|message| self.node.handle_message(now, from, message).is_ok())
     }
@@ -152,12 +152,12 @@ impl Host for OneValue {
             return false;
         };
         let fact = *write.fact();
-        self.medium.write = Some((write.into_ticket(), fact));
+        self.storage.write = Some((write.into_ticket(), fact));
         true
     }
 
     fn end_write(&mut self, now: Instant, is_stored: bool) {
-        if let Some(ticket) = self.medium.end(is_stored) {
+        if let Some(ticket) = self.storage.end(is_stored) {
             let done = if is_stored {
                 self.node.handle_persisted(now, &ticket)
             } else {
@@ -172,11 +172,11 @@ impl Host for OneValue {
         Some((transmit.to, bytes_of(&transmit.message)))
     }
 
-    fn wish(&mut self, now: Instant) {
+    fn submit(&mut self, now: Instant) {
         let _ = self.node.propose(now, self.config.me.index() as u32);
     }
 
-    fn tend(&mut self, _: Instant) {
+    fn run_app(&mut self, _: Instant) {
         if let (Some(value), []) = (self.node.chosen(), &self.decided[..]) {
             self.decided.push(*value);
         }
@@ -187,10 +187,10 @@ impl Host for OneValue {
     }
 
     fn promised(&self) -> Option<Ballot> {
-        self.medium.fact.promised()
+        self.storage.fact.promised()
     }
 
-    fn rests_on(bytes: &[u8]) -> Option<Ballot> {
+    fn required_promise(bytes: &[u8]) -> Option<Ballot> {
         promise_of(&Message::<u32>::from_bytes(bytes).expect("its own bytes"))
     }
 
@@ -207,7 +207,7 @@ const DELETED_AT: u32 = 3;
 pub(crate) struct Counter {
     config: Config,
     node: Register<u32, Expression<9>, Expression<9>>,
-    medium: Cell<Memory<State<u32>>>,
+    storage: Cell<Memory<State<u32>>>,
     /// The counts that this member has seen, in order.
     decided: Vec<u32>,
     is_waiting: bool,
@@ -221,7 +221,7 @@ impl Host for Counter {
         Self {
             config,
             node: Register::restore(config, Memory::BLANK, seed),
-            medium: Cell {
+            storage: Cell {
                 fact: Memory::BLANK,
                 write: None,
             },
@@ -231,12 +231,12 @@ impl Host for Counter {
     }
 
     fn restart(&mut self, seed: u64, _: Instant, is_stored: bool) {
-        self.medium.end(is_stored);
+        self.storage.end(is_stored);
         self.is_waiting = false;
-        self.node = Register::restore(self.config, self.medium.fact, seed);
+        self.node = Register::restore(self.config, self.storage.fact, seed);
     }
 
-    fn hear(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool {
+    fn receive(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool {
         let message = Message::from_bytes(bytes);
         message.is_ok_and(|message| self.node.handle_message(now, from, message).is_ok())
     }
@@ -254,12 +254,12 @@ impl Host for Counter {
             return false;
         };
         let fact = *write.fact();
-        self.medium.write = Some((write.into_ticket(), fact));
+        self.storage.write = Some((write.into_ticket(), fact));
         true
     }
 
     fn end_write(&mut self, now: Instant, is_stored: bool) {
-        if let Some(ticket) = self.medium.end(is_stored) {
+        if let Some(ticket) = self.storage.end(is_stored) {
             let done = if is_stored {
                 self.node.handle_persisted(now, &ticket)
             } else {
@@ -274,11 +274,11 @@ impl Host for Counter {
         Some((transmit.to, bytes_of(&transmit.message)))
     }
 
-    fn wish(&mut self, now: Instant) {
+    fn submit(&mut self, now: Instant) {
         self.is_waiting |= self.node.request(now).is_ok();
     }
 
-    fn tend(&mut self, now: Instant) {
+    fn run_app(&mut self, now: Instant) {
         if let Some(turn) = self.node.poll_turn(now) {
             match turn.current().map_or(0, |state| *state.value()) {
                 DELETED_AT => turn.delete(),
@@ -299,7 +299,7 @@ impl Host for Counter {
         }
     }
 
-    fn is_level(&self) -> bool {
+    fn is_idle(&self) -> bool {
         !self.is_waiting
     }
 
@@ -308,10 +308,10 @@ impl Host for Counter {
     }
 
     fn promised(&self) -> Option<Ballot> {
-        self.medium.fact.promised()
+        self.storage.fact.promised()
     }
 
-    fn rests_on(bytes: &[u8]) -> Option<Ballot> {
+    fn required_promise(bytes: &[u8]) -> Option<Ballot> {
         promise_of(&Message::<State<u32>>::from_bytes(bytes).expect("its own bytes"))
     }
 
@@ -329,7 +329,7 @@ pub(crate) struct Leader {
 }
 
 impl Host for Leader {
-    const IS_LAST: bool = true;
+    const DECIDES_ONCE: bool = true;
     const IS_FINAL: bool = false;
 
     fn start(config: Config, seed: u64, now: Instant) -> Self {
@@ -345,7 +345,7 @@ impl Host for Leader {
         self.node = node.expect("room for all");
     }
 
-    fn hear(&mut self, _: Instant, from: Member, bytes: &[u8]) -> bool {
+    fn receive(&mut self, _: Instant, from: Member, bytes: &[u8]) -> bool {
         let message = elect::Message::from_bytes(bytes);
         message.is_ok_and(|message| self.node.handle_message(from, message).is_ok())
     }
@@ -369,9 +369,9 @@ impl Host for Leader {
         Some((transmit.to, bytes_of(&transmit.message)))
     }
 
-    fn wish(&mut self, _: Instant) {}
+    fn submit(&mut self, _: Instant) {}
 
-    fn tend(&mut self, _: Instant) {
+    fn run_app(&mut self, _: Instant) {
         self.decided.clear();
         if let (Some(leader), true) = (self.node.leader(), self.node.is_content()) {
             self.decided.push(leader.member().index() as u32);
@@ -386,7 +386,7 @@ impl Host for Leader {
         None
     }
 
-    fn rests_on(_: &[u8]) -> Option<Ballot> {
+    fn required_promise(_: &[u8]) -> Option<Ballot> {
         None
     }
 
@@ -401,4 +401,4 @@ fn bytes_of(value: &impl Canonical) -> Vec<u8> {
 }
 
 /// A few round trips.
-pub(crate) const PATIENCE: Duration = Duration::from_millis(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_millis(20);

@@ -5,41 +5,41 @@ use clocks::{Duration, Instant, Jitter};
 use quorum::Member;
 
 use crate::group::{Group, rules};
-use crate::host::{Counter, Host, Leader, Log, OneValue, PATIENCE, Tied};
+use crate::host::{Counter, Host, Leader, Log, OneValue, TIMEOUT, WithWitness};
 
 /// Generates a test of each invariant for each state machine.
-macro_rules! laws {
-    ($($law:ident)*) => {
-        $(mod $law {
+macro_rules! invariants {
+    ($($invariant:ident)*) => {
+        $(mod $invariant {
             #[test]
             fn synod() {
-                super::$law::<super::OneValue>();
+                super::$invariant::<super::OneValue>();
             }
             #[test]
             fn synod_with_witness() {
-                super::$law::<super::Tied<super::OneValue>>();
+                super::$invariant::<super::WithWitness<super::OneValue>>();
             }
             #[test]
             fn register() {
-                super::$law::<super::Counter>();
+                super::$invariant::<super::Counter>();
             }
             #[test]
             fn register_with_witness() {
-                super::$law::<super::Tied<super::Counter>>();
+                super::$invariant::<super::WithWitness<super::Counter>>();
             }
             #[test]
             fn elect() {
-                super::$law::<super::Leader>();
+                super::$invariant::<super::Leader>();
             }
             #[test]
             fn multi() {
-                super::$law::<super::Log>();
+                super::$invariant::<super::Log>();
             }
         })*
     };
 }
 
-laws! {
+invariants! {
     no_change_on_error no_spin early_timeout_is_a_no_op late_timeout_is_safe time_never_runs_back deterministic bounded_work
     no_panic_from_input persist_before_promise progress
 }
@@ -59,16 +59,16 @@ fn busy<H: Host>(seeds: u64, steps: usize, mut visit: impl FnMut(&mut Group<H>))
 }
 
 /// Corrupts a message at random.
-fn spoil(random: &mut Jitter, bytes: &mut Vec<u8>) {
+fn corrupt(random: &mut Jitter, bytes: &mut Vec<u8>) {
     for _ in 0..=random.below(3) {
-        let place = random.below(bytes.len() as u64 + 1) as usize;
+        let position = random.below(bytes.len() as u64 + 1) as usize;
         match random.below(6) {
-            0 => bytes.truncate(place),
+            0 => bytes.truncate(position),
             1 => bytes.push(random.next_u64() as u8),
-            2 => bytes[place..].fill(0xff),
-            3 => bytes[place..].fill(0),
+            2 => bytes[position..].fill(0xff),
+            3 => bytes[position..].fill(0),
             _ => {
-                if let Some(byte) = bytes.get_mut(place) {
+                if let Some(byte) = bytes.get_mut(position) {
                     *byte = random.next_u64() as u8;
                 }
             }
@@ -105,14 +105,14 @@ fn invent(random: &mut Jitter, liar: Member) -> Vec<u8> {
 fn no_change_on_error<H: Host>() {
     let mut refused = 0;
     busy::<H>(2, 300, |group| {
-        let Some(letter) = group.network.last().cloned() else {
+        let Some(envelope) = group.network.last().cloned() else {
             return;
         };
-        let (mut bytes, index) = (letter.bytes, group.any());
-        spoil(&mut group.random, &mut bytes);
+        let (mut bytes, index) = (envelope.bytes, group.any());
+        corrupt(&mut group.random, &mut bytes);
         let mut host = group.hosts[index].1.clone();
         let before = format!("{host:?}");
-        if !host.hear(group.now, letter.from, &bytes) {
+        if !host.receive(group.now, envelope.from, &bytes) {
             assert_eq!(format!("{host:?}"), before);
             refused += 1;
         }
@@ -121,9 +121,9 @@ fn no_change_on_error<H: Host>() {
 }
 
 fn no_spin<H: Host>() {
-    for patience in [Duration::ZERO, Duration::from_micros(1), PATIENCE] {
+    for patience in [Duration::ZERO, Duration::from_micros(1), TIMEOUT] {
         for rule in rules() {
-            let mut group = Group::<H>::with_patience(rule, 1, patience);
+            let mut group = Group::<H>::with_timeout(rule, 1, patience);
             for _ in 0..500 {
                 group.step();
                 let mut group = group.clone();
@@ -209,15 +209,15 @@ fn bounded_work<H: Host>() {
         let index = group.any();
         let mut group = group.clone();
         let now = group.now;
-        for letter in group.network.clone().iter().cycle().take(200) {
-            if let Some(host) = group.host(letter.to) {
-                host.hear(now, letter.from, &letter.bytes);
+        for envelope in group.network.clone().iter().cycle().take(200) {
+            if let Some(host) = group.host(envelope.to) {
+                host.receive(now, envelope.from, &envelope.bytes);
             }
         }
         group.hosts[index].1.write();
         group.hosts[index].1.end_write(group.now, true);
-        let said = group.send(index);
-        assert!(said <= 4 * group.hosts.len(), "{said}");
+        let sent = group.send(index);
+        assert!(sent <= 4 * group.hosts.len(), "{sent}");
     });
 }
 
@@ -229,30 +229,30 @@ fn no_panic_from_input<H: Host>() {
             let mut group = Group::<H>::new(rule, seed);
             let liar = group.hosts[0].0;
             let mut believed = Vec::new();
-            group.has_liar = true;
+            group.has_byzantine_member = true;
             for _ in 0..600 {
                 group.step();
                 let lie = match group.network.last() {
-                    Some(letter) if group.random.below(3) == 0 => {
-                        let mut bytes = letter.bytes.clone();
-                        spoil(&mut group.random, &mut bytes);
+                    Some(envelope) if group.random.below(3) == 0 => {
+                        let mut bytes = envelope.bytes.clone();
+                        corrupt(&mut group.random, &mut bytes);
                         bytes
                     }
                     Some(_) | None => invent(&mut group.random, liar),
                 };
                 let (now, index) = (group.now, group.any());
-                if index > 0 && group.hosts[index].1.hear(now, liar, &lie) {
+                if index > 0 && group.hosts[index].1.receive(now, liar, &lie) {
                     taken += 1;
                     believed.extend(H::proposals(&lie));
                 }
             }
             // Earlier decisions may be garbage, but new ones must be possible, unless the Byzantine
             // member gave one of its ballots two values.
-            let is_well = group.goes_on() || group.contradicts(&believed);
+            let is_well = group.makes_progress() || group.contradicts(&believed);
             assert!(is_well, "seed {seed}: {}", group.summary());
         }
     }
-    assert!(taken > 2_000, "only {taken} lies were believed");
+    assert!(taken > 2_000, "only {taken} forged messages were accepted");
 }
 
 /// [`Group::send`] checks each message against the sender's storage.
@@ -271,7 +271,7 @@ fn progress<H: Host>() {
             group.pass();
             if time % 8 == 0 {
                 let index = group.any();
-                group.hosts[index].1.wish(group.now);
+                group.hosts[index].1.submit(group.now);
             }
         }
         let has_begun = group
@@ -280,7 +280,7 @@ fn progress<H: Host>() {
             .any(|(_, host)| !host.decided().is_empty());
         idle += u32::from(!has_begun);
         assert!(
-            group.calm() || !has_begun,
+            group.run_without_faults() || !has_begun,
             "seed {seed}: {}",
             group.summary()
         );
@@ -289,7 +289,7 @@ fn progress<H: Host>() {
 }
 
 /// Tests the checker: members that forget their promises eventually violate agreement.
-fn sees_forgotten_promises<H: Host>() {
+fn detects_forgotten_promises<H: Host>() {
     let play = |seed| {
         let mut group = Group::<H>::new(rules()[seed as usize % 5], seed);
         group.is_forgetful = true;
@@ -301,11 +301,11 @@ fn sees_forgotten_promises<H: Host>() {
 }
 
 #[test]
-fn forgotten_promises_of_a_synod_are_seen() {
-    sees_forgotten_promises::<OneValue>();
+fn the_checker_detects_forgotten_promises_of_a_synod() {
+    detects_forgotten_promises::<OneValue>();
 }
 
 #[test]
-fn forgotten_promises_of_a_log_are_seen() {
-    sees_forgotten_promises::<Log>();
+fn the_checker_detects_forgotten_promises_of_a_log() {
+    detects_forgotten_promises::<Log>();
 }

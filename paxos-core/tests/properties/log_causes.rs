@@ -2,257 +2,257 @@
 
 use paxos_core::multi::{Entry, ProposeError, ReadState, Role, Slot};
 
-use crate::table::{PATIENCE, Table, WINDOW, member};
+use crate::table::{Cluster, TIMEOUT, WINDOW, member};
 
 const COMMAND: Entry<u32> = Entry::Command(7);
 
 #[test]
-fn an_answer_for_a_read_before_the_read_does_not_count() {
-    let mut table = Table::led_by(3, 0);
-    table.settle();
-    let ticket = table.nodes[0].read().expect("it leads");
-    assert_eq!(table.nodes[0].read_state(&ticket), ReadState::Pending);
-    table.settle();
-    assert_eq!(table.nodes[0].read_state(&ticket), ReadState::Ready);
+fn an_acknowledgement_from_before_a_read_does_not_confirm_it() {
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.settle();
+    let ticket = cluster.nodes[0].read().expect("it leads");
+    assert_eq!(cluster.nodes[0].read_state(&ticket), ReadState::Pending);
+    cluster.settle();
+    assert_eq!(cluster.nodes[0].read_state(&ticket), ReadState::Ready);
 }
 
 #[test]
-fn an_answer_before_the_write_ended_does_not_replace_the_one_after_it() {
-    let mut table = Table::led_by(3, 0);
-    table.away.insert(member(2));
-    table.nodes[0].propose(7).expect("it leads");
-    table.persist(0);
-    let letters = table.letters(0);
-    table.deliver(letters);
-    let early = table.letters(1);
-    table.deliver(early);
-    table.settle();
-    assert_eq!(table.applied[0], [COMMAND], "without waiting for a timer");
+fn a_reply_during_a_write_does_not_suppress_the_acknowledgement_after_it() {
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.down.insert(member(2));
+    cluster.nodes[0].propose(7).expect("it leads");
+    cluster.persist(0);
+    let envelopes = cluster.outbox(0);
+    cluster.deliver(envelopes);
+    let early = cluster.outbox(1);
+    cluster.deliver(early);
+    cluster.settle();
+    assert_eq!(cluster.applied[0], [COMMAND], "without waiting for a timer");
 }
 
 #[test]
-fn a_choice_that_is_heard_of_before_the_own_write_ended_counts_after_it() {
-    let mut table = Table::led_by(3, 0);
-    table.nodes[0].propose(7).expect("it leads");
-    table.persist(0);
-    let letters = table.letters(0);
-    table.deliver(letters);
+fn a_commit_received_during_the_local_write_takes_effect_after_it() {
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.nodes[0].propose(7).expect("it leads");
+    cluster.persist(0);
+    let envelopes = cluster.outbox(0);
+    cluster.deliver(envelopes);
     // The third member's disk is slow: the others have decided before it has written anything.
-    table.persist(1);
-    let letters = table.letters(1);
-    table.deliver(letters);
-    let letters = table.letters(0);
-    table.deliver(letters);
-    assert_eq!(table.nodes[2].chosen(), Slot::ZERO);
-    table.persist(2);
-    table.apply(2);
-    assert_eq!(table.applied[2], [COMMAND], "without another frame");
+    cluster.persist(1);
+    let envelopes = cluster.outbox(1);
+    cluster.deliver(envelopes);
+    let envelopes = cluster.outbox(0);
+    cluster.deliver(envelopes);
+    assert_eq!(cluster.nodes[2].chosen(), Slot::ZERO);
+    cluster.persist(2);
+    cluster.apply(2);
+    assert_eq!(cluster.applied[2], [COMMAND], "without another frame");
 }
 
 #[test]
-fn a_compaction_does_not_take_back_the_promise() {
-    let mut table = Table::led_by(3, 0);
-    table.nodes[0].propose(7).expect("it leads");
-    table.settle();
-    table.nodes[0].compact(Slot::new(1));
+fn compaction_keeps_the_promise_durable() {
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.nodes[0].propose(7).expect("it leads");
+    cluster.settle();
+    cluster.nodes[0].compact(Slot::new(1));
     // The leader keeps sending while any write that the compaction causes is in flight.
-    if let Some(write) = table.nodes[0].poll_persist() {
+    if let Some(write) = cluster.nodes[0].poll_persist() {
         let _ = write.into_ticket();
     }
-    table.nodes[0].propose(8).expect("it leads");
-    assert!(!table.letters(0).is_empty(), "it has fallen silent");
+    cluster.nodes[0].propose(8).expect("it leads");
+    assert!(!cluster.outbox(0).is_empty(), "the leader sends nothing");
 }
 
 #[test]
 fn a_stop_that_is_decided_but_not_applied_ends_the_epoch_for_a_new_leader() {
-    let mut table = Table::led_by(3, 0);
-    table.nodes[0].stop(9).expect("it leads");
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.nodes[0].stop(9).expect("it leads");
     for _ in 0..4 {
         for index in 0..3 {
-            table.persist(index);
-            let letters = table.letters(index);
-            table.deliver(letters);
+            cluster.persist(index);
+            let envelopes = cluster.outbox(index);
+            cluster.deliver(envelopes);
         }
     }
-    assert_eq!(table.nodes[1].chosen(), Slot::new(1));
-    assert!(table.nodes[1].campaign(table.now));
+    assert_eq!(cluster.nodes[1].chosen(), Slot::new(1));
+    assert!(cluster.nodes[1].campaign(cluster.now));
     for _ in 0..4 {
         for index in 0..3 {
-            table.persist(index);
-            let letters = table.letters(index);
-            table.deliver(letters);
+            cluster.persist(index);
+            let envelopes = cluster.outbox(index);
+            cluster.deliver(envelopes);
         }
     }
-    assert_eq!(table.nodes[1].role(), Role::Leader);
-    assert_eq!(table.nodes[1].propose(1), Err(ProposeError::Stopping(1)));
+    assert_eq!(cluster.nodes[1].role(), Role::Leader);
+    assert_eq!(cluster.nodes[1].propose(1), Err(ProposeError::Stopping(1)));
 }
 
 #[test]
-fn a_restart_does_not_make_one_forget_that_the_epoch_is_over() {
+fn a_stop_survives_a_restart() {
     for has_compacted in [false, true] {
-        let mut table = Table::led_by(3, 0);
-        table.nodes[0].propose(7).expect("it leads");
-        table.nodes[0].stop(9).expect("it leads");
-        table.settle();
+        let mut cluster = Cluster::led_by(3, 0);
+        cluster.nodes[0].propose(7).expect("it leads");
+        cluster.nodes[0].stop(9).expect("it leads");
+        cluster.settle();
         for index in 0..3 {
-            assert_eq!(table.applied[index], [COMMAND, Entry::Stop(9)]);
+            assert_eq!(cluster.applied[index], [COMMAND, Entry::Stop(9)]);
             if has_compacted {
-                table.nodes[index].compact(Slot::new(2));
-                table.persist(index);
+                cluster.nodes[index].compact(Slot::new(2));
+                cluster.persist(index);
             }
         }
         for _ in 0..2 {
-            (0..3).for_each(|index| table.restart(index));
-            table.lead(1);
-            let refused = table.nodes[1].propose(1);
+            (0..3).for_each(|index| cluster.restart(index));
+            cluster.lead(1);
+            let refused = cluster.nodes[1].propose(1);
             assert_eq!(refused, Err(ProposeError::Stopping(1)), "{has_compacted}");
-            table.settle();
-            assert!(table.applied.iter().all(|applied| applied.len() == 2));
+            cluster.settle();
+            assert!(cluster.applied.iter().all(|applied| applied.len() == 2));
         }
     }
 }
 
 #[test]
-fn nobody_reads_in_an_epoch_that_is_over() {
-    let mut table = Table::led_by(3, 0);
-    table.nodes[0].stop(9).expect("it leads");
-    table.settle();
-    assert!(table.nodes[0].read().is_err());
+fn reads_are_refused_after_the_epoch_has_ended() {
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.nodes[0].stop(9).expect("it leads");
+    cluster.settle();
+    assert!(cluster.nodes[0].read().is_err());
 }
 
 #[test]
-fn a_candidate_that_lacks_a_state_leaves_the_lead_to_those_who_have_it() {
-    let mut table = Table::led_by(5, 0);
-    table.away.insert(member(4));
+fn a_candidate_that_needs_a_snapshot_lets_another_member_lead() {
+    let mut cluster = Cluster::led_by(5, 0);
+    cluster.down.insert(member(4));
     for round in 0..3 {
         for _ in 0..WINDOW {
-            table.nodes[0].propose(round).expect("there is room");
-            table.settle();
+            cluster.nodes[0].propose(round).expect("there is room");
+            cluster.settle();
         }
         for index in 0..4 {
-            let applied = Slot::new(table.applied[index].len() as u64);
-            table.nodes[index].compact(applied);
+            let applied = Slot::new(cluster.applied[index].len() as u64);
+            cluster.nodes[index].compact(applied);
         }
     }
     // The member that was down campaigns and learns that it needs a snapshot from a member, which
     // then fails.
-    table.away.remove(member(4));
-    table.nodes[4].campaign(table.now);
-    table.settle();
-    assert_eq!(table.nodes[4].role(), Role::Follower);
-    let ahead = table.nodes[4].ahead().expect("it lacks a state");
-    table.away.insert(ahead);
-    table.pass(20 * PATIENCE.as_micros() / 1000);
+    cluster.down.remove(member(4));
+    cluster.nodes[4].campaign(cluster.now);
+    cluster.settle();
+    assert_eq!(cluster.nodes[4].role(), Role::Follower);
+    let ahead = cluster.nodes[4].ahead().expect("it needs a snapshot");
+    cluster.down.insert(ahead);
+    cluster.pass(20 * TIMEOUT.as_micros() / 1000);
     let leads = |role| role == Role::Leader;
     assert!(
-        table
+        cluster
             .nodes
             .iter()
             .enumerate()
-            .any(|(index, node)| { !table.away.contains(member(index)) && leads(node.role()) })
+            .any(|(index, node)| { !cluster.down.contains(member(index)) && leads(node.role()) })
     );
 }
 
 #[test]
-fn a_member_that_claims_to_have_forgotten_all_slots_keeps_nobody_from_leading_for_good() {
-    let mut table = Table::new(3);
+fn a_false_claim_of_compaction_does_not_block_elections_permanently() {
+    let mut cluster = Cluster::new(3);
     let liar = member(2);
     for index in 0..2 {
-        table.nodes[index].campaign(table.now);
-        table.persist(index);
-        for (from, to, frame) in table.letters(index) {
+        cluster.nodes[index].campaign(cluster.now);
+        cluster.persist(index);
+        for (from, to, frame) in cluster.outbox(index) {
             if to == liar && frame[0] == 1 {
                 let mut promise = frame.clone();
                 promise[0] = 2;
                 promise.extend([0xff; 16]);
-                table.deliver(vec![(to, from, promise)]);
+                cluster.deliver(vec![(to, from, promise)]);
             }
         }
-        assert_eq!(table.nodes[index].ahead(), Some(liar));
+        assert_eq!(cluster.nodes[index].ahead(), Some(liar));
     }
-    table.away.insert(liar);
-    table.pass(40 * PATIENCE.as_micros() / 1000);
-    let leads = |index: usize| table.nodes[index].role() == Role::Leader;
+    cluster.down.insert(liar);
+    cluster.pass(40 * TIMEOUT.as_micros() / 1000);
+    let leads = |index: usize| cluster.nodes[index].role() == Role::Leader;
     assert!(leads(0) || leads(1));
 }
 
 #[test]
 fn a_ballot_has_one_value_in_a_slot_even_if_its_owner_says_otherwise() {
-    let mut table = Table::led_by(3, 0);
-    table.nodes[0].propose(7).expect("it leads");
-    table.persist(0);
-    let letters = table.letters(0);
-    let mut lies = letters.clone();
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.nodes[0].propose(7).expect("it leads");
+    cluster.persist(0);
+    let envelopes = cluster.outbox(0);
+    let mut lies = envelopes.clone();
     for (_, _, lie) in &mut lies {
         *lie.last_mut().expect("a command") = 8;
     }
-    table.deliver(letters);
-    table.deliver(lies);
-    table.settle();
-    assert!(table.applied.iter().all(|applied| *applied == [COMMAND]));
+    cluster.deliver(envelopes);
+    cluster.deliver(lies);
+    cluster.settle();
+    assert!(cluster.applied.iter().all(|applied| *applied == [COMMAND]));
 }
 
 #[test]
-fn a_state_that_reaches_the_end_of_all_slots_does_no_harm() {
-    let mut table = Table::led_by(3, 0);
-    table.nodes[1].install(Slot::new(u64::MAX));
-    table.settle();
-    assert_eq!(table.nodes[1].chosen(), Slot::new(u64::MAX));
+fn a_snapshot_at_the_highest_slot_is_harmless() {
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.nodes[1].install(Slot::new(u64::MAX));
+    cluster.settle();
+    assert_eq!(cluster.nodes[1].chosen(), Slot::new(u64::MAX));
 }
 
 /// The crash came after the snapshot was stored, but before `compact`. The application would never
 /// have stored that snapshot again.
 #[test]
-fn a_window_that_is_full_at_a_restart_moves_on_to_the_state() {
-    let mut table = Table::led_by(3, 0);
+fn a_restart_advances_a_full_window_to_the_snapshot() {
+    let mut cluster = Cluster::led_by(3, 0);
     for command in 0..WINDOW as u32 {
-        table.nodes[0].propose(command).expect("there is room");
+        cluster.nodes[0].propose(command).expect("there is room");
     }
-    table.settle();
+    cluster.settle();
     // The record with the new promise also stores the chosen prefix.
-    table.lead(1);
-    table.restart(0);
-    assert_eq!(table.applied[0].len(), WINDOW);
-    table.lead(0);
-    assert_eq!(table.nodes[0].propose(9), Ok(Slot::new(WINDOW as u64)));
+    cluster.lead(1);
+    cluster.restart(0);
+    assert_eq!(cluster.applied[0].len(), WINDOW);
+    cluster.lead(0);
+    assert_eq!(cluster.nodes[0].propose(9), Ok(Slot::new(WINDOW as u64)));
 }
 
 #[test]
-fn a_gap_before_what_the_leader_has_heard_proves_lost_votes() {
-    let mut table = Table::led_by(3, 0);
-    table.settle();
-    let image = (table.journals[2].clone(), table.applied[2].clone());
-    assert!(table.chooses(7));
-    let held = table.nodes[0].held(member(2)).expect("it leads");
-    assert_eq!(held, table.nodes[0].chosen());
-    assert_eq!(table.nodes[0].held(member(0)), None);
-    assert_eq!(table.nodes[1].held(member(2)), None);
-    table.restart(2);
-    assert!(!table.nodes[2].has_lost(held));
+fn a_gap_below_the_acknowledged_slot_proves_lost_votes() {
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.settle();
+    let image = (cluster.journals[2].clone(), cluster.applied[2].clone());
+    assert!(cluster.chooses(7));
+    let held = cluster.nodes[0].held(member(2)).expect("it leads");
+    assert_eq!(held, cluster.nodes[0].chosen());
+    assert_eq!(cluster.nodes[0].held(member(0)), None);
+    assert_eq!(cluster.nodes[1].held(member(2)), None);
+    cluster.restart(2);
+    assert!(!cluster.nodes[2].has_lost(held));
 
-    (table.journals[2], table.applied[2]) = image;
-    table.restart(2);
-    assert!(table.nodes[2].has_lost(held));
+    (cluster.journals[2], cluster.applied[2]) = image;
+    cluster.restart(2);
+    assert!(cluster.nodes[2].has_lost(held));
     // It accepts a later slot, so the end of its log shows nothing.
-    table.nodes[0].propose(8).expect("it leads");
-    table.settle();
-    assert!(table.nodes[2].window().end > held);
-    assert!(table.nodes[2].has_lost(held));
+    cluster.nodes[0].propose(8).expect("it leads");
+    cluster.settle();
+    assert!(cluster.nodes[2].window().end > held);
+    assert!(cluster.nodes[2].has_lost(held));
 }
 
 #[test]
 fn contact_with_a_member_does_not_cancel_the_prepare_for_it() {
-    let mut table = Table::led_by(3, 0);
-    table.settle();
-    table.away.insert(member(0));
-    assert!(table.nodes[1].campaign(table.now));
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.settle();
+    cluster.down.insert(member(0));
+    assert!(cluster.nodes[1].campaign(cluster.now));
     for _ in 0..4 {
         for index in 1..3 {
-            table.persist(index);
-            table.nodes[1].handle_contact(member(2));
-            let letters = table.letters(index);
-            table.deliver(letters);
+            cluster.persist(index);
+            cluster.nodes[1].handle_contact(member(2));
+            let envelopes = cluster.outbox(index);
+            cluster.deliver(envelopes);
         }
     }
-    assert_eq!(table.nodes[1].role(), Role::Leader);
+    assert_eq!(cluster.nodes[1].role(), Role::Leader);
 }

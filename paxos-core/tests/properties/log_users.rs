@@ -8,7 +8,7 @@ use paxos_core::{EnterError, Epoch};
 use quorum::systems::Threshold;
 
 use crate::reads::ask;
-use crate::table::{PATIENCE, Table, WINDOW, config, member};
+use crate::table::{Cluster, TIMEOUT, WINDOW, config, member};
 
 type Linked = Multi<Link<u32>, Threshold, Threshold, 3, WINDOW>;
 
@@ -16,7 +16,7 @@ type Linked = Multi<Link<u32>, Threshold, Threshold, 3, WINDOW>;
 struct Group {
     nodes: [Linked; 3],
     chains: [Chain; 3],
-    counted: [Vec<u32>; 3],
+    admitted: [Vec<u32>; 3],
     now: Instant,
 }
 
@@ -27,10 +27,10 @@ impl Group {
             nodes: [0, 1, 2].map(|me| {
                 let (config, blank) = (config(me, 3, Epoch::FIRST), Recovered::blank());
                 let node = Linked::restore(config, blank, Slot::ZERO, 0, 7 + me as u64, now);
-                node.expect("a sound state")
+                node.expect("a valid state")
             }),
             chains: [Chain::default(); 3],
-            counted: Default::default(),
+            admitted: Default::default(),
             now,
         };
         assert!(group.nodes[0].campaign(now));
@@ -46,29 +46,29 @@ impl Group {
         }
     }
 
-    /// Delivers a member's frames to the members in `there`, and returns whether there were any.
-    fn send(&mut self, index: usize, there: &[usize]) -> bool {
+    /// Delivers a member's frames to the members in `up`, and returns whether there were any.
+    fn send(&mut self, index: usize, up: &[usize]) -> bool {
         let (mut buffer, mut has_sent) = ([0; 256], false);
         while let Some(frame) = self.nodes[index].poll_frame(&mut buffer).expect("room") {
             let to = frame.to.index();
-            if there.contains(&to) {
+            if up.contains(&to) {
                 has_sent = true;
-                let heard = self.nodes[to].handle_frame(self.now, member(index), frame.bytes);
-                heard.expect("everybody is honest");
+                let handled = self.nodes[to].handle_frame(self.now, member(index), frame.bytes);
+                handled.expect("a valid message");
             }
         }
         has_sent
     }
 
-    fn settle(&mut self, there: &[usize]) {
-        let mut has_news = true;
-        while core::mem::take(&mut has_news) {
-            for index in there {
+    fn settle(&mut self, up: &[usize]) {
+        let mut has_progress = true;
+        while core::mem::take(&mut has_progress) {
+            for index in up {
                 self.store(*index);
-                has_news |= self.send(*index, there);
+                has_progress |= self.send(*index, up);
                 while let Some(chosen) = self.nodes[*index].poll_chosen() {
                     let command = self.chains[*index].admit(&chosen);
-                    self.counted[*index].extend(command);
+                    self.admitted[*index].extend(command);
                 }
             }
         }
@@ -77,7 +77,7 @@ impl Group {
 
 /// The epoch ended, but the chain skipped the value that names the next members.
 #[test]
-fn a_stop_was_chosen_without_the_command_before_it_and_did_not_count() {
+fn a_stop_is_not_chosen_without_the_command_before_it() {
     let mut group = Group::led_by_the_first();
     let [leader, ..] = &mut group.nodes;
     assert_eq!(group.chains[0].propose(leader, 1), Ok(Slot::ZERO));
@@ -113,12 +113,12 @@ fn a_stop_was_chosen_without_the_command_before_it_and_did_not_count() {
     group.settle(&[1, 2]);
     for index in [1, 2] {
         assert!(group.nodes[index].is_over());
-        assert_eq!(group.counted[index], [1, 98]);
+        assert_eq!(group.admitted[index], [1, 98]);
     }
 }
 
 #[test]
-fn a_stop_waits_for_all_before_it_and_counts() {
+fn a_stop_waits_for_earlier_slots_and_is_admitted() {
     let mut group = Group::led_by_the_first();
     let [leader, ..] = &mut group.nodes;
     for command in 1..4 {
@@ -129,38 +129,38 @@ fn a_stop_waits_for_all_before_it_and_counts() {
     group.settle(&[0, 1, 2]);
     for index in 0..3 {
         assert!(group.nodes[index].is_over());
-        assert_eq!(group.counted[index], [1, 2, 3, 99]);
+        assert_eq!(group.admitted[index], [1, 2, 3, 99]);
     }
 }
 
 /// A stop that was never sent is dropped when its leader steps down.
 #[test]
-fn a_stop_that_waits_ends_with_the_office() {
-    let mut table = Table::led_by(3, 0);
-    table.away.insert(member(0));
-    table.nodes[0].propose(7).expect("it leads");
-    assert_eq!(table.nodes[0].stop(9), Ok(Slot::new(1)));
-    table.persist(0);
-    table.lead(1);
-    table.nodes[1].propose(8).expect("it leads");
-    table.settle();
-    table.away = quorum::MemberSet::EMPTY;
-    table.pass(3 * PATIENCE.as_millis());
+fn a_held_back_stop_is_dropped_when_the_leader_steps_down() {
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.down.insert(member(0));
+    cluster.nodes[0].propose(7).expect("it leads");
+    assert_eq!(cluster.nodes[0].stop(9), Ok(Slot::new(1)));
+    cluster.persist(0);
+    cluster.lead(1);
+    cluster.nodes[1].propose(8).expect("it leads");
+    cluster.settle();
+    cluster.down = quorum::MemberSet::EMPTY;
+    cluster.pass(3 * TIMEOUT.as_millis());
     for index in 0..3 {
-        assert_eq!(table.applied[index], [Entry::Command(8)]);
-        assert!(!table.nodes[index].is_over());
+        assert_eq!(cluster.applied[index], [Entry::Command(8)]);
+        assert!(!cluster.nodes[index].is_over());
     }
 }
 
 /// The answer claimed the highest possible slot, and every later query started from there.
 #[test]
-fn one_wrong_answer_ruined_a_survey_until_the_restart() {
-    let mut table = Table::led_by(3, 0);
+fn a_survey_recovers_from_a_wrong_answer() {
+    let mut cluster = Cluster::led_by(3, 0);
     let mut survey = Survey::new(7);
     let mut buffer = [0; Survey::FRAME_BYTES_MIN];
-    let mut first = survey.read(table.now, &table.nodes[1]);
+    let mut first = survey.read(cluster.now, &cluster.nodes[1]);
     while let Some(frame) = survey
-        .poll_frame(&mut buffer, &table.nodes[1])
+        .poll_frame(&mut buffer, &cluster.nodes[1])
         .expect("room")
     {
         // Turn the query into a reply with a huge slot.
@@ -168,119 +168,119 @@ fn one_wrong_answer_ruined_a_survey_until_the_restart() {
         lie[0] = 8;
         lie[8] = 2;
         lie[13..].fill(0xff);
-        let (now, node) = (table.now, &table.nodes[1]);
+        let (now, node) = (cluster.now, &cluster.nodes[1]);
         survey.handle_frame(now, member(2), &lie, node);
     }
-    let state = survey.read_state(&mut first, &table.nodes[1]);
+    let state = survey.read_state(&mut first, &cluster.nodes[1]);
     assert_eq!(state, ReadState::Pending);
     // All answers are correct from here on.
-    let mut later = survey.read(table.now, &table.nodes[1]);
-    for _ in 0..3 * PATIENCE.as_millis() {
-        survey.handle_timeout(table.now, &mut table.nodes[1]);
-        let mut letters = Vec::new();
+    let mut later = survey.read(cluster.now, &cluster.nodes[1]);
+    for _ in 0..3 * TIMEOUT.as_millis() {
+        survey.handle_timeout(cluster.now, &mut cluster.nodes[1]);
+        let mut envelopes = Vec::new();
         while let Some(frame) = survey
-            .poll_frame(&mut buffer, &table.nodes[1])
+            .poll_frame(&mut buffer, &cluster.nodes[1])
             .expect("room")
         {
-            letters.push((member(1), frame.to, frame.bytes.to_vec()));
+            envelopes.push((member(1), frame.to, frame.bytes.to_vec()));
         }
-        table.deliver(letters);
+        cluster.deliver(envelopes);
         for index in [0, 2] {
-            for (from, to, frame) in table.letters(index) {
+            for (from, to, frame) in cluster.outbox(index) {
                 if to == member(1) {
-                    survey.handle_frame(table.now, from, &frame, &table.nodes[1]);
+                    survey.handle_frame(cluster.now, from, &frame, &cluster.nodes[1]);
                 }
-                table.deliver(vec![(from, to, frame)]);
+                cluster.deliver(vec![(from, to, frame)]);
             }
         }
-        table.pass(1);
+        cluster.pass(1);
     }
     for read in [&mut first, &mut later] {
-        let state = survey.read_state(read, &table.nodes[1]);
+        let state = survey.read_state(read, &cluster.nodes[1]);
         assert_eq!(state, ReadState::Ready);
     }
 }
 
 /// It had stored a snapshot with the stop, and the driver restarted it in the old epoch.
 #[test]
-fn a_member_that_had_the_end_of_its_epoch_answered_reads_after_a_restart() {
-    let mut table = Table::led_by(3, 0);
-    table.nodes[0].stop(9).expect("it leads");
-    table.settle();
-    assert!(table.nodes[2].is_over());
+fn a_member_that_applied_the_stop_answers_no_reads_after_a_restart() {
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.nodes[0].stop(9).expect("it leads");
+    cluster.settle();
+    assert!(cluster.nodes[2].is_over());
     // Learning that a slot is chosen causes no write, so the restart forgets it.
-    table.restart(2);
+    cluster.restart(2);
     let mut survey = Survey::new(7);
-    let mut read = survey.read(table.now, &table.nodes[2]);
-    ask(&mut table, &mut survey, 2);
-    let state = survey.read_state(&mut read, &table.nodes[2]);
+    let mut read = survey.read(cluster.now, &cluster.nodes[2]);
+    ask(&mut cluster, &mut survey, 2);
+    let state = survey.read_state(&mut read, &cluster.nodes[2]);
     assert_eq!(state, ReadState::Lost);
 }
 
 /// The votes of the new epoch were lost, and with them an acknowledged write.
 #[test]
-fn a_log_began_its_epoch_twice() {
-    let mut table = Table::led_by(3, 0);
-    table.nodes[0].stop(9).expect("it leads");
-    table.settle();
-    table.begin_next_epoch(3);
-    table.lead(0);
-    table.nodes[0].propose(7).expect("it leads");
-    table.settle();
+fn a_log_refuses_to_enter_its_epoch_twice() {
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.nodes[0].stop(9).expect("it leads");
+    cluster.settle();
+    cluster.begin_next_epoch(3);
+    cluster.lead(0);
+    cluster.nodes[0].propose(7).expect("it leads");
+    cluster.settle();
     let stop = Slot::ZERO;
     let mut recovered = Recovered::<u32, WINDOW>::blank();
-    assert!(recovered.enter(table.epoch, stop).is_ok());
-    for record in &table.journals[2] {
+    assert!(recovered.enter(cluster.epoch, stop).is_ok());
+    for record in &cluster.journals[2] {
         recovered.replay(record).expect("its own records");
     }
-    let refused = recovered.enter(table.epoch, stop).map(|_| ());
+    let refused = recovered.enter(cluster.epoch, stop).map(|_| ());
     assert_eq!(refused, Err(EnterError::Entered));
-    let later = table.epoch.next().expect("a third one");
+    let later = cluster.epoch.next().expect("a third one");
     assert!(recovered.enter(later, Slot::new(4)).is_ok());
 }
 
 /// It rejected the others' ballots as impossibly far ahead.
 #[test]
-fn a_member_of_a_log_that_slept_for_too_many_rounds_never_came_back() {
-    let mut table = Table::new(3);
+fn a_log_member_that_is_very_many_rounds_behind_rejoins() {
+    let mut cluster = Cluster::new(3);
     let far = (9_u64 << 32 | 1) << 8 | 1;
     for index in 1..3 {
         // A record with only a promise.
         let record = [&far.to_be_bytes()[..], &[0; 16]].concat();
-        table.journals[index].push(record);
-        table.restart(index);
+        cluster.journals[index].push(record);
+        cluster.restart(index);
     }
-    table.away.insert(member(2));
-    table.pass(100 * PATIENCE.as_millis());
-    let leader = (0..2).find(|index| table.nodes[*index].role() == Role::Leader);
+    cluster.down.insert(member(2));
+    cluster.pass(100 * TIMEOUT.as_millis());
+    let leader = (0..2).find(|index| cluster.nodes[*index].role() == Role::Leader);
     let leader = leader.expect("two of three are there");
-    table.nodes[leader].propose(7).expect("it leads");
-    table.settle();
-    assert_eq!(table.applied[0], [Entry::Command(7)]);
+    cluster.nodes[leader].propose(7).expect("it leads");
+    cluster.settle();
+    assert_eq!(cluster.applied[0], [Entry::Command(7)]);
 }
 
 /// A cached expiry time stayed in the future after the leader had stepped down.
 #[test]
-fn a_lease_outlived_the_office_for_those_who_kept_its_end() {
-    let mut table = Table::new(3);
-    let (now, length) = (table.now, Duration::from_millis(1_000));
-    let nodes = core::mem::take(&mut table.nodes).into_iter();
-    table.nodes = nodes
+fn a_lease_ends_when_its_leader_steps_down() {
+    let mut cluster = Cluster::new(3);
+    let (now, length) = (cluster.now, Duration::from_millis(1_000));
+    let nodes = core::mem::take(&mut cluster.nodes).into_iter();
+    cluster.nodes = nodes
         .map(|node| node.with_lease(now, length, 100))
         .collect();
     // The third member has granted no lease.
-    table.away.insert(member(2));
-    table.lead(0);
-    assert!(table.nodes[0].is_fresh(table.now));
-    table.away = quorum::MemberSet::EMPTY;
-    assert!(table.nodes[2].campaign(table.now));
-    table.settle();
-    assert!(!table.nodes[0].is_fresh(table.now));
+    cluster.down.insert(member(2));
+    cluster.lead(0);
+    assert!(cluster.nodes[0].is_fresh(cluster.now));
+    cluster.down = quorum::MemberSet::EMPTY;
+    assert!(cluster.nodes[2].campaign(cluster.now));
+    cluster.settle();
+    assert!(!cluster.nodes[0].is_fresh(cluster.now));
 }
 
 /// The node is outside the group, so the others would drop its proposals.
 #[test]
-fn a_process_that_is_no_member_does_not_campaign() {
+fn a_non_member_does_not_campaign() {
     let (config, blank) = (
         config(3, 3, Epoch::FIRST),
         Recovered::<u32, WINDOW>::blank(),

@@ -35,7 +35,7 @@ enum Read {
 
 const LEASE: Duration = Duration::from_millis(300);
 
-struct World {
+struct Simulation {
     hosts: Vec<Host>,
     rule: ReadWrite<Threshold, Threshold>,
     network: Vec<(Member, Member, Vec<u8>)>,
@@ -54,12 +54,12 @@ fn member(index: usize) -> Member {
     Member::new(index).expect("few members")
 }
 
-impl World {
+impl Simulation {
     fn new(count: usize, promise: usize, seed: u64) -> Self {
         let rule = read_write(MemberSet::first(count), promise, count + 1 - promise);
-        let mut world = Self {
+        let mut sim = Self {
             hosts: Vec::new(),
-            rule: rule.expect("they meet"),
+            rule: rule.expect("the quorums intersect"),
             network: Vec::new(),
             random: Jitter::new(seed),
             now: Instant::ZERO,
@@ -70,16 +70,16 @@ impl World {
             is_proposing: true,
         };
         for index in 0..count {
-            let node = world.started(index, &[], 0);
-            world.hosts.push(Host {
+            let node = sim.started(index, &[], 0);
+            sim.hosts.push(Host {
                 node,
-                survey: Survey::new(world.random.next_u64()),
+                survey: Survey::new(sim.random.next_u64()),
                 journal: Vec::new(),
                 applied: Vec::new(),
                 read: None,
             });
         }
-        world
+        sim
     }
 
     fn started(&mut self, index: usize, journal: &[Vec<u8>], applied: usize) -> Node {
@@ -97,7 +97,7 @@ impl World {
         let seed = self.random.next_u64();
         let applied = Slot::new(applied as u64);
         let node = Node::restore(config, recovered, applied, 0, seed, self.now);
-        let node = node.expect("a sound state");
+        let node = node.expect("a valid state");
         if self.has_leases {
             node.with_lease(self.now, LEASE, 0)
         } else {
@@ -142,7 +142,9 @@ impl World {
                 "once, in order"
             );
             match self.decided.get(host.applied.len()) {
-                Some(decided) => assert_eq!(decided, chosen.entry, "two things were decided"),
+                Some(decided) => {
+                    assert_eq!(decided, chosen.entry, "two entries were chosen in one slot")
+                }
                 None => self.decided.push(*chosen.entry),
             }
             host.applied.push(*chosen.entry);
@@ -174,10 +176,7 @@ impl World {
         let known = self.decided.len();
         let host = &mut self.hosts[index];
         if host.node.is_fresh(self.now) {
-            assert!(
-                host.applied.len() >= known,
-                "the state is old under a lease"
-            );
+            assert!(host.applied.len() >= known, "a stale lease read");
             self.reads[2] += 1;
         }
         let Some((read, before)) = &mut host.read else {
@@ -196,7 +195,7 @@ impl World {
             ReadState::Pending => return,
             ReadState::Lost => {}
             ReadState::Ready => {
-                assert!(host.applied.len() >= *before, "the state is old");
+                assert!(host.applied.len() >= *before, "a stale read");
                 self.reads[way] += 1;
             }
         }
@@ -222,22 +221,22 @@ impl World {
         }
     }
 
-    fn step(&mut self, is_calm: bool) {
+    fn step(&mut self, is_fault_free: bool) {
         let index = self.random.below(self.hosts.len() as u64) as usize;
-        match self.random.below(if is_calm { 19 } else { 21 }) {
+        match self.random.below(if is_fault_free { 19 } else { 21 }) {
             0..=2 => self.persist(index),
             3..=5 => self.send(index),
             6..=11 if !self.network.is_empty() => {
-                let place = self.random.below(self.network.len() as u64) as usize;
+                let position = self.random.below(self.network.len() as u64) as usize;
                 let (from, to, bytes) = match self.random.below(8) {
-                    0 => self.network[place].clone(),
-                    _ => self.network.swap_remove(place),
+                    0 => self.network[position].clone(),
+                    _ => self.network.swap_remove(position),
                 };
-                if is_calm || self.random.below(6) > 0 {
+                if is_fault_free || self.random.below(6) > 0 {
                     let host = &mut self.hosts[to.index()];
                     host.survey.handle_frame(self.now, from, &bytes, &host.node);
-                    let heard = host.node.handle_frame(self.now, from, &bytes);
-                    heard.expect("everybody is honest");
+                    let handled = host.node.handle_frame(self.now, from, &bytes);
+                    handled.expect("a valid message");
                 }
             }
             6..=12 => {
@@ -269,56 +268,53 @@ impl World {
     }
 }
 
-fn converged(seed: u64) -> World {
+fn converged(seed: u64) -> Simulation {
     let count = 1 + seed as usize % 5;
     let promise = 1 + seed as usize / 5 % count;
-    let mut world = World::new(count, promise, seed);
+    let mut sim = Simulation::new(count, promise, seed);
     // Long enough for leases to end.
-    let steps = if world.has_leases { 12_000 } else { 1_500 };
+    let steps = if sim.has_leases { 12_000 } else { 1_500 };
     for _ in 0..steps {
-        world.step(false);
+        sim.step(false);
     }
     // After the faults, commands are decided. After the last one, every member catches up.
     let mut steps = 0;
     loop {
-        world.step(true);
+        sim.step(true);
         steps += 1;
-        let decided = world.decided.len();
-        let is_level = world.hosts.iter().all(|host| host.applied.len() == decided);
-        world.is_proposing = steps <= 1_000 || decided <= 10;
-        if !world.is_proposing && is_level {
+        let decided = sim.decided.len();
+        let is_caught_up = sim.hosts.iter().all(|host| host.applied.len() == decided);
+        sim.is_proposing = steps <= 1_000 || decided <= 10;
+        if !sim.is_proposing && is_caught_up {
             break;
         }
         if steps >= 200_000 {
-            let nodes = world.hosts.iter().map(|host| &host.node);
-            panic!(
-                "seed {seed}: nothing comes of it: {:#?}",
-                nodes.collect::<Vec<_>>()
-            );
+            let nodes = sim.hosts.iter().map(|host| &host.node);
+            panic!("seed {seed}: no progress: {:#?}", nodes.collect::<Vec<_>>());
         }
     }
-    world
+    sim
 }
 
 #[test]
-fn a_leader_that_is_a_write_quorum_alone_stayed_ahead_while_commands_came() {
-    let world = converged(100_002_799);
-    assert!(world.hosts.iter().all(|host| host.applied == world.decided));
+fn followers_catch_up_with_a_leader_that_is_a_write_quorum_alone() {
+    let sim = converged(100_002_799);
+    assert!(sim.hosts.iter().all(|host| host.applied == sim.decided));
 }
 
 #[test]
-fn every_member_applies_the_same_whatever_happens() {
+fn all_members_apply_the_same_entries_under_faults() {
     let (mut most, mut reads) = (0, [0; 3]);
     for seed in harness::soak::seeds(0..2_000) {
-        let world = converged(seed);
-        let commands = world.decided.iter().filter_map(|entry| match entry {
+        let sim = converged(seed);
+        let commands = sim.decided.iter().filter_map(|entry| match entry {
             Entry::Command(command) => Some(*command),
             Entry::Noop | Entry::Stop(_) => None,
         });
         let distinct: BTreeSet<u32> = commands.clone().collect();
         assert_eq!(distinct.len(), commands.count(), "a command came twice");
         most = most.max(distinct.len());
-        for (all, reads) in reads.iter_mut().zip(world.reads) {
+        for (all, reads) in reads.iter_mut().zip(sim.reads) {
             *all += reads;
         }
     }
@@ -343,17 +339,17 @@ impl Canonical for Shared {
 }
 
 #[test]
-fn what_is_compacted_holds_no_memory() {
+fn compaction_frees_the_values() {
     let config = Config {
         me: member(0),
         epoch: Epoch::FIRST,
-        rule: read_write(MemberSet::first(1), 1, 1).expect("they meet"),
+        rule: read_write(MemberSet::first(1), 1, 1).expect("the quorums intersect"),
         learners: MemberSet::EMPTY,
         patience: Duration::from_millis(150),
     };
     let blank = Recovered::blank();
     let restored = Multi::restore(config, blank, Slot::ZERO, 0, 7, Instant::ZERO);
-    let mut node: Multi<Shared, Threshold, Threshold, 1, WINDOW> = restored.expect("sound");
+    let mut node: Multi<Shared, Threshold, Threshold, 1, WINDOW> = restored.expect("a valid state");
     let persist = |node: &mut Multi<Shared, Threshold, Threshold, 1, WINDOW>| {
         while let Some(write) = node.poll_persist() {
             let ticket = write.into_ticket();
@@ -375,15 +371,15 @@ fn what_is_compacted_holds_no_memory() {
 
 #[test]
 fn a_record_with_a_damaged_end_changes_nothing() {
-    let mut world = World::new(1, 1, 7);
-    let node = &mut world.hosts[0].node;
+    let mut sim = Simulation::new(1, 1, 7);
+    let node = &mut sim.hosts[0].node;
     node.campaign(Instant::ZERO);
-    world.persist(0);
+    sim.persist(0);
     for command in 0..3 {
-        world.hosts[0].node.propose(command).expect("it leads");
+        sim.hosts[0].node.propose(command).expect("it leads");
     }
-    world.persist(0);
-    let [first, second] = &world.hosts[0].journal[..] else {
+    sim.persist(0);
+    let [first, second] = &sim.hosts[0].journal[..] else {
         panic!("two writes");
     };
     let mut recovered = Recovered::<u32, WINDOW>::blank();
@@ -396,70 +392,70 @@ fn a_record_with_a_damaged_end_changes_nothing() {
 }
 
 #[test]
-fn who_cannot_be_reached_is_sent_nothing_and_forgotten_nothing() {
-    let mut world = World::new(3, 2, 7);
-    world.lead(0);
+fn frames_for_a_member_that_is_not_ready_stay_pending() {
+    let mut sim = Simulation::new(3, 2, 7);
+    sim.lead(0);
     let [ready, gone] = [1, 2].map(|index| MemberSet::single(member(index)));
     let drain = |node: &mut Node, ready| {
         let mut buffer = [0; 64];
-        let mut told = MemberSet::EMPTY;
+        let mut recipients = MemberSet::EMPTY;
         while let Some(frame) = node.poll_frame_to(ready, &mut buffer).expect("room") {
-            told.insert(frame.to);
+            recipients.insert(frame.to);
         }
-        told
+        recipients
     };
-    drain(&mut world.hosts[0].node, ready.union(gone));
-    world.hosts[0].node.propose(1_000_000).expect("it leads");
-    let node = &mut world.hosts[0].node;
+    drain(&mut sim.hosts[0].node, ready.union(gone));
+    sim.hosts[0].node.propose(1_000_000).expect("it leads");
+    let node = &mut sim.hosts[0].node;
     assert_eq!(drain(node, ready), ready);
     assert_eq!(drain(node, ready), MemberSet::EMPTY);
     assert_eq!(drain(node, gone), gone);
 }
 
 #[test]
-fn a_vote_is_told_when_it_is_durable_and_not_with_the_next_heartbeat() {
-    let mut world = World::new(3, 2, 7);
-    world.lead(0);
+fn a_vote_is_acknowledged_as_soon_as_it_is_durable() {
+    let mut sim = Simulation::new(3, 2, 7);
+    sim.lead(0);
     // No time passes from here on, and a write ends only after the frames that came before it are
     // answered.
-    let deliver = |world: &mut World| {
+    let deliver = |sim: &mut Simulation| {
         for index in 0..3 {
             for _ in 0..9 {
-                world.send(index);
+                sim.send(index);
             }
         }
-        for (from, to, bytes) in core::mem::take(&mut world.network) {
-            let heard = world.hosts[to.index()]
+        for (from, to, bytes) in core::mem::take(&mut sim.network) {
+            let handled = sim.hosts[to.index()]
                 .node
-                .handle_frame(world.now, from, &bytes);
-            heard.expect("everybody is honest");
+                .handle_frame(sim.now, from, &bytes);
+            handled.expect("a valid message");
         }
     };
     for _ in 0..9 {
-        deliver(&mut world);
-        (0..3).for_each(|index| world.persist(index));
+        deliver(&mut sim);
+        (0..3).for_each(|index| sim.persist(index));
     }
-    let slot = world.hosts[0].node.propose(1_000_000);
+    let slot = sim.hosts[0].node.propose(1_000_000);
     let slot = slot.expect("it leads");
-    deliver(&mut world);
-    deliver(&mut world);
-    (0..3).for_each(|index| world.persist(index));
-    deliver(&mut world);
-    assert_eq!(world.hosts[0].node.chosen(), slot.plus(1));
+    deliver(&mut sim);
+    deliver(&mut sim);
+    (0..3).for_each(|index| sim.persist(index));
+    deliver(&mut sim);
+    assert_eq!(sim.hosts[0].node.chosen(), slot.plus(1));
 }
 
 #[test]
-fn who_takes_over_is_not_replaced_by_a_round_that_began_before() {
+fn a_new_leader_is_not_deposed_by_a_round_that_began_before_it() {
     for seed in 0..20 {
-        let mut world = World::new(3, 2, seed);
-        world.lead(0);
+        let mut sim = Simulation::new(3, 2, seed);
+        sim.lead(0);
         for _ in 0..3_000 {
-            world.step(true);
+            sim.step(true);
         }
-        world.lead(1);
+        sim.lead(1);
         for _ in 0..6_000 {
-            world.step(true);
-            assert_eq!(world.hosts[1].node.role(), Role::Leader, "seed {seed}");
+            sim.step(true);
+            assert_eq!(sim.hosts[1].node.role(), Role::Leader, "seed {seed}");
         }
     }
 }

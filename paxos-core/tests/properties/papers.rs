@@ -7,7 +7,7 @@ use paxos_core::{Ballot, Epoch, Write};
 use quorum::Member;
 use quorum::systems::Threshold;
 
-use crate::table::{Table, config, member};
+use crate::table::{Cluster, config, member};
 
 const NOW: Instant = Instant::ZERO;
 
@@ -29,16 +29,16 @@ fn persist(node: &mut One) {
 }
 
 /// Drains a node's outgoing messages.
-fn said(node: &mut One) -> Vec<(usize, Message<u8>)> {
+fn sent(node: &mut One) -> Vec<(usize, Message<u8>)> {
     let transmits = std::iter::from_fn(|| node.poll_transmit());
     transmits
         .map(|Transmit { to, message }| (to.index(), message))
         .collect()
 }
 
-fn hear(node: &mut One, from: usize, message: Message<u8>) {
-    let heard = node.handle_message(NOW, member(from), message);
-    heard.expect("everybody is honest");
+fn receive(node: &mut One, from: usize, message: Message<u8>) {
+    let handled = node.handle_message(NOW, member(from), message);
+    handled.expect("a valid message");
 }
 
 /// `[Lamport01 §2.2]`, the two phases.
@@ -48,33 +48,33 @@ fn a_value_is_chosen_in_two_phases() {
     let ballot = Ballot::first(Epoch::FIRST, member(0));
     let vote = Vote { ballot, value: 7 };
 
-    proposer.propose(NOW, 7).expect("nobody has yet");
-    assert_eq!(said(&mut proposer), [], "nothing is stored yet");
+    proposer.propose(NOW, 7).expect("the first proposal");
+    assert_eq!(sent(&mut proposer), [], "nothing is stored yet");
     persist(&mut proposer);
     let prepare = Message::Prepare { ballot };
-    assert_eq!(said(&mut proposer), [(1, prepare), (2, prepare)]);
+    assert_eq!(sent(&mut proposer), [(1, prepare), (2, prepare)]);
 
-    hear(&mut acceptor, 0, prepare);
-    assert_eq!(said(&mut acceptor), [], "nothing is stored yet");
+    receive(&mut acceptor, 0, prepare);
+    assert_eq!(sent(&mut acceptor), [], "nothing is stored yet");
     persist(&mut acceptor);
     let promise = Message::Promise { ballot, vote: None };
-    assert_eq!(said(&mut acceptor), [(0, promise)]);
+    assert_eq!(sent(&mut acceptor), [(0, promise)]);
 
-    hear(&mut proposer, 1, promise);
+    receive(&mut proposer, 1, promise);
     assert_eq!(
-        said(&mut proposer),
+        sent(&mut proposer),
         [(1, Message::Accept(vote)), (2, Message::Accept(vote))]
     );
     persist(&mut proposer);
 
-    hear(&mut acceptor, 0, Message::Accept(vote));
+    receive(&mut acceptor, 0, Message::Accept(vote));
     persist(&mut acceptor);
     let accepted = Message::Accepted { ballot };
-    assert_eq!(said(&mut acceptor), [(0, accepted)]);
+    assert_eq!(sent(&mut acceptor), [(0, accepted)]);
 
-    hear(&mut proposer, 1, accepted);
+    receive(&mut proposer, 1, accepted);
     let chosen = Message::Chosen { value: 7 };
-    assert_eq!(said(&mut proposer), [(1, chosen), (2, chosen)]);
+    assert_eq!(sent(&mut proposer), [(1, chosen), (2, chosen)]);
     assert_eq!(proposer.chosen(), Some(&7));
     assert!(proposer.poll_persist().is_none() && proposer.poll_timeout().is_none());
 }
@@ -85,26 +85,26 @@ fn a_later_proposer_proposes_the_value_that_it_finds() {
     let [_, mut later, mut acceptor] = trio();
     let ballot = Ballot::first(Epoch::FIRST, member(0));
     let vote = Vote { ballot, value: 7 };
-    hear(&mut acceptor, 0, Message::Accept(vote));
+    receive(&mut acceptor, 0, Message::Accept(vote));
     persist(&mut acceptor);
-    assert_eq!(said(&mut acceptor), [(0, Message::Accepted { ballot })]);
+    assert_eq!(sent(&mut acceptor), [(0, Message::Accepted { ballot })]);
 
-    later.propose(NOW, 9).expect("nobody has yet");
+    later.propose(NOW, 9).expect("the first proposal");
     persist(&mut later);
     let ballot = Ballot::first(Epoch::FIRST, member(1));
     let prepare = Message::Prepare { ballot };
-    assert_eq!(said(&mut later), [(0, prepare), (2, prepare)]);
-    hear(&mut acceptor, 1, prepare);
+    assert_eq!(sent(&mut later), [(0, prepare), (2, prepare)]);
+    receive(&mut acceptor, 1, prepare);
     persist(&mut acceptor);
     let promise = Message::Promise {
         ballot,
         vote: Some(vote),
     };
-    assert_eq!(said(&mut acceptor), [(1, promise)]);
-    hear(&mut later, 2, promise);
+    assert_eq!(sent(&mut acceptor), [(1, promise)]);
+    receive(&mut later, 2, promise);
     let vote = Vote { ballot, value: 7 };
     assert_eq!(
-        said(&mut later),
+        sent(&mut later),
         [(0, Message::Accept(vote)), (2, Message::Accept(vote))]
     );
 }
@@ -124,25 +124,25 @@ fn the_second_change_in_a_row_needs_one_round_trip() {
             if let Some(outcome) = nodes[0].poll_outcome() {
                 assert!(matches!(outcome, Outcome::Applied(state) if *state.value() == value));
             }
-            let mut letters: Vec<(Member, Transmit<State<u8>>)> = Vec::new();
+            let mut envelopes: Vec<(Member, Transmit<State<u8>>)> = Vec::new();
             for (index, node) in nodes.iter_mut().enumerate() {
                 if let Some(write) = node.poll_persist() {
                     let ticket = write.into_ticket();
                     node.handle_persisted(NOW, &ticket).expect("its own ticket");
                 }
-                letters.extend(
+                envelopes.extend(
                     std::iter::from_fn(|| node.poll_transmit()).map(|it| (member(index), it)),
                 );
             }
-            if letters.is_empty() {
+            if envelopes.is_empty() {
                 return requests;
             }
-            for (from, Transmit { to, message }) in letters {
+            for (from, Transmit { to, message }) in envelopes {
                 if from == member(0) {
                     requests.push(message);
                 }
-                let heard = nodes[to.index()].handle_message(NOW, from, message);
-                heard.expect("everybody is honest");
+                let handled = nodes[to.index()].handle_message(NOW, from, message);
+                handled.expect("a valid message");
             }
         }
     };
@@ -159,22 +159,22 @@ fn the_second_change_in_a_row_needs_one_round_trip() {
 /// `[Lamport98 §3.1]`: phase 1 once, then one round trip per decree.
 #[test]
 fn a_leader_needs_one_round_trip_for_a_command() {
-    let mut table = Table::led_by(3, 0);
-    table.nodes[0].propose(7).expect("it leads");
-    let requests = table.letters(0);
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.nodes[0].propose(7).expect("it leads");
+    let requests = cluster.outbox(0);
     assert_eq!(
         requests.len(),
         2,
         "they need not wait for the leader's own disk"
     );
-    table.deliver(requests);
+    cluster.deliver(requests);
     for index in 1..3 {
-        table.persist(index);
-        let answers = table.letters(index);
+        cluster.persist(index);
+        let answers = cluster.outbox(index);
         assert_eq!(answers.len(), 1);
-        table.deliver(answers);
+        cluster.deliver(answers);
     }
-    table.persist(0);
-    table.apply(0);
-    assert_eq!(table.applied[0].len(), 1);
+    cluster.persist(0);
+    cluster.apply(0);
+    assert_eq!(cluster.applied[0].len(), 1);
 }

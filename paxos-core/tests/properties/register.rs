@@ -14,19 +14,19 @@ type Node = Register<List, Threshold, Threshold>;
 
 /// A client request.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Wish {
+enum Request {
     Change(u32),
     Read,
 }
 
 struct Host {
     node: Node,
-    medium: Memory<State<List>>,
+    storage: Memory<State<List>>,
     /// The pending request, and the length of `known` when it started.
-    wish: Option<(Wish, usize)>,
+    request: Option<(Request, usize)>,
 }
 
-struct World {
+struct Simulation {
     hosts: Vec<Host>,
     /// The last member, if it is a witness.
     witness: Option<Witness<Threshold, Threshold>>,
@@ -47,24 +47,24 @@ fn member(index: usize) -> Member {
     Member::new(index).expect("few members")
 }
 
-impl World {
+impl Simulation {
     fn with_witness(count: usize, promise: usize, seed: u64) -> Self {
-        let mut world = Self::new(count, promise, seed);
-        world.hosts.pop();
-        let config = world.config(count - 1);
-        world.witness = Some(Witness::restore(config, Memory::BLANK, seed));
+        let mut sim = Self::new(count, promise, seed);
+        sim.hosts.pop();
+        let config = sim.config(count - 1);
+        sim.witness = Some(Witness::restore(config, Memory::BLANK, seed));
         for index in 0..count - 1 {
-            world.hosts[index].node = world.started(index, Memory::BLANK);
+            sim.hosts[index].node = sim.started(index, Memory::BLANK);
         }
-        world
+        sim
     }
 
     fn new(count: usize, promise: usize, seed: u64) -> Self {
         let rule = read_write(MemberSet::first(count), promise, count + 1 - promise);
-        let mut world = Self {
+        let mut sim = Self {
             hosts: Vec::new(),
             witness: None,
-            rule: rule.expect("they meet"),
+            rule: rule.expect("the quorums intersect"),
             network: Vec::new(),
             random: Jitter::new(seed),
             now: Instant::ZERO,
@@ -75,14 +75,14 @@ impl World {
             fast: 0,
         };
         for index in 0..count {
-            let node = world.started(index, Memory::BLANK);
-            world.hosts.push(Host {
+            let node = sim.started(index, Memory::BLANK);
+            sim.hosts.push(Host {
                 node,
-                medium: Memory::BLANK,
-                wish: None,
+                storage: Memory::BLANK,
+                request: None,
             });
         }
-        world
+        sim
     }
 
     fn config(&self, index: usize) -> Config<Threshold, Threshold> {
@@ -95,11 +95,11 @@ impl World {
         }
     }
 
-    fn started(&mut self, index: usize, medium: Memory<State<List>>) -> Node {
-        let node = Node::restore(self.config(index), medium, self.random.next_u64());
+    fn started(&mut self, index: usize, storage: Memory<State<List>>) -> Node {
+        let node = Node::restore(self.config(index), storage, self.random.next_u64());
         let witness = self.witness.is_some().then(|| member(self.hosts.len()));
         let node = node.with_witnesses(witness.into_iter().collect());
-        node.expect("others keep values")
+        node.expect("the others are full members")
     }
 
     /// The witness stores and replies at once, or crashes before doing so.
@@ -109,8 +109,8 @@ impl World {
             return;
         };
         let before = witness.clone();
-        let heard = witness.handle_message(from, message);
-        heard.expect("everybody is honest");
+        let handled = witness.handle_message(from, message);
+        handled.expect("a valid message");
         if crashes {
             *witness = before;
             return;
@@ -139,72 +139,74 @@ impl World {
 
     fn decide(&mut self, index: usize) {
         let host = &mut self.hosts[index];
-        let Some((wish, _)) = host.wish else { return };
+        let Some((request, _)) = host.request else {
+            return;
+        };
         if let Some(turn) = host.node.poll_turn(self.now) {
             let list = turn.current().map(|state| state.value().clone());
-            match wish {
-                Wish::Change(change) => {
+            match request {
+                Request::Change(change) => {
                     let mut list = list.unwrap_or_default();
-                    assert!(!list.contains(&change), "it would happen twice");
+                    assert!(!list.contains(&change), "the change would be applied twice");
                     list.push(change);
                     turn.write(list);
                 }
-                Wish::Read => turn.keep(),
+                Request::Read => turn.keep(),
             }
         }
     }
 
     fn fetch(&mut self, index: usize) {
         let host = &mut self.hosts[index];
-        let Some((wish, before)) = host.wish else {
+        let Some((request, before)) = host.request else {
             return;
         };
         let Some(outcome) = host.node.poll_outcome() else {
             return;
         };
-        host.wish = None;
-        match (outcome, wish) {
-            (Outcome::Applied(state), Wish::Change(change)) => {
+        host.request = None;
+        match (outcome, request) {
+            (Outcome::Applied(state), Request::Change(change)) => {
                 let list = state.value().clone();
                 assert_eq!(list.last(), Some(&change));
-                #[expect(deprecated, reason = "it counts well for a long time")]
+                #[expect(deprecated, reason = "versions do not saturate in this test")]
                 let version = state.version();
                 assert_eq!(list.len(), version as usize);
                 self.learn(&list, before);
                 self.applied.push(change);
             }
-            (Outcome::Kept(state), Wish::Read) => {
+            (Outcome::Kept(state), Request::Read) => {
                 let list = state.map(|state| state.value().clone()).unwrap_or_default();
                 self.learn(&list, before);
             }
-            (Outcome::Unknown(_), Wish::Change(change)) => self.unknown.push(change),
-            (outcome, _) => panic!("nobody asked for {outcome:?}"),
+            (Outcome::Unknown(_), Request::Change(change)) => self.unknown.push(change),
+            (outcome, _) => panic!("unexpected {outcome:?}"),
         }
     }
 
-    fn wish(&mut self, index: usize) {
+    fn request(&mut self, index: usize) {
         let is_change = self.random.below(3) > 0;
         let known = self.known.len();
         let host = &mut self.hosts[index];
-        if host.wish.is_none() && host.node.request(self.now).is_ok() {
-            let wish = if is_change {
+        if host.request.is_none() && host.node.request(self.now).is_ok() {
+            let request = if is_change {
                 self.changes += 1;
-                Wish::Change(self.changes)
+                Request::Change(self.changes)
             } else {
-                Wish::Read
+                Request::Read
             };
             self.fast += u32::from(host.node.poll_turn(self.now).is_some());
-            host.wish = Some((wish, known));
+            host.request = Some((request, known));
         }
     }
 
-    fn step(&mut self, is_calm: bool) {
+    fn step(&mut self, is_fault_free: bool) {
         let index = self.random.below(self.hosts.len() as u64) as usize;
-        match self.random.below(if is_calm { 18 } else { 19 }) {
+        match self.random.below(if is_fault_free { 18 } else { 19 }) {
             0..=2 => {
                 let host = &mut self.hosts[index];
                 if let Some(write) = host.node.poll_persist() {
-                    host.medium = write.fact().clone();
+                    host.storage = write.fact().clone();
                     let ticket = write.into_ticket();
                     let done = host.node.handle_persisted(self.now, &ticket);
                     done.expect("its own ticket");
@@ -216,17 +218,17 @@ impl World {
                 }
             }
             6..=11 if !self.network.is_empty() => {
-                let place = self.random.below(self.network.len() as u64) as usize;
+                let position = self.random.below(self.network.len() as u64) as usize;
                 let (from, transmit) = match self.random.below(8) {
-                    0 => self.network[place].clone(),
-                    _ => self.network.swap_remove(place),
+                    0 => self.network[position].clone(),
+                    _ => self.network.swap_remove(position),
                 };
                 if transmit.to.index() == self.hosts.len() {
                     self.tell_witness(from, &transmit.message);
-                } else if is_calm || self.random.below(8) > 0 {
+                } else if is_fault_free || self.random.below(8) > 0 {
                     let host = &mut self.hosts[transmit.to.index()];
-                    let heard = host.node.handle_message(self.now, from, transmit.message);
-                    heard.expect("everybody is honest");
+                    let handled = host.node.handle_message(self.now, from, transmit.message);
+                    handled.expect("a valid message");
                 }
             }
             6..=12 => {
@@ -238,17 +240,17 @@ impl World {
             13..=14 => self.decide(index),
             15..=16 => self.fetch(index),
             17 => {
-                if !is_calm {
-                    self.wish(index);
+                if !is_fault_free {
+                    self.request(index);
                 }
             }
             _ if self.random.below(8) > 0 => {}
             _ => {
-                let medium = self.hosts[index].medium.clone();
-                if let Some((Wish::Change(change), _)) = self.hosts[index].wish.take() {
+                let storage = self.hosts[index].storage.clone();
+                if let Some((Request::Change(change), _)) = self.hosts[index].request.take() {
                     self.unknown.push(change);
                 }
-                self.hosts[index].node = self.started(index, medium);
+                self.hosts[index].node = self.started(index, storage);
             }
         }
     }
@@ -256,53 +258,50 @@ impl World {
 
 #[test]
 fn every_change_happens_once_and_in_one_order() {
-    play(World::new, 1);
+    play(Simulation::new, 1);
 }
 
 #[test]
-fn every_change_happens_once_among_members_and_a_witness() {
-    play(World::with_witness, 2);
+fn every_change_happens_once_with_a_witness() {
+    play(Simulation::with_witness, 2);
 }
 
 /// Runs many simulations, with phase 2 quorums of at least `accept_min`.
-fn play(new: fn(usize, usize, u64) -> World, accept_min: usize) {
+fn play(new: fn(usize, usize, u64) -> Simulation, accept_min: usize) {
     let (mut fast, mut unknown, mut applied) = (0, 0, 0);
     for seed in harness::soak::seeds(0..3_000) {
         let count = accept_min + seed as usize % (6 - accept_min);
         let promise = 1 + seed as usize / 5 % (count + 1 - accept_min);
-        let mut world = new(count, promise, seed);
+        let mut sim = new(count, promise, seed);
         for _ in 0..1_500 {
-            world.step(false);
+            sim.step(false);
         }
         let mut steps = 0;
-        while world.hosts.iter().any(|host| host.wish.is_some()) {
-            world.step(true);
+        while sim.hosts.iter().any(|host| host.request.is_some()) {
+            sim.step(true);
             steps += 1;
             if steps > 200_000 {
-                let nodes = world.hosts.iter().map(|host| &host.node);
-                panic!(
-                    "seed {seed}: nothing comes of it: {:#?}",
-                    nodes.collect::<Vec<_>>()
-                );
+                let nodes = sim.hosts.iter().map(|host| &host.node);
+                panic!("seed {seed}: no progress: {:#?}", nodes.collect::<Vec<_>>());
             }
         }
-        let known = world.known.len();
-        let reader = &mut world.hosts[0];
-        reader.node.request(world.now).expect("it is idle");
-        reader.wish = Some((Wish::Read, known));
-        while world.hosts[0].wish.is_some() {
-            world.step(true);
+        let known = sim.known.len();
+        let reader = &mut sim.hosts[0];
+        reader.node.request(sim.now).expect("it is idle");
+        reader.request = Some((Request::Read, known));
+        while sim.hosts[0].request.is_some() {
+            sim.step(true);
         }
-        for change in &world.applied {
-            let times = world.known.iter().filter(|other| *other == change).count();
-            assert_eq!(times, 1, "seed {seed}: {change} in {:?}", world.known);
+        for change in &sim.applied {
+            let times = sim.known.iter().filter(|other| *other == change).count();
+            assert_eq!(times, 1, "seed {seed}: {change} in {:?}", sim.known);
         }
-        for change in &world.known {
-            let is_known = world.applied.contains(change) || world.unknown.contains(change);
-            assert!(is_known, "seed {seed}: nobody wanted {change}");
+        for change in &sim.known {
+            let is_known = sim.applied.contains(change) || sim.unknown.contains(change);
+            assert!(is_known, "seed {seed}: no client requested {change}");
         }
-        (fast, unknown) = (fast + world.fast, unknown + world.unknown.len());
-        applied += world.applied.len();
+        (fast, unknown) = (fast + sim.fast, unknown + sim.unknown.len());
+        applied += sim.applied.len();
     }
     println!("{applied} applied, {unknown} unknown, {fast} turns at once");
     assert!(fast > 1_000 && unknown > 100 && applied > 10_000);

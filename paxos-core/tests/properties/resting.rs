@@ -16,7 +16,7 @@ const NOW: Instant = Instant::ZERO;
 /// The figures of the README.
 #[test]
 #[cfg(target_pointer_width = "64")]
-fn a_register_of_16_bytes_takes_48_at_rest() {
+fn an_idle_register_of_16_bytes_takes_48() {
     assert_eq!(size_of::<Register<[u8; 16], Majority, Majority>>(), 288);
     assert_eq!(size_of::<Memory<State<[u8; 16]>>>(), 48);
 }
@@ -28,7 +28,7 @@ fn store(node: &mut Node) {
 }
 
 #[test]
-fn whoever_owes_something_does_not_rest() {
+fn a_register_with_pending_work_is_not_idle() {
     let mut node = Node::restore(config(0, 3, Epoch::FIRST), Memory::BLANK, 1);
     assert_eq!(node.resting(), Some(&Memory::BLANK));
     let mut other = Node::restore(config(1, 3, Epoch::FIRST), Memory::BLANK, 2);
@@ -36,8 +36,8 @@ fn whoever_owes_something_does_not_rest() {
     assert!(node.resting().is_none(), "a request");
     store(&mut node);
     while let Some(sent) = node.poll_transmit().filter(|sent| sent.to == member(1)) {
-        let heard = other.handle_message(NOW, member(0), sent.message);
-        heard.expect("its own ballot");
+        let handled = other.handle_message(NOW, member(0), sent.message);
+        handled.expect("its own ballot");
     }
     assert!(other.resting().is_none(), "a promise that is not stored");
     store(&mut other);
@@ -49,7 +49,7 @@ fn whoever_owes_something_does_not_rest() {
     node.poll_turn(NOW).expect("two have promised").write(7);
     store(&mut node);
     let Some(Message::Accept(vote)) = node.poll_transmit().map(|sent| sent.message) else {
-        panic!("it does not ask anybody");
+        panic!("no accept request was sent");
     };
     let accepted = Message::Accepted {
         ballot: vote.ballot,
@@ -72,12 +72,12 @@ fn whoever_owes_something_does_not_rest() {
 }
 
 #[test]
-fn whoever_has_nothing_to_say_to_an_earlier_epoch_rests() {
+fn a_register_with_no_reply_for_an_earlier_epoch_stays_idle() {
     let next = Epoch::FIRST.next().expect("a second one");
     let mut node = Node::restore(config(0, 3, next), Memory::BLANK, 1);
     let ballot = Ballot::first(Epoch::FIRST, member(1));
-    let heard = node.handle_message(NOW, member(1), Message::Prepare { ballot });
-    heard.expect("a late message");
+    let handled = node.handle_message(NOW, member(1), Message::Prepare { ballot });
+    handled.expect("a late message");
     assert_eq!(node.poll_transmit(), None);
     assert!(node.resting().is_some());
 }

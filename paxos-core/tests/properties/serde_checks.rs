@@ -37,7 +37,7 @@ fn ballot_needs_a_round_and_a_member() {
 }
 
 #[test]
-fn memory_returns_unless_its_vote_is_above_its_promise() {
+fn memory_round_trips_unless_its_vote_is_above_its_promise() {
     let vote = Vote {
         ballot: ballot(1),
         value: 7_u32,
@@ -55,7 +55,7 @@ fn memory_returns_unless_its_vote_is_above_its_promise() {
 }
 
 #[test]
-fn config_returns_unless_it_is_of_a_non_member() {
+fn config_round_trips_unless_it_is_of_a_non_member() {
     let majority = Threshold::new(MemberSet::from_bits(0b111), 2).unwrap();
     let rule = ReadWrite::new(majority, majority).unwrap();
     let timeout = Duration::from_millis(50);
@@ -81,7 +81,7 @@ fn chain_holds_only_its_replicated_part() {
 }
 
 #[test]
-fn bytes_take_their_length_and_return_unless_they_are_too_many() {
+fn bytes_are_length_prefixed_and_round_trip_unless_too_long() {
     let bytes = Bytes::<64>::new(b"abc").unwrap();
     assert_eq!(postcard::to_slice(&bytes, &mut [0; 8]).unwrap(), b"\x03abc");
     assert_eq!(reread(&bytes), Bytes::<3>::new(b"abc").ok());

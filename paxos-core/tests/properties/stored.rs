@@ -1,6 +1,6 @@
 //! Members recover from the journals and registers that the first release stored.
 //!
-//! `tests/specimens/README.md` says how the fixture was made. It never changes.
+//! `tests/fixture/README.md` says how the fixture was made. It never changes.
 
 use std::collections::BTreeMap;
 
@@ -11,46 +11,48 @@ use paxos_core::synod::Memory;
 use paxos_core::{Ballot, Epoch};
 use quorum::systems::Threshold;
 
-use crate::table::{Table, WINDOW, config, member};
+use crate::table::{Cluster, WINDOW, config, member};
 
-const SPECIMENS: &str = include_str!("../specimens/members.txt");
+const FIXTURE: &str = include_str!("../specimens/members.txt");
 
 /// A register of one member.
 type Value = Register<u32, Threshold, Threshold>;
 
 /// The fixture's records by name. The file has one per line, in hexadecimal.
-fn specimens() -> BTreeMap<&'static str, Vec<Vec<u8>>> {
-    let mut specimens = BTreeMap::<_, Vec<_>>::new();
-    for line in SPECIMENS.lines() {
+fn fixture() -> BTreeMap<&'static str, Vec<Vec<u8>>> {
+    let mut fixture = BTreeMap::<_, Vec<_>>::new();
+    for line in FIXTURE.lines() {
         let (name, digits) = line.split_once(": ").expect("a name");
         let byte = |at: usize| u8::from_str_radix(&digits[at..at + 2], 16).expect("two digits");
         let record = (0..digits.len()).step_by(2).map(byte).collect();
-        specimens.entry(name).or_default().push(record);
+        fixture.entry(name).or_default().push(record);
     }
-    specimens
+    fixture
 }
 
 /// The history behind the fixture, with two leaders. The first member has compacted the slots
 /// before 3, and the last has a vote in its own ballot that no other member has seen.
-fn life() -> Table {
-    let mut table = Table::led_by(3, 0);
+fn fixture_history() -> Cluster {
+    let mut cluster = Cluster::led_by(3, 0);
     for command in 1..=5 {
-        table.nodes[0].propose(command * 70_000).expect("it leads");
-        table.settle();
+        cluster.nodes[0]
+            .propose(command * 70_000)
+            .expect("it leads");
+        cluster.settle();
     }
-    table.nodes[0].compact(paxos_core::multi::Slot::new(3));
-    table.nodes[0].propose(6).expect("it leads");
-    table.settle();
-    table.away.insert(member(0));
-    table.pass(1_000);
-    table.lead(2);
-    table.nodes[2].propose(7).expect("it leads");
-    table.persist(2);
-    table
+    cluster.nodes[0].compact(paxos_core::multi::Slot::new(3));
+    cluster.nodes[0].propose(6).expect("it leads");
+    cluster.settle();
+    cluster.down.insert(member(0));
+    cluster.pass(1_000);
+    cluster.lead(2);
+    cluster.nodes[2].propose(7).expect("it leads");
+    cluster.persist(2);
+    cluster
 }
 
 /// Changes a register from `before` to `next`, and returns its stored state.
-#[allow(deprecated, reason = "the first release knows no other")]
+#[allow(deprecated, reason = "the first release has no alternative")]
 fn change(memory: Memory<State<u32>>, before: Option<u32>, next: u32) -> Memory<State<u32>> {
     let mut node: Value = Register::restore(config(0, 1, Epoch::FIRST), memory, 9);
     node.request(Instant::ZERO).expect("it is idle");
@@ -74,14 +76,18 @@ fn change(memory: Memory<State<u32>>, before: Option<u32>, next: u32) -> Memory<
 }
 
 #[test]
-#[ignore = "writes specimens, which is the affair of the first release"]
+#[ignore = "writes the fixture, which only the first release may do"]
 fn specimens_are_written() {
     let line = |name: &str, bytes: &[u8]| {
         let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         format!("{name}: {digits}\n")
     };
     let mut text = String::new();
-    for (journal, name) in life().journals.iter().zip(["log 0", "log 1", "log 2"]) {
+    for (journal, name) in fixture_history()
+        .journals
+        .iter()
+        .zip(["log 0", "log 1", "log 2"])
+    {
         text.extend(journal.iter().map(|record| line(name, record)));
     }
     let memory = change(change(Memory::BLANK, None, 5), Some(5), 70_000);
@@ -92,50 +98,59 @@ fn specimens_are_written() {
 }
 
 #[test]
-fn members_go_on_from_the_log_that_the_first_release_stored() {
+fn members_recover_the_log_that_the_first_release_stored() {
     let commands = [70_000, 140_000, 210_000, 280_000, 350_000, 6].map(Entry::Command);
-    let mut stored = specimens();
-    let mut table = Table::new(3);
+    let mut stored = fixture();
+    let mut cluster = Cluster::new(3);
     for (index, name) in ["log 0", "log 1", "log 2"].into_iter().enumerate() {
-        table.journals[index] = stored.remove(name).expect(name);
+        cluster.journals[index] = stored.remove(name).expect(name);
         // The first member's compacted slots survive only in its application's state.
-        table.applied[index] = match index {
+        cluster.applied[index] = match index {
             0 => commands[..3].to_vec(),
             _ => Vec::new(),
         };
-        table.restart(index);
-        table.apply(index);
+        cluster.restart(index);
+        cluster.apply(index);
     }
     // Each member can apply at once what its journal records as chosen.
-    assert_eq!(table.applied[0], commands[..5]);
-    assert_eq!(table.applied[1], commands);
-    assert_eq!(table.applied[2], commands);
+    assert_eq!(cluster.applied[0], commands[..5]);
+    assert_eq!(cluster.applied[1], commands);
+    assert_eq!(cluster.applied[2], commands);
     let first = Ballot::first(Epoch::FIRST, member(0));
-    assert!(table.nodes.iter().all(|node| node.role() == Role::Follower));
-    assert!(table.nodes[2].ballot().is_some_and(|ballot| ballot > first));
+    assert!(
+        cluster
+            .nodes
+            .iter()
+            .all(|node| node.role() == Role::Follower)
+    );
+    assert!(
+        cluster.nodes[2]
+            .ballot()
+            .is_some_and(|ballot| ballot > first)
+    );
 
     // The next leader's quorum includes the last member, so it completes that member's proposal.
-    table.away.insert(member(0));
-    table.lead(1);
-    table.away.remove(member(0));
-    table.nodes[1].propose(8).expect("it leads");
-    table.pass(1_000);
+    cluster.down.insert(member(0));
+    cluster.lead(1);
+    cluster.down.remove(member(0));
+    cluster.nodes[1].propose(8).expect("it leads");
+    cluster.pass(1_000);
     let all = [&commands[..], &[Entry::Command(7), Entry::Command(8)]].concat();
     for index in 0..3 {
-        assert_eq!(table.applied[index], all, "member {index}");
-        table.restart(index);
+        assert_eq!(cluster.applied[index], all, "member {index}");
+        cluster.restart(index);
     }
-    table.lead(0);
-    table.nodes[0].propose(9).expect("it leads");
-    table.settle();
+    cluster.lead(0);
+    cluster.nodes[0].propose(9).expect("it leads");
+    cluster.settle();
     let all = [&all[..], &[Entry::Command(9)]].concat();
-    assert!(table.applied.iter().all(|applied| *applied == all));
+    assert!(cluster.applied.iter().all(|applied| *applied == all));
 }
 
 #[test]
-#[allow(deprecated, reason = "the older question is answered as before")]
-fn a_register_goes_on_from_what_the_first_release_stored() {
-    let stored = &specimens()["register"][0];
+#[allow(deprecated, reason = "the deprecated accessor must keep working")]
+fn a_register_recovers_the_state_that_the_first_release_stored() {
+    let stored = &fixture()["register"][0];
     let memory = Memory::<State<u32>>::from_bytes(stored).expect("a whole memory");
     let state = memory.vote().expect("it has accepted something").value;
     assert_eq!((*state.value(), state.version()), (70_000, 2));
@@ -144,8 +159,8 @@ fn a_register_goes_on_from_what_the_first_release_stored() {
 }
 
 #[test]
-fn a_damaged_specimen_is_refused_by_name() {
-    let stored = specimens();
+fn a_corrupt_fixture_is_refused_with_the_right_error() {
+    let stored = fixture();
     let read = |bytes: &[u8]| Memory::<State<u32>>::from_bytes(bytes).err();
     let memory = &stored["register"][0];
     assert_eq!(

@@ -9,12 +9,12 @@ use quorum::{Member, MemberSet};
 
 type Node = Synod<u8, Threshold, Threshold>;
 
-const PATIENCE: Duration = Duration::from_millis(10);
+const TIMEOUT: Duration = Duration::from_millis(10);
 
-struct World {
+struct Simulation {
     nodes: Vec<Node>,
     /// The stored state of each node.
-    media: Vec<Memory<u8>>,
+    disks: Vec<Memory<u8>>,
     rule: ReadWrite<Threshold, Threshold>,
     network: Vec<(Member, Transmit<u8>)>,
     random: Jitter,
@@ -25,19 +25,19 @@ fn member(index: usize) -> Member {
     Member::new(index).expect("few members")
 }
 
-impl World {
+impl Simulation {
     fn new(count: usize, promise: usize, seed: u64) -> Self {
         let rule = read_write(MemberSet::first(count), promise, count + 1 - promise);
-        let mut world = Self {
+        let mut sim = Self {
             nodes: Vec::new(),
-            media: vec![Memory::BLANK; count],
-            rule: rule.expect("they meet"),
+            disks: vec![Memory::BLANK; count],
+            rule: rule.expect("the quorums intersect"),
             network: Vec::new(),
             random: Jitter::new(seed),
             now: Instant::ZERO,
         };
-        world.nodes = (0..count).map(|index| world.started(index)).collect();
-        world
+        sim.nodes = (0..count).map(|index| sim.started(index)).collect();
+        sim
     }
 
     fn started(&mut self, index: usize) -> Node {
@@ -46,20 +46,20 @@ impl World {
             epoch: Epoch::FIRST,
             rule: self.rule,
             learners: MemberSet::EMPTY,
-            patience: PATIENCE,
+            patience: TIMEOUT,
         };
         let seed = self.random.next_u64();
-        Node::restore(config, self.media[index], seed, self.now)
+        Node::restore(config, self.disks[index], seed, self.now)
     }
 
-    fn step(&mut self, is_calm: bool) {
+    fn step(&mut self, is_fault_free: bool) {
         let index = self.random.below(self.nodes.len() as u64) as usize;
-        match self.random.below(if is_calm { 14 } else { 16 }) {
+        match self.random.below(if is_fault_free { 14 } else { 16 }) {
             0..=2 => {
                 if let Some(write) = self.nodes[index].poll_persist() {
                     let fact = *write.fact();
                     let ticket = write.into_ticket();
-                    self.media[index] = fact;
+                    self.disks[index] = fact;
                     let done = self.nodes[index].handle_persisted(self.now, &ticket);
                     done.expect("its own ticket");
                 }
@@ -70,15 +70,15 @@ impl World {
                 }
             }
             6..=11 if !self.network.is_empty() => {
-                let place = self.random.below(self.network.len() as u64) as usize;
+                let position = self.random.below(self.network.len() as u64) as usize;
                 let (from, transmit) = match self.random.below(8) {
-                    0 => self.network[place],
-                    _ => self.network.swap_remove(place),
+                    0 => self.network[position],
+                    _ => self.network.swap_remove(position),
                 };
-                if is_calm || self.random.below(6) > 0 {
+                if is_fault_free || self.random.below(6) > 0 {
                     let to = &mut self.nodes[transmit.to.index()];
-                    let heard = to.handle_message(self.now, from, transmit.message);
-                    heard.expect("everybody is honest");
+                    let handled = to.handle_message(self.now, from, transmit.message);
+                    handled.expect("a valid message");
                 }
             }
             6..=12 => {
@@ -104,33 +104,33 @@ impl World {
 }
 
 #[test]
-fn one_value_is_chosen_and_stays_so_whatever_happens() {
+fn one_value_is_chosen_and_never_changes_under_faults() {
     for seed in harness::soak::seeds(0..3_000) {
         let count = 1 + seed as usize % 5;
         let promise = 1 + seed as usize / 5 % count;
-        let mut world = World::new(count, promise, seed);
+        let mut sim = Simulation::new(count, promise, seed);
         let mut chosen = None;
         for _ in 0..400 {
-            world.step(false);
-            let now = world.chosen();
+            sim.step(false);
+            let now = sim.chosen();
             assert!(
                 chosen.is_none() || now.is_none() || chosen == now,
                 "seed {seed}"
             );
             chosen = chosen.or(now);
         }
-        let _ = world.nodes[0].propose(world.now, 0);
+        let _ = sim.nodes[0].propose(sim.now, 0);
         let mut steps = 0;
-        while !world.nodes.iter().all(|node| node.chosen().is_some()) {
-            world.step(true);
-            let now = world.chosen();
+        while !sim.nodes.iter().all(|node| node.chosen().is_some()) {
+            sim.step(true);
+            let now = sim.chosen();
             assert!(
                 chosen.is_none() || now.is_none() || chosen == now,
                 "seed {seed}"
             );
             chosen = chosen.or(now);
             steps += 1;
-            assert!(steps < 100_000, "seed {seed}: nothing comes of it");
+            assert!(steps < 100_000, "seed {seed}: no progress");
         }
     }
 }

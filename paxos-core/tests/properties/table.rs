@@ -7,7 +7,7 @@ use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
 
 pub(crate) const WINDOW: usize = 8;
-pub(crate) const PATIENCE: Duration = Duration::from_millis(100);
+pub(crate) const TIMEOUT: Duration = Duration::from_millis(100);
 pub(crate) type Node = Multi<u32, Threshold, Threshold, 5, WINDOW>;
 
 pub(crate) fn member(index: usize) -> Member {
@@ -19,16 +19,17 @@ pub(crate) fn config(me: usize, count: usize, epoch: Epoch) -> Config<Threshold,
     Config {
         me: member(me),
         epoch,
-        rule: read_write(MemberSet::first(count), majority, majority).expect("majorities meet"),
+        rule: read_write(MemberSet::first(count), majority, majority)
+            .expect("majorities intersect"),
         learners: MemberSet::EMPTY,
-        patience: PATIENCE,
+        patience: TIMEOUT,
     }
 }
 
 /// A frame in flight: sender, recipient and bytes.
-pub(crate) type Letter = (Member, Member, Vec<u8>);
+pub(crate) type Envelope = (Member, Member, Vec<u8>);
 
-pub(crate) struct Table {
+pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Node>,
     pub(crate) journals: Vec<Vec<Vec<u8>>>,
     /// The entries that each member has applied.
@@ -36,7 +37,7 @@ pub(crate) struct Table {
     pub(crate) now: Instant,
     pub(crate) epoch: Epoch,
     /// Members that neither send nor receive.
-    pub(crate) away: MemberSet,
+    pub(crate) down: MemberSet,
     /// Links that drop every frame, as sender and recipient.
     pub(crate) cut: Vec<(Member, Member)>,
     /// The members whose writes never end, and those whose writes fail.
@@ -47,19 +48,19 @@ pub(crate) struct Table {
     seed: u64,
 }
 
-impl Table {
+impl Cluster {
     pub(crate) fn new(count: usize) -> Self {
         Self::with_learners(count, 0)
     }
 
     pub(crate) fn with_learners(count: usize, learners: usize) -> Self {
-        let mut table = Self {
+        let mut cluster = Self {
             nodes: Vec::new(),
             journals: vec![Vec::new(); count],
             applied: vec![Vec::new(); count],
             now: Instant::ZERO,
             epoch: Epoch::FIRST,
-            away: MemberSet::EMPTY,
+            down: MemberSet::EMPTY,
             cut: Vec::new(),
             hung: MemberSet::EMPTY,
             full: MemberSet::EMPTY,
@@ -67,10 +68,10 @@ impl Table {
             seed: 0,
         };
         for index in 0..count {
-            let node = table.started(index, count, Slot::ZERO);
-            table.nodes.push(node);
+            let node = cluster.started(index, count, Slot::ZERO);
+            cluster.nodes.push(node);
         }
-        table
+        cluster
     }
 
     fn started(&mut self, index: usize, count: usize, applied: Slot) -> Node {
@@ -92,7 +93,7 @@ impl Table {
         let voters = count - self.learners;
         let mut config = config(index, voters, self.epoch);
         config.learners = MemberSet::first(count).difference(MemberSet::first(voters));
-        Node::restore(config, recovered, applied, 0, self.seed, self.now).expect("a sound state")
+        Node::restore(config, recovered, applied, 0, self.seed, self.now).expect("a valid state")
     }
 
     /// Crashes a member and restarts it from its journal.
@@ -108,7 +109,7 @@ impl Table {
         let stop = Slot::new(state.len() as u64 - 1);
         self.journals = vec![Vec::new(); count];
         let begun = Recovered::blank().enter(self.epoch, stop);
-        let begun = begun.expect("nobody has taken part in it");
+        let begun = begun.expect("a new epoch");
         self.nodes = (0..count)
             .map(|index| self.continued(index, count, begun.clone(), stop.plus(1)))
             .collect();
@@ -146,21 +147,21 @@ impl Table {
     }
 
     /// Drains a member's outgoing frames.
-    pub(crate) fn letters(&mut self, index: usize) -> Vec<Letter> {
-        let mut letters = Vec::new();
+    pub(crate) fn outbox(&mut self, index: usize) -> Vec<Envelope> {
+        let mut envelopes = Vec::new();
         let mut buffer = [0; 512];
         while let Some(frame) = self.nodes[index].poll_frame(&mut buffer).expect("room") {
-            letters.push((member(index), frame.to, frame.bytes.to_vec()));
+            envelopes.push((member(index), frame.to, frame.bytes.to_vec()));
         }
-        letters
+        envelopes
     }
 
-    pub(crate) fn deliver(&mut self, letters: Vec<Letter>) {
-        for (from, to, bytes) in letters {
+    pub(crate) fn deliver(&mut self, envelopes: Vec<Envelope>) {
+        for (from, to, bytes) in envelopes {
             let is_cut = self.cut.contains(&(from, to));
-            if !self.away.contains(from) && !self.away.contains(to) && !is_cut {
-                let heard = self.nodes[to.index()].handle_frame(self.now, from, &bytes);
-                heard.expect("everybody is honest");
+            if !self.down.contains(from) && !self.down.contains(to) && !is_cut {
+                let handled = self.nodes[to.index()].handle_frame(self.now, from, &bytes);
+                handled.expect("a valid message");
             }
         }
     }
@@ -175,18 +176,18 @@ impl Table {
     /// Writes, sends and applies until all members are idle, without advancing the clock.
     pub(crate) fn settle(&mut self) {
         loop {
-            let mut letters = Vec::new();
+            let mut envelopes = Vec::new();
             for index in 0..self.nodes.len() {
-                if !self.away.contains(member(index)) {
+                if !self.down.contains(member(index)) {
                     self.persist(index);
-                    letters.append(&mut self.letters(index));
+                    envelopes.append(&mut self.outbox(index));
                     self.apply(index);
                 }
             }
-            if letters.is_empty() {
+            if envelopes.is_empty() {
                 return;
             }
-            self.deliver(letters);
+            self.deliver(envelopes);
         }
     }
 
@@ -195,7 +196,7 @@ impl Table {
         for _ in 0..milliseconds {
             self.now = self.now.saturating_add(Duration::from_millis(1));
             for index in 0..self.nodes.len() {
-                if !self.away.contains(member(index)) {
+                if !self.down.contains(member(index)) {
                     self.nodes[index].handle_timeout(self.now);
                 }
             }
@@ -207,7 +208,7 @@ impl Table {
     /// second.
     pub(crate) fn chooses(&mut self, command: u32) -> bool {
         for index in 0..self.nodes.len() {
-            if !self.away.contains(member(index)) && self.nodes[index].role() == Role::Leader {
+            if !self.down.contains(member(index)) && self.nodes[index].role() == Role::Leader {
                 self.nodes[index].propose(command).expect("there is room");
             }
         }
@@ -225,9 +226,9 @@ impl Table {
 
     /// A group that `index` leads.
     pub(crate) fn led_by(count: usize, index: usize) -> Self {
-        let mut table = Self::new(count);
-        table.lead(index);
-        table
+        let mut cluster = Self::new(count);
+        cluster.lead(index);
+        cluster
     }
 
     pub(crate) fn lead(&mut self, index: usize) {

@@ -11,7 +11,7 @@ use quorum::{Member, MemberSet};
 
 use crate::group::{Group, counting};
 use crate::host::{Counter, Host};
-use crate::table::{PATIENCE, Table, WINDOW, config, member};
+use crate::table::{Cluster, TIMEOUT, WINDOW, config, member};
 
 fn majority() -> Threshold {
     Threshold::new(MemberSet::first(3), 2).expect("a rule")
@@ -43,7 +43,7 @@ fn preparation() -> Preparation<u8> {
 }
 
 #[test]
-fn to_accept_is_to_promise() {
+fn accepting_implies_a_promise() {
     let mut acceptor = Acceptor::restore(Memory::BLANK, 1);
     let vote = vote(ballot(5, 1), 7).expect("a vote");
     acceptor.handle_accept(vote).expect("the first value");
@@ -54,7 +54,7 @@ fn to_accept_is_to_promise() {
 }
 
 #[test]
-fn an_attempt_that_failed_does_not_get_its_ballot_back() {
+fn the_ballot_of_a_failed_attempt_is_not_reused() {
     let mut proposer = Proposer::new(Epoch::FIRST, member(0), None);
     let first = proposer.prepare::<u8>().expect("a round").ballot();
     // A refusal reports a ballot that is no higher than what this proposer knows.
@@ -66,18 +66,14 @@ fn an_attempt_that_failed_does_not_get_its_ballot_back() {
 #[test]
 fn a_restart_does_not_repeat_a_ballot() {
     let now = Instant::ZERO;
-    let mut medium = Memory::BLANK;
+    let mut storage = Memory::BLANK;
     let mut last = None;
     for start in 0..10 {
-        let mut node = Synod::restore(config(0, 3, Epoch::FIRST), medium, start, now);
-        node.propose(now, 7).expect("nobody has yet");
-        assert_eq!(
-            node.poll_transmit(),
-            None,
-            "nobody hears before it is stored"
-        );
+        let mut node = Synod::restore(config(0, 3, Epoch::FIRST), storage, start, now);
+        node.propose(now, 7).expect("the first proposal");
+        assert_eq!(node.poll_transmit(), None, "the ballot is not stored yet");
         let write = node.poll_persist().expect("a promise of its own");
-        medium = *write.fact();
+        storage = *write.fact();
         let ticket = write.into_ticket();
         node.handle_persisted(now, &ticket).expect("its own ticket");
         let message = node.poll_transmit().expect("a request").message;
@@ -93,20 +89,23 @@ fn a_restart_does_not_repeat_a_ballot() {
 fn answers_to_an_earlier_attempt_do_not_count() {
     let mut preparation = preparation();
     let old = ballot(9, 0);
-    let told = preparation.handle_promise(member(1), old, None);
-    assert_eq!((told, preparation.promised()), (Ok(()), MemberSet::EMPTY));
+    let handled = preparation.handle_promise(member(1), old, None);
+    assert_eq!(
+        (handled, preparation.promised()),
+        (Ok(()), MemberSet::EMPTY)
+    );
     let mut learner = Learner::new(vote(ballot(10, 0), 7).expect("a vote"));
     learner.handle_accepted(member(1), old);
     assert_eq!(learner.accepted(), MemberSet::EMPTY);
 }
 
 #[test]
-fn one_answer_twice_is_one_answer() {
+fn a_duplicate_promise_counts_once() {
     let mut preparation = preparation();
     let ballot = preparation.ballot();
     for _ in 0..2 {
-        let told = preparation.handle_promise(member(1), ballot, None);
-        assert_eq!(told, Ok(()));
+        let handled = preparation.handle_promise(member(1), ballot, None);
+        assert_eq!(handled, Ok(()));
     }
     assert!(preparation.permit(&majority()).is_err());
 }
@@ -122,8 +121,8 @@ fn the_latest_vote_counts_and_not_the_first_or_the_most_frequent() {
                 3 => vote(ballot(8, 2), 30),
                 _ => vote(ballot(3, 1), 10),
             };
-            let told = preparation.handle_promise(member(from), ballot_now, vote);
-            assert_eq!(told, Ok(()));
+            let handled = preparation.handle_promise(member(from), ballot_now, vote);
+            assert_eq!(handled, Ok(()));
         }
         let permit = preparation.permit(&five).expect("a quorum");
         assert_eq!(permit.accept(99).value, 30);
@@ -134,10 +133,10 @@ fn the_latest_vote_counts_and_not_the_first_or_the_most_frequent() {
 fn two_values_in_one_ballot_are_an_error_and_not_a_choice() {
     let mut preparation = preparation();
     let (now, then) = (preparation.ballot(), ballot(3, 1));
-    let told = preparation.handle_promise(member(1), now, vote(then, 10));
-    assert_eq!(told, Ok(()));
-    let told = preparation.handle_promise(member(2), now, vote(then, 11));
-    assert_eq!(told, Err(Contradiction { ballot: then }));
+    let handled = preparation.handle_promise(member(1), now, vote(then, 10));
+    assert_eq!(handled, Ok(()));
+    let handled = preparation.handle_promise(member(2), now, vote(then, 11));
+    assert_eq!(handled, Err(Contradiction { ballot: then }));
     assert!(preparation.permit(&majority()).is_err());
 }
 
@@ -150,26 +149,28 @@ fn two_members_in_one_round_have_different_ballots() {
 }
 
 #[test]
-fn who_forgets_old_slots_remembers_its_promise() {
-    let mut table = Table::led_by(3, 0);
+fn the_promise_survives_compaction_and_a_restart() {
+    let mut cluster = Cluster::led_by(3, 0);
     for command in 0..WINDOW as u32 {
-        table.nodes[0].propose(command).expect("there is room");
+        cluster.nodes[0].propose(command).expect("there is room");
     }
-    table.settle();
-    let old = table.nodes[0].clone();
-    table.lead(1);
+    cluster.settle();
+    let old = cluster.nodes[0].clone();
+    cluster.lead(1);
     for index in 0..3 {
-        table.nodes[index].compact(Slot::new(WINDOW as u64));
-        table.persist(index);
-        table.restart(index);
+        cluster.nodes[index].compact(Slot::new(WINDOW as u64));
+        cluster.persist(index);
+        cluster.restart(index);
     }
     // The old leader does not know of the new one, and no member accepts its proposal.
-    table.nodes[0] = old;
-    table.nodes[0].compact(Slot::new(WINDOW as u64));
-    table.nodes[0].propose(99).expect("it thinks that it leads");
-    table.settle();
+    cluster.nodes[0] = old;
+    cluster.nodes[0].compact(Slot::new(WINDOW as u64));
+    cluster.nodes[0]
+        .propose(99)
+        .expect("it thinks that it leads");
+    cluster.settle();
     assert!(
-        table
+        cluster
             .applied
             .iter()
             .all(|applied| !applied.contains(&Entry::Command(99)))
@@ -177,7 +178,7 @@ fn who_forgets_old_slots_remembers_its_promise() {
 }
 
 #[test]
-fn a_write_that_failed_is_no_promise() {
+fn no_promise_is_sent_after_a_failed_write() {
     let mut acceptor = Acceptor::<u8>::restore(Memory::BLANK, 1);
     acceptor.handle_prepare(ballot(1, 1));
     let ticket = acceptor.poll_persist().expect("a promise").into_ticket();
@@ -190,13 +191,13 @@ fn a_write_that_failed_is_no_promise() {
 /// No later proposal follows that would carry the lost entry along.
 #[test]
 fn the_last_proposal_is_decided_although_each_request_for_it_got_lost() {
-    let mut table = Table::led_by(3, 0);
-    table.nodes[0].propose(7).expect("it leads");
-    table.persist(0);
-    assert!(!table.letters(0).is_empty(), "and nobody gets them");
-    table.pass(3 * PATIENCE.as_micros() / 1000);
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.nodes[0].propose(7).expect("it leads");
+    cluster.persist(0);
+    assert!(!cluster.outbox(0).is_empty(), "these are lost");
+    cluster.pass(3 * TIMEOUT.as_micros() / 1000);
     assert!(
-        table
+        cluster
             .applied
             .iter()
             .all(|applied| *applied == [Entry::Command(7)])
@@ -205,18 +206,18 @@ fn the_last_proposal_is_decided_although_each_request_for_it_got_lost() {
 
 #[test]
 fn the_last_proposal_is_decided_although_each_answer_got_lost() {
-    let mut table = Table::led_by(3, 0);
-    table.nodes[0].propose(7).expect("it leads");
-    table.persist(0);
-    let letters = table.letters(0);
-    table.deliver(letters);
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.nodes[0].propose(7).expect("it leads");
+    cluster.persist(0);
+    let envelopes = cluster.outbox(0);
+    cluster.deliver(envelopes);
     for index in 1..3 {
-        table.persist(index);
-        assert!(!table.letters(index).is_empty(), "and nobody gets them");
+        cluster.persist(index);
+        assert!(!cluster.outbox(index).is_empty(), "these are lost");
     }
-    table.pass(3 * PATIENCE.as_micros() / 1000);
+    cluster.pass(3 * TIMEOUT.as_micros() / 1000);
     assert!(
-        table
+        cluster
             .applied
             .iter()
             .all(|applied| *applied == [Entry::Command(7)])
@@ -232,11 +233,11 @@ fn an_acknowledged_change_survives_an_earlier_one_that_got_lost() {
     let mut group = Group::<Counter>::new(counting(3, members), 1);
     let [proposer, holder] = [0, 4].map(member);
     let mut play = |index: usize, lost: &dyn Fn(Member, Member, u8) -> bool| {
-        group.hosts[index].1.wish(group.now);
+        group.hosts[index].1.submit(group.now);
         for _ in 0..60 {
             group.pass();
-            let letters = &mut group.network;
-            letters.retain(|letter| !lost(letter.from, letter.to, letter.bytes[0]));
+            let envelopes = &mut group.network;
+            envelopes.retain(|envelope| !lost(envelope.from, envelope.to, envelope.bytes[0]));
         }
         if index == 0 {
             let now = group.now;
@@ -246,7 +247,7 @@ fn an_acknowledged_change_survives_an_earlier_one_that_got_lost() {
     };
     let unheard = play(0, &|_, to, kind| to != holder && kind == 4);
     assert_eq!(unheard, None);
-    let heard = play(0, &|from, to, _| from == holder || to == holder);
+    let handled = play(0, &|from, to, _| from == holder || to == holder);
     let seen = play(2, &|from, to, _| from == proposer || to == proposer);
-    assert!(heard.is_some() && seen > heard, "{heard:?} {seen:?}");
+    assert!(handled.is_some() && seen > handled, "{heard:?} {seen:?}");
 }

@@ -12,7 +12,7 @@ use crate::table::{config, member};
 
 type Node = Register<u32, Threshold, Threshold>;
 
-const EVERYBODY: [usize; 4] = [0, 1, 2, 3];
+const ALL_MEMBERS: [usize; 4] = [0, 1, 2, 3];
 
 fn trio(me: usize, epoch: Epoch, learners: MemberSet) -> Config<Threshold, Threshold> {
     Config {
@@ -25,7 +25,7 @@ fn ballot(round: u64, member: u64) -> Ballot {
     Ballot::from_bytes(&(round << 8 | member).to_be_bytes()).expect("a ballot")
 }
 
-/// Members that share a register. No message is lost between the members in `there`.
+/// Members that share a register. No message is lost between the members in `up`.
 struct Shared {
     nodes: Vec<Node>,
     now: Instant,
@@ -47,15 +47,15 @@ impl Shared {
         }
     }
 
-    fn settle(&mut self, there: &[usize]) {
-        let mut has_news = true;
-        while core::mem::take(&mut has_news) {
-            for index in there {
+    fn settle(&mut self, up: &[usize]) {
+        let mut has_progress = true;
+        while core::mem::take(&mut has_progress) {
+            for index in up {
                 self.store(*index);
                 while let Some(transmit) = self.nodes[*index].poll_transmit() {
                     let to = transmit.to.index();
-                    if there.contains(&to) {
-                        has_news = true;
+                    if up.contains(&to) {
+                        has_progress = true;
                         // Members that disagree about the membership reject each other's messages.
                         let _ = self.nodes[to].handle_message(
                             self.now,
@@ -72,18 +72,18 @@ impl Shared {
     fn change(
         &mut self,
         index: usize,
-        there: &[usize],
+        up: &[usize],
         mut decide: impl FnMut(Option<State<u32>>) -> Option<u32>,
     ) -> Option<State<u32>> {
         self.nodes[index].request(self.now).expect("it is idle");
         for _ in 0..10_000 {
-            self.settle(there);
+            self.settle(up);
             if let Some(turn) = self.nodes[index].poll_turn(self.now) {
                 match decide(turn.current().copied()) {
                     Some(next) => turn.write(next),
                     None => turn.keep(),
                 }
-                self.settle(there);
+                self.settle(up);
             }
             match self.nodes[index].poll_outcome() {
                 Some(Outcome::Applied(state)) => return Some(*state),
@@ -92,49 +92,49 @@ impl Shared {
                 None => {}
             }
             self.now = self.now.saturating_add(Duration::from_millis(10));
-            for index in there {
+            for index in up {
                 self.nodes[*index].handle_timeout(self.now);
             }
         }
-        panic!("nothing comes of it");
+        panic!("no progress");
     }
 
-    fn read(&mut self, index: usize, there: &[usize]) -> Option<u32> {
-        let state = self.change(index, there, |_| None);
+    fn read(&mut self, index: usize, up: &[usize]) -> Option<u32> {
+        let state = self.change(index, up, |_| None);
         state.map(|state| *state.value())
     }
 }
 
 #[test]
-fn a_learner_that_the_deleting_member_did_not_know_brought_the_value_back() {
+fn a_learner_unknown_to_the_deleting_member_does_not_resurrect_the_value() {
     let learner = MemberSet::single(member(3));
     // Member 1 still has the configuration from before the learner came.
     let start = |me: usize, memory| {
         let learners = if me == 1 { MemberSet::EMPTY } else { learner };
         Node::restore(trio(me, Epoch::FIRST, learners), memory, 9 + me as u64)
     };
-    let mut shared = Shared::new(EVERYBODY.map(|me| start(me, Memory::BLANK)));
-    shared.change(0, &EVERYBODY, |_| Some(7));
+    let mut shared = Shared::new(ALL_MEMBERS.map(|me| start(me, Memory::BLANK)));
+    shared.change(0, &ALL_MEMBERS, |_| Some(7));
     shared.nodes[1].request(shared.now).expect("it is idle");
-    shared.settle(&EVERYBODY);
+    shared.settle(&ALL_MEMBERS);
     let turn = shared.nodes[1].poll_turn(shared.now);
     turn.expect("a quorum has promised").delete();
-    shared.settle(&EVERYBODY);
+    shared.settle(&ALL_MEMBERS);
     assert!(matches!(
         shared.nodes[1].poll_outcome(),
         Some(Outcome::Applied(state)) if state.is_deleted()
     ));
     for me in 0..3 {
         let floor = shared.nodes[me].resting().and_then(Memory::forget);
-        let floor = floor.expect("all whom member 1 knows have accepted the deletion");
+        let floor = floor.expect("all members known to member 1 have accepted the deletion");
         let mut bytes = [0; 9];
         let ballot = floor.to_bytes(&mut bytes[1..]).expect("room").len();
         bytes[0] = 1;
         let memory = Memory::from_bytes(&bytes[..=ballot]).expect("a promise");
         shared.nodes[me] = start(me, memory);
     }
-    assert_eq!(shared.read(3, &EVERYBODY), None, "the learner");
-    assert_eq!(shared.read(0, &EVERYBODY), None, "a member that asks it");
+    assert_eq!(shared.read(3, &ALL_MEMBERS), None, "the learner");
+    assert_eq!(shared.read(0, &ALL_MEMBERS), None, "a member that asks it");
 }
 
 /// The stored state of a member with a vote in this round.
@@ -150,7 +150,7 @@ fn after_rounds(round: u64, version: u32) -> Memory<State<u32>> {
 }
 
 #[test]
-fn a_member_that_slept_for_more_rounds_than_a_ballot_may_leap_never_came_back() {
+fn a_member_more_rounds_behind_than_the_jump_limit_rejoins() {
     let memory = |me| match me {
         0 => Memory::BLANK,
         _ => after_rounds(5 << 32, 9),
@@ -164,14 +164,14 @@ fn a_member_that_slept_for_more_rounds_than_a_ballot_may_leap_never_came_back() 
 }
 
 #[test]
-fn two_messages_of_a_liar_locked_a_member_out_of_its_group() {
+fn two_byzantine_prepares_do_not_lock_a_member_out() {
     let start = |me| Node::restore(trio(me, Epoch::FIRST, MemberSet::EMPTY), Memory::BLANK, 3);
     let mut shared = Shared::new([0, 1, 2].map(start));
     for round in [1 << 32, 1 << 33] {
         let ballot = ballot(round, 2);
-        let told =
+        let handled =
             shared.nodes[0].handle_message(shared.now, member(2), Message::Prepare { ballot });
-        assert_eq!(told, Ok(()));
+        assert_eq!(handled, Ok(()));
         shared.store(0);
     }
     shared.change(1, &[0, 1], |_| Some(7));
@@ -180,13 +180,13 @@ fn two_messages_of_a_liar_locked_a_member_out_of_its_group() {
 
 /// One message raises the known ballot by at most 2^32 rounds, so a few cannot exhaust an epoch.
 #[test]
-fn a_far_ballot_is_not_promised() {
+fn a_ballot_too_far_ahead_is_not_promised() {
     let mut node = Node::restore(trio(0, Epoch::FIRST, MemberSet::EMPTY), Memory::BLANK, 3);
     let ballot = ballot((1 << 40) - 1, 1);
     let prepare = Message::Prepare { ballot };
     for _ in 0..9 {
-        let told = node.handle_message(Instant::ZERO, member(1), prepare);
-        assert_eq!(told, Ok(()));
+        let handled = node.handle_message(Instant::ZERO, member(1), prepare);
+        assert_eq!(handled, Ok(()));
         assert!(node.poll_persist().is_none() && node.poll_transmit().is_none());
     }
     node.request(Instant::ZERO).expect("it is idle");
@@ -199,15 +199,15 @@ fn a_far_ballot_is_not_promised() {
 }
 
 #[test]
-fn a_witness_that_slept_comes_back() {
+fn a_witness_that_is_many_rounds_behind_rejoins() {
     let rule = trio(2, Epoch::FIRST, MemberSet::EMPTY);
     let mut witness = Witness::restore(rule, Memory::BLANK, 3);
     let ballot = ballot(3 << 32, 0);
     let prepare = Message::<u32>::Prepare { ballot };
     let mut asked = 0;
     while witness.poll_persist().is_none() {
-        let told = witness.handle_message(member(0), &prepare);
-        assert_eq!(told, Ok(()));
+        let handled = witness.handle_message(member(0), &prepare);
+        assert_eq!(handled, Ok(()));
         asked += 1;
     }
     assert_eq!(asked, 3);
@@ -239,13 +239,13 @@ fn an_election_hears_of_a_leader_that_is_far_ahead() {
 
 /// Compare-and-swap on the version fails once versions saturate, because all states look the same.
 #[test]
-fn equal_versions_hid_a_change_of_somebody_else() {
+fn the_origin_reveals_a_change_that_saturated_versions_hide() {
     let memory = after_rounds(1, u32::MAX);
     let start = |me| Node::restore(trio(me, Epoch::FIRST, MemberSet::EMPTY), memory, 3);
     let mut shared = Shared::new([0, 1, 2].map(start));
-    let there = [0, 1, 2];
-    let seen = shared.change(0, &there, |_| None).expect("a value");
-    let changed = shared.change(1, &there, |_| Some(6)).expect("a value");
+    let up = [0, 1, 2];
+    let seen = shared.change(0, &up, |_| None).expect("a value");
+    let changed = shared.change(1, &up, |_| Some(6)).expect("a value");
     #[expect(deprecated, reason = "this is the trap")]
     let versions = (seen.version(), changed.version());
     assert_eq!(versions.0, versions.1);
@@ -253,12 +253,12 @@ fn equal_versions_hid_a_change_of_somebody_else() {
         let origin = state.map(|state| state.origin());
         (origin == Some(seen.origin())).then_some(7)
     };
-    let state = shared.change(0, &there, unless_changed);
+    let state = shared.change(0, &up, unless_changed);
     assert_eq!(state, Some(changed));
 }
 
 #[test]
-fn a_second_hand_over_of_the_last_state_replaced_newer_memory() {
+fn a_second_copy_of_the_final_state_does_not_replace_newer_state() {
     let next = Epoch::FIRST.next().expect("a second one");
     let start = |me| Node::restore(trio(me, Epoch::FIRST, MemberSet::EMPTY), Memory::BLANK, 3);
     let mut shared = Shared::new([0, 1, 2].map(start));
@@ -287,7 +287,7 @@ fn a_second_hand_over_of_the_last_state_replaced_newer_memory() {
 
 /// With a promise in a later epoch a member takes part in no earlier one.
 #[test]
-fn the_floor_of_a_later_epoch_kept_a_member_out() {
+fn the_floor_of_a_later_epoch_is_refused() {
     let floor = |epoch: u64| Floor::from_bytes(&(epoch << 48 | 1 << 8).to_be_bytes());
     let [first, second] = [0, 1].map(|epoch| floor(epoch).expect("a floor"));
     let next = Epoch::FIRST.next().expect("a second one");
@@ -298,7 +298,7 @@ fn the_floor_of_a_later_epoch_kept_a_member_out() {
 }
 
 #[test]
-fn a_process_that_is_no_member_proposed_for_ever() {
+fn the_config_of_a_non_member_is_refused() {
     let Config {
         epoch,
         rule,
@@ -313,22 +313,22 @@ fn a_process_that_is_no_member_proposed_for_ever() {
 }
 
 #[test]
-fn an_election_without_room_for_all_never_ended() {
+fn an_election_without_room_for_all_members_is_refused() {
     let restore = |me: usize| {
         let config = trio(me, Epoch::FIRST, MemberSet::EMPTY);
         Election::<_, _, 2>::restore(config, None, 0, 1, Instant::ZERO)
     };
-    let refused = restore(0).expect_err("the third member has no place");
+    let refused = restore(0).expect_err("N is too small");
     assert_eq!(refused, elect::RestoreError::MembersOutOfRange);
 }
 
 type One = Synod<u32, Threshold, Threshold>;
 
-/// Runs the nodes in `there` for a minute.
-fn talk(nodes: &mut [One], there: &[usize], now: &mut Instant) {
+/// Runs the nodes in `up` for a minute.
+fn talk(nodes: &mut [One], up: &[usize], now: &mut Instant) {
     for _ in 0..6_000 {
         *now = now.saturating_add(Duration::from_millis(10));
-        for index in there {
+        for index in up {
             let node = &mut nodes[*index];
             node.handle_timeout(*now);
             while let Some(write) = node.poll_persist() {
@@ -337,10 +337,10 @@ fn talk(nodes: &mut [One], there: &[usize], now: &mut Instant) {
             }
             while let Some(transmit) = nodes[*index].poll_transmit() {
                 let to = transmit.to.index();
-                if there.contains(&to) {
+                if up.contains(&to) {
                     let from = Member::new(*index).expect("few");
-                    let heard = nodes[to].handle_message(*now, from, transmit.message);
-                    heard.expect("everybody is honest");
+                    let handled = nodes[to].handle_message(*now, from, transmit.message);
+                    handled.expect("a valid message");
                 }
             }
         }
@@ -348,7 +348,7 @@ fn talk(nodes: &mut [One], there: &[usize], now: &mut Instant) {
 }
 
 #[test]
-fn a_process_that_started_after_the_choice_never_heard_of_it() {
+fn a_node_that_starts_after_the_decision_learns_it() {
     let learner = MemberSet::single(member(3));
     let start = |me, now| {
         One::restore(
@@ -359,34 +359,34 @@ fn a_process_that_started_after_the_choice_never_heard_of_it() {
         )
     };
     let mut now = Instant::ZERO;
-    let mut nodes = EVERYBODY.map(|me| start(me, now));
-    nodes[0].propose(now, 5).expect("nobody has yet");
+    let mut nodes = ALL_MEMBERS.map(|me| start(me, now));
+    nodes[0].propose(now, 5).expect("the first proposal");
     talk(&mut nodes, &[0, 1], &mut now);
     for late in [2, 3] {
         nodes[late] = start(late, now);
     }
-    talk(&mut nodes, &EVERYBODY, &mut now);
+    talk(&mut nodes, &ALL_MEMBERS, &mut now);
     assert!(nodes.iter().all(|node| node.chosen() == Some(&5)));
     assert!(nodes.iter().all(|node| node.poll_timeout().is_none()));
 }
 
 #[test]
-fn a_learner_that_was_away_when_the_choice_was_made_asks_for_it() {
+fn a_learner_that_missed_the_decision_can_ask_for_it() {
     let learner = MemberSet::single(member(3));
     let mut now = Instant::ZERO;
     let start = |me| {
         let config = trio(me, Epoch::FIRST, learner);
         One::restore(config, Memory::BLANK, me as u64, now)
     };
-    let mut nodes = EVERYBODY.map(start);
+    let mut nodes = ALL_MEMBERS.map(start);
     // Nothing has been proposed, so all nodes eventually stop asking.
-    talk(&mut nodes, &EVERYBODY, &mut now);
+    talk(&mut nodes, &ALL_MEMBERS, &mut now);
     assert!(nodes.iter().all(|node| node.poll_timeout().is_none()));
-    nodes[0].propose(now, 5).expect("nobody has yet");
+    nodes[0].propose(now, 5).expect("the first proposal");
     talk(&mut nodes, &[0, 1, 2], &mut now);
-    talk(&mut nodes, &EVERYBODY, &mut now);
+    talk(&mut nodes, &ALL_MEMBERS, &mut now);
     assert_eq!(nodes[3].chosen(), None);
     nodes[3].ask(now);
-    talk(&mut nodes, &EVERYBODY, &mut now);
+    talk(&mut nodes, &ALL_MEMBERS, &mut now);
     assert_eq!(nodes[3].chosen(), Some(&5));
 }

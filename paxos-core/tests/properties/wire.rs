@@ -9,7 +9,7 @@ use paxos_core::register::{Floor, State};
 use paxos_core::synod::{Memory, Message, Vote};
 use paxos_core::{Ballot, Epoch, elect};
 
-use crate::table::{Node, PATIENCE, Table, WINDOW, config, member};
+use crate::table::{Cluster, Node, TIMEOUT, WINDOW, config, member};
 
 const DOCUMENT: &str = include_str!("../../../docs/WIRE.md");
 
@@ -26,7 +26,7 @@ fn vectors() -> BTreeMap<&'static str, Vec<u8>> {
             .flat_map(|line| digits(line).split_whitespace());
         let bytes = bytes.map(|byte| u8::from_str_radix(byte, 16).expect("two hexadecimal digits"));
         let earlier = vectors.insert(name.trim(), bytes.collect());
-        assert!(earlier.is_none(), "{name} stands twice in the document");
+        assert!(earlier.is_none(), "{name} appears twice in the document");
     }
     vectors
 }
@@ -38,9 +38,9 @@ fn bytes_of(value: &impl Canonical) -> Vec<u8> {
 
 /// The encodings that the code produces, by name.
 #[derive(Default)]
-struct Made(Vec<(&'static str, Vec<u8>)>);
+struct Encodings(Vec<(&'static str, Vec<u8>)>);
 
-impl Made {
+impl Encodings {
     fn value<T: Canonical + PartialEq + Debug>(&mut self, name: &'static str, value: T) {
         let bytes = bytes_of(&value);
         assert_eq!(T::from_bytes(&bytes), Ok(value));
@@ -48,134 +48,138 @@ impl Made {
     }
 
     /// Records a member's first frame of this kind, and delivers all of its frames.
-    fn frame(&mut self, name: &'static str, kind: u8, table: &mut Table, from: usize) {
-        table.persist(from);
-        let letters = table.letters(from);
-        let is_it = |letter: &&(_, _, Vec<u8>)| letter.2[0] == kind;
-        let (_, _, bytes) = letters.iter().find(is_it).expect(name);
+    fn frame(&mut self, name: &'static str, kind: u8, cluster: &mut Cluster, from: usize) {
+        cluster.persist(from);
+        let envelopes = cluster.outbox(from);
+        let is_it = |envelope: &&(_, _, Vec<u8>)| envelope.2[0] == kind;
+        let (_, _, bytes) = envelopes.iter().find(is_it).expect(name);
         self.0.push((name, bytes.clone()));
-        table.deliver(letters);
+        cluster.deliver(envelopes);
     }
 }
 
-fn messages(made: &mut Made) {
+fn messages(encodings: &mut Encodings) {
     let ballot = Ballot::first(Epoch::FIRST, member(1));
     let later = Ballot::first(Epoch::new(3).expect("an epoch"), member(2));
     let vote = Vote {
         ballot,
         value: 42_u16,
     };
-    made.value("ballot", later.next(member(5)).expect("another round"));
-    made.value("prepare", Message::<u16>::Prepare { ballot: later });
+    encodings.value("ballot", later.next(member(5)).expect("another round"));
+    encodings.value("prepare", Message::<u16>::Prepare { ballot: later });
     let promise = |vote| Message::Promise {
         ballot: later,
         vote,
     };
-    made.value("promise", promise(None));
-    made.value("promise-with-vote", promise(Some(vote)));
-    made.value("accept", Message::Accept(vote));
-    made.value("accepted", Message::<u16>::Accepted { ballot });
-    made.value("refused", Message::<u16>::Refused { promised: later });
-    made.value("chosen", Message::Chosen { value: 42_u16 });
+    encodings.value("promise", promise(None));
+    encodings.value("promise-with-vote", promise(Some(vote)));
+    encodings.value("accept", Message::Accept(vote));
+    encodings.value("accepted", Message::<u16>::Accepted { ballot });
+    encodings.value("refused", Message::<u16>::Refused { promised: later });
+    encodings.value("chosen", Message::Chosen { value: 42_u16 });
     let next = ballot.next(member(1)).expect("another round");
     let unseen = Message::<u16>::AcceptUnseen { ballot, next };
-    made.value("accept-unseen", unseen);
+    encodings.value("accept-unseen", unseen);
     let unseen = Message::<u16>::PromiseUnseen {
         ballot: later,
         voted: ballot,
     };
-    made.value("promise-unseen", unseen);
-    made.value("ask", elect::Message::Ask { round: 7 });
+    encodings.value("promise-unseen", unseen);
+    encodings.value("ask", elect::Message::Ask { round: 7 });
     let answer = |leader| elect::Message::Answer {
         round: 7,
         leader,
         is_content: leader.is_some(),
     };
-    made.value("answer", answer(Some(later)));
-    made.value("answer-nobody", answer(None));
+    encodings.value("answer", answer(Some(later)));
+    encodings.value("answer-nobody", answer(None));
 }
 
-fn facts(made: &mut Made) {
+fn facts(encodings: &mut Encodings) {
     let ballot = Ballot::first(Epoch::FIRST, member(1));
     let mut acceptor = paxos_core::synod::Acceptor::restore(Memory::<u16>::BLANK, 1);
-    made.value("memory-blank", *acceptor.memory());
+    encodings.value("memory-blank", *acceptor.memory());
     acceptor.handle_prepare(ballot);
-    made.value("memory-promise", *acceptor.memory());
+    encodings.value("memory-promise", *acceptor.memory());
     let vote = Vote { ballot, value: 42 };
     acceptor.handle_accept(vote).expect("the first value");
-    made.value("memory-vote", *acceptor.memory());
+    encodings.value("memory-vote", *acceptor.memory());
     let mut witness = paxos_core::synod::Acceptor::restore(Memory::<[u8; 0]>::BLANK, 1);
     let vote = Vote { ballot, value: [] };
     witness.handle_accept(vote).expect("the first value");
-    made.value("memory-witness", *witness.memory());
+    encodings.value("memory-witness", *witness.memory());
     let state = |kind, value| {
         let bytes = [&bytes_of(&ballot)[..], &[0, 0, 0, 9, kind, 0, value]].concat();
         State::<u16>::from_bytes(&bytes).expect("a state")
     };
-    made.value("state", state(1, 42));
-    made.value("state-deleted", state(0, 0));
+    encodings.value("state", state(1, 42));
+    encodings.value("state-deleted", state(0, 0));
     let mut acceptor = paxos_core::synod::Acceptor::restore(Memory::<State<u16>>::BLANK, 1);
     let floor = |memory: &Memory<_>| memory.forget().expect("it has no vote");
-    made.value("floor-none", floor(acceptor.memory()));
+    encodings.value("floor-none", floor(acceptor.memory()));
     acceptor.handle_prepare(ballot);
-    made.value("floor", floor(acceptor.memory()));
+    encodings.value("floor", floor(acceptor.memory()));
 }
 
-fn frames(made: &mut Made) {
-    let mut table = Table::new(3);
-    assert!(table.nodes[0].campaign(table.now));
-    made.frame("log-prepare", 1, &mut table, 0);
-    made.frame("log-promise", 2, &mut table, 1);
-    table.nodes[0].propose(7).expect("it leads");
-    table.nodes[0].propose(8).expect("it leads");
-    made.frame("log-accept-and-answer", 6, &mut table, 0);
-    made.frame("log-accepted", 4, &mut table, 1);
-    table.nodes[0].propose(9).expect("it leads");
-    made.frame("log-accept", 3, &mut table, 0);
-    table.persist(1);
-    table.away.insert(member(0));
-    assert!(table.nodes[2].campaign(table.now));
-    made.frame("log-prepare-later", 1, &mut table, 2);
-    made.frame("log-promise-with-votes", 2, &mut table, 1);
-    table.away.remove(member(0));
-    table.nodes[0].propose(10).expect("it thinks that it leads");
-    table.persist(0);
-    let letters = table.letters(0);
-    table.deliver(letters);
-    made.frame("log-refused", 5, &mut table, 1);
-    made.0.push(("log-record", table.journals[1][1].clone()));
+fn frames(encodings: &mut Encodings) {
+    let mut cluster = Cluster::new(3);
+    assert!(cluster.nodes[0].campaign(cluster.now));
+    encodings.frame("log-prepare", 1, &mut cluster, 0);
+    encodings.frame("log-promise", 2, &mut cluster, 1);
+    cluster.nodes[0].propose(7).expect("it leads");
+    cluster.nodes[0].propose(8).expect("it leads");
+    encodings.frame("log-accept-and-answer", 6, &mut cluster, 0);
+    encodings.frame("log-accepted", 4, &mut cluster, 1);
+    cluster.nodes[0].propose(9).expect("it leads");
+    encodings.frame("log-accept", 3, &mut cluster, 0);
+    cluster.persist(1);
+    cluster.down.insert(member(0));
+    assert!(cluster.nodes[2].campaign(cluster.now));
+    encodings.frame("log-prepare-later", 1, &mut cluster, 2);
+    encodings.frame("log-promise-with-votes", 2, &mut cluster, 1);
+    cluster.down.remove(member(0));
+    cluster.nodes[0]
+        .propose(10)
+        .expect("it thinks that it leads");
+    cluster.persist(0);
+    let envelopes = cluster.outbox(0);
+    cluster.deliver(envelopes);
+    encodings.frame("log-refused", 5, &mut cluster, 1);
+    encodings
+        .0
+        .push(("log-record", cluster.journals[1][1].clone()));
 }
 
 /// The frames for quorum reads and leases, and the encodings of chains.
-fn extras(made: &mut Made) {
-    let mut table = Table::new(3);
-    let now = table.now;
-    let lend = |node: Node| node.with_lease(now, PATIENCE.saturating_mul(4), 100);
-    table.nodes = std::mem::take(&mut table.nodes)
+fn extras(encodings: &mut Encodings) {
+    let mut cluster = Cluster::new(3);
+    let now = cluster.now;
+    let enable_lease = |node: Node| node.with_lease(now, TIMEOUT.saturating_mul(4), 100);
+    cluster.nodes = std::mem::take(&mut cluster.nodes)
         .into_iter()
-        .map(lend)
+        .map(enable_lease)
         .collect();
-    table.lead(0);
-    table.nodes[0].propose(7).expect("it leads");
-    table.settle();
+    cluster.lead(0);
+    cluster.nodes[0].propose(7).expect("it leads");
+    cluster.settle();
     let mut survey = Survey::new(6);
-    let _ = survey.read(now, &table.nodes[2]);
+    let _ = survey.read(now, &cluster.nodes[2]);
     let mut buffer = [0; Survey::FRAME_BYTES_MIN];
     let ask = survey
-        .poll_frame(&mut buffer, &table.nodes[2])
+        .poll_frame(&mut buffer, &cluster.nodes[2])
         .expect("room");
     let ask = ask.expect("a question").bytes.to_vec();
-    table.deliver(vec![(member(2), member(0), ask.clone())]);
-    made.0.push(("log-ask", ask));
-    made.frame("log-held", 8, &mut table, 0);
-    table.nodes[0].resign();
-    made.frame("log-resigned", 9, &mut table, 0);
+    cluster.deliver(vec![(member(2), member(0), ask.clone())]);
+    encodings.0.push(("log-ask", ask));
+    encodings.frame("log-held", 8, &mut cluster, 0);
+    cluster.nodes[0].resign();
+    encodings.frame("log-resigned", 9, &mut cluster, 0);
 
     let config = config(0, 1, Epoch::FIRST);
     let restored = Multi::restore(config, Recovered::blank(), Slot::ZERO, 0, 1, now);
-    let mut node: Multi<Link<u16>, _, _, 1, WINDOW> = restored.expect("sound");
+    let mut node: Multi<Link<u16>, _, _, 1, WINDOW> = restored.expect("a valid state");
     let mut chain = Chain::default();
-    made.value("log-chain-new", chain);
+    encodings.value("log-chain-new", chain);
     let persist = |node: &mut Multi<_, _, _, 1, WINDOW>| {
         let ticket = node.poll_persist().expect("something new").into_ticket();
         node.handle_persisted(now, &ticket).expect("its own ticket");
@@ -185,27 +189,27 @@ fn extras(made: &mut Made) {
     chain.propose(&mut node, 42).expect("it leads alone");
     persist(&mut node);
     let chosen = node.poll_chosen().expect("it decides alone");
-    made.value("log-link", *chosen.entry);
+    encodings.value("log-link", *chosen.entry);
     assert_eq!(chain.admit(&chosen), Some(&42));
-    made.0.push(("log-chain", bytes_of(&chain)));
+    encodings.0.push(("log-chain", bytes_of(&chain)));
 }
 
 #[test]
-fn the_document_has_what_the_code_makes() {
-    let (mut vectors, mut made) = (vectors(), Made::default());
-    messages(&mut made);
-    facts(&mut made);
-    frames(&mut made);
-    extras(&mut made);
+fn the_documented_bytes_match_the_encodings() {
+    let (mut vectors, mut encodings) = (vectors(), Encodings::default());
+    messages(&mut encodings);
+    facts(&mut encodings);
+    frames(&mut encodings);
+    extras(&mut encodings);
     let mut differing = String::new();
-    for (name, bytes) in made.0 {
+    for (name, bytes) in encodings.0 {
         if vectors.remove(name).as_ref() != Some(&bytes) {
             let hex = bytes.iter().map(|byte| format!("{byte:02x} "));
             differing += &format!("```paxos {name}\n{}\n", hex.collect::<String>());
         }
     }
     assert!(differing.is_empty(), "the code makes\n{differing}");
-    assert!(vectors.is_empty(), "nobody makes {vectors:?}");
+    assert!(vectors.is_empty(), "no test produces {vectors:?}");
 }
 
 /// Checks that bytes which decode are exactly what encoding the result gives.
@@ -218,7 +222,7 @@ fn check<T: Canonical>(bytes: &[u8]) -> bool {
 }
 
 #[test]
-fn each_message_has_one_form() {
+fn each_message_has_one_encoding() {
     let mut random = Jitter::new(3);
     let mut read = [0; 6];
     for _ in 0..200_000 {

@@ -7,7 +7,7 @@ use paxos_core::register::Register;
 use paxos_core::synod::{Memory, Message, Synod};
 use paxos_core::{Ballot, Epoch};
 
-use crate::table::{PATIENCE, Table, config, member};
+use crate::table::{Cluster, TIMEOUT, config, member};
 
 const DAY: Duration = Duration::from_secs(86_400);
 const LEASE: Duration = Duration::from_millis(300);
@@ -18,100 +18,100 @@ const fn at(milliseconds: u64) -> Instant {
 
 const TOMORROW: Instant = at(0).saturating_add(DAY);
 
-fn leased() -> Table {
-    let mut table = Table::new(3).with_leases(LEASE);
-    table.lead(0);
-    table.pass(500);
-    assert!(table.nodes[0].is_fresh(table.now));
-    table
+fn leased() -> Cluster {
+    let mut cluster = Cluster::new(3).with_leases(LEASE);
+    cluster.lead(0);
+    cluster.pass(500);
+    assert!(cluster.nodes[0].is_fresh(cluster.now));
+    cluster
 }
 
 #[test]
 fn a_reading_far_ahead_at_the_followers_does_not_prevent_the_next_election() {
-    for mut table in [Table::led_by(3, 0), leased()] {
-        table.pass(500);
-        table.nodes[0].propose(1).expect("it leads");
+    for mut cluster in [Cluster::led_by(3, 0), leased()] {
+        cluster.pass(500);
+        cluster.nodes[0].propose(1).expect("it leads");
         // The wrong reading comes with the leader's last frame, which renews the lease, and with a
         // timeout.
-        let now = std::mem::replace(&mut table.now, TOMORROW);
-        let letters = table.letters(0);
-        table.deliver(letters);
-        (1..3).for_each(|index| table.nodes[index].handle_timeout(TOMORROW));
-        table.now = now;
-        table.away.insert(member(0));
-        table.pass(2_000);
-        assert!(table.chooses(2));
+        let now = std::mem::replace(&mut cluster.now, TOMORROW);
+        let envelopes = cluster.outbox(0);
+        cluster.deliver(envelopes);
+        (1..3).for_each(|index| cluster.nodes[index].handle_timeout(TOMORROW));
+        cluster.now = now;
+        cluster.down.insert(member(0));
+        cluster.pass(2_000);
+        assert!(cluster.chooses(2));
     }
 }
 
 #[test]
 fn a_reading_far_ahead_at_the_leader_does_not_stop_retransmissions() {
-    let mut table = Table::led_by(3, 0);
-    table.pass(500);
-    table.nodes[0].handle_timeout(TOMORROW);
-    table.settle();
-    table.nodes[0].propose(1).expect("it leads");
-    assert!(!table.letters(0).is_empty(), "these are lost");
-    table.pass(300);
-    assert_eq!(table.applied[0].len(), 1);
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.pass(500);
+    cluster.nodes[0].handle_timeout(TOMORROW);
+    cluster.settle();
+    cluster.nodes[0].propose(1).expect("it leads");
+    assert!(!cluster.outbox(0).is_empty(), "these are lost");
+    cluster.pass(300);
+    assert_eq!(cluster.applied[0].len(), 1);
 }
 
 #[test]
 fn frames_and_writes_correct_the_clock_of_a_driver_that_sleeps_until_the_timeout() {
-    let mut table = Table::led_by(3, 0);
-    table.pass(500);
-    table.nodes[1].handle_timeout(TOMORROW);
-    table.nodes[0].propose(1).expect("it leads");
-    let letters = table.letters(0);
-    table.deliver(letters);
-    assert_eq!(table.nodes[1].poll_timeout(), at(501), "it looks again");
-    table.now = at(502);
-    table.persist(1);
-    assert_eq!(table.nodes[1].poll_timeout(), at(602));
+    let mut cluster = Cluster::led_by(3, 0);
+    cluster.pass(500);
+    cluster.nodes[1].handle_timeout(TOMORROW);
+    cluster.nodes[0].propose(1).expect("it leads");
+    let envelopes = cluster.outbox(0);
+    cluster.deliver(envelopes);
+    assert_eq!(cluster.nodes[1].poll_timeout(), at(501), "it looks again");
+    cluster.now = at(502);
+    cluster.persist(1);
+    assert_eq!(cluster.nodes[1].poll_timeout(), at(602));
 }
 
 #[test]
 fn a_reading_ahead_does_not_extend_the_lease_of_a_leader() {
     for ahead in [Duration::from_secs(3), DAY] {
-        let mut table = leased();
-        table.nodes[0].handle_timeout(table.now.saturating_add(ahead));
-        table.settle();
-        table.away.insert(member(0));
-        table.pass(1_000);
-        assert!(table.chooses(1), "the others go on");
+        let mut cluster = leased();
+        cluster.nodes[0].handle_timeout(cluster.now.saturating_add(ahead));
+        cluster.settle();
+        cluster.down.insert(member(0));
+        cluster.pass(1_000);
+        assert!(cluster.chooses(1), "the others go on");
         for _ in 0..200 {
-            table.nodes[0].handle_timeout(table.now);
-            assert!(!table.nodes[0].is_fresh(table.now));
-            table.pass(10);
+            cluster.nodes[0].handle_timeout(cluster.now);
+            assert!(!cluster.nodes[0].is_fresh(cluster.now));
+            cluster.pass(10);
         }
     }
 }
 
 #[test]
 fn a_leader_has_a_lease_again_after_its_clock_was_corrected() {
-    let mut table = leased();
-    table.nodes[0].handle_timeout(TOMORROW);
-    table.pass(500);
-    assert!(table.nodes[0].is_fresh(table.now));
-    assert!(!table.nodes[0].is_fresh(at(1)), "that time has passed");
+    let mut cluster = leased();
+    cluster.nodes[0].handle_timeout(TOMORROW);
+    cluster.pass(500);
+    assert!(cluster.nodes[0].is_fresh(cluster.now));
+    assert!(!cluster.nodes[0].is_fresh(at(1)), "that time has passed");
 }
 
 #[test]
 fn a_low_reading_does_not_shorten_the_lease_that_a_follower_grants() {
-    let mut table = leased();
-    table.nodes[0].propose(1).expect("it leads");
-    let now = std::mem::replace(&mut table.now, at(0));
-    let letters = table.letters(0);
-    table.deliver(letters);
-    assert!(table.nodes[0].is_fresh(now));
-    assert!(!table.nodes[1].campaign(now));
-    assert_eq!(table.nodes[1].role(), Role::Follower);
+    let mut cluster = leased();
+    cluster.nodes[0].propose(1).expect("it leads");
+    let now = std::mem::replace(&mut cluster.now, at(0));
+    let envelopes = cluster.outbox(0);
+    cluster.deliver(envelopes);
+    assert!(cluster.nodes[0].is_fresh(now));
+    assert!(!cluster.nodes[1].campaign(now));
+    assert_eq!(cluster.nodes[1].role(), Role::Follower);
 }
 
 #[test]
 fn a_survey_that_began_at_a_reading_far_ahead_asks_again() {
-    let mut table = Table::led_by(3, 0);
-    let node = &mut table.nodes[1];
+    let mut cluster = Cluster::led_by(3, 0);
+    let node = &mut cluster.nodes[1];
     let mut survey = Survey::new(1);
     let _ticket = survey.read(TOMORROW, node);
     let mut other = survey.clone();
@@ -149,10 +149,10 @@ fn a_proposal_made_at_a_reading_far_ahead_is_repeated() {
             synod.handle_timeout(now);
             register.handle_timeout(now);
         } else if call == 1 {
-            let heard = synod.handle_message(now, member(1), Message::Accepted { ballot });
-            heard.expect("a late answer");
-            let heard = register.handle_message(now, member(1), Message::Accepted { ballot });
-            heard.expect("a late answer");
+            let handled = synod.handle_message(now, member(1), Message::Accepted { ballot });
+            handled.expect("a late answer");
+            let handled = register.handle_message(now, member(1), Message::Accepted { ballot });
+            handled.expect("a late answer");
         } else {
             let ticket = synod.poll_persist().expect("a ballot").into_ticket();
             synod.handle_persisted(now, &ticket).expect("its own");
@@ -160,7 +160,7 @@ fn a_proposal_made_at_a_reading_far_ahead_is_repeated() {
             register.handle_persisted(now, &ticket).expect("its own");
         }
         let timers = [synod.poll_timeout(), register.poll_timeout()];
-        assert_eq!(timers, [Some(now.saturating_add(PATIENCE)); 2], "{call}");
+        assert_eq!(timers, [Some(now.saturating_add(TIMEOUT)); 2], "{call}");
     }
 }
 

@@ -75,7 +75,7 @@ fn a_window_that_was_full_before_a_restart_is_still_full() {
 }
 
 #[test]
-fn a_commit_leaves_before_its_slot_is_reused() {
+fn a_commit_is_sent_before_its_slot_is_reused() {
     let mut group = Group::new((3, 1));
     let x = group.write(0, 0);
     group.hosts[0].is_disk_slow = true;
@@ -93,7 +93,7 @@ fn a_commit_leaves_before_its_slot_is_reused() {
 }
 
 #[test]
-fn nothing_is_said_or_executed_before_its_write() {
+fn nothing_is_sent_or_executed_before_its_write() {
     let mut group = Group::new((3, 1));
     let release = |group: &mut Group, me: usize| {
         group.hosts[me].is_disk_slow = false;
@@ -137,7 +137,7 @@ fn a_failed_or_abandoned_write_is_offered_again_in_full() {
 }
 
 #[test]
-fn tickets_of_another_start_and_short_buffers_are_refused() {
+fn tickets_of_another_incarnation_and_short_buffers_are_refused() {
     let (mut earlier, mut later) = (node(0, 1), node(0, 1 << 33));
     earlier.propose(Op::write(0, 1)).unwrap();
     let write = earlier.poll_persist().unwrap();

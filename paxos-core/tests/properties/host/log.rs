@@ -34,7 +34,7 @@ impl Host for Log {
         let node = Multi::restore(config, Recovered::blank(), Slot::ZERO, 0, seed, now);
         Self {
             config,
-            node: node.expect("a sound state"),
+            node: node.expect("a valid state"),
             journal: Cell {
                 fact: Vec::new(),
                 write: None,
@@ -49,10 +49,10 @@ impl Host for Log {
         let recovered = Self::replayed(&self.journal.fact);
         let applied = Slot::new(self.decided.len() as u64);
         let node = Multi::restore(self.config, recovered, applied, 0, seed, now);
-        self.node = node.expect("a sound state");
+        self.node = node.expect("a valid state");
     }
 
-    fn hear(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool {
+    fn receive(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool {
         self.node.handle_frame(now, from, bytes).is_ok()
     }
 
@@ -92,12 +92,12 @@ impl Host for Log {
         Some((frame.to, frame.bytes.to_vec()))
     }
 
-    fn wish(&mut self, _: Instant) {
+    fn submit(&mut self, _: Instant) {
         let command = self.proposed * 100 + self.config.me.index() as u32;
         self.proposed += u32::from(self.node.propose(command).is_ok());
     }
 
-    fn tend(&mut self, _: Instant) {
+    fn run_app(&mut self, _: Instant) {
         while let Some(chosen) = self.node.poll_chosen() {
             self.decided.push(match chosen.entry {
                 Entry::Command(command) => *command,
@@ -111,7 +111,7 @@ impl Host for Log {
         &self.decided
     }
 
-    fn is_level(&self) -> bool {
+    fn is_idle(&self) -> bool {
         let next = Slot::new(self.decided.len() as u64);
         match self.node.clone().propose(0) {
             Ok(slot) => slot == next,
@@ -138,7 +138,7 @@ impl Host for Log {
         Ballot::from_bytes(word).ok()
     }
 
-    fn rests_on(bytes: &[u8]) -> Option<Ballot> {
+    fn required_promise(bytes: &[u8]) -> Option<Ballot> {
         // Prepare, promise, accept and accepted frames.
         matches!(bytes[0], 1..=4 | 6).then(|| Ballot::from_bytes(&bytes[1..9]).expect("a ballot"))
     }

@@ -18,7 +18,7 @@ fn witness(config: &Config) -> Member {
 }
 
 /// A host that can have witnesses.
-pub(crate) trait Keeper: Host {
+pub(crate) trait FullMember: Host {
     fn config(&self) -> &Config;
     /// Declares the witnesses, as is needed after each start.
     fn with_witnesses(self, witnesses: MemberSet) -> Self;
@@ -26,82 +26,82 @@ pub(crate) trait Keeper: Host {
     fn voted(&self) -> Option<Ballot>;
 }
 
-impl Keeper for OneValue {
+impl FullMember for OneValue {
     fn config(&self) -> &Config {
         &self.config
     }
 
     fn with_witnesses(mut self, witnesses: MemberSet) -> Self {
         let node = self.node.with_witnesses(witnesses);
-        self.node = node.expect("others keep values");
+        self.node = node.expect("the others are full members");
         self
     }
 
     fn voted(&self) -> Option<Ballot> {
-        self.medium.fact.vote().map(|vote| vote.ballot)
+        self.storage.fact.vote().map(|vote| vote.ballot)
     }
 }
 
-impl Keeper for Counter {
+impl FullMember for Counter {
     fn config(&self) -> &Config {
         &self.config
     }
 
     fn with_witnesses(mut self, witnesses: MemberSet) -> Self {
         let node = self.node.with_witnesses(witnesses);
-        self.node = node.expect("others keep values");
+        self.node = node.expect("the others are full members");
         self
     }
 
     fn voted(&self) -> Option<Ballot> {
-        self.medium.fact.vote().map(|vote| vote.ballot)
+        self.storage.fact.vote().map(|vote| vote.ballot)
     }
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Tied<M> {
+pub(crate) enum WithWitness<M> {
     Member(M),
-    Witness(Box<Tie>),
+    Witness(Box<WitnessHost>),
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Tie {
+pub(crate) struct WitnessHost {
     config: Config,
     node: Witness<Expression<9>, Expression<9>>,
-    medium: Cell<Memory<[u8; 0]>>,
+    storage: Cell<Memory<[u8; 0]>>,
     /// Copied from a full member, because a witness learns no values.
     decided: Vec<u32>,
 }
 
 /// Tells a freshly started full member which member is the witness.
-fn informed<M: Keeper>(member: M) -> Tied<M> {
+fn knowing_the_witness<M: FullMember>(member: M) -> WithWitness<M> {
     let witnesses = MemberSet::single(witness(member.config()));
-    Tied::Member(member.with_witnesses(witnesses))
+    WithWitness::Member(member.with_witnesses(witnesses))
 }
 
-impl<M: Keeper> Tied<M> {
+impl<M: FullMember> WithWitness<M> {
     /// The ballot of the stored vote.
     pub(crate) fn voted(&self) -> Option<Ballot> {
         match self {
             Self::Member(member) => member.voted(),
-            Self::Witness(tie) => tie.medium.fact.vote().map(|vote| vote.ballot),
+            Self::Witness(host) => host.storage.fact.vote().map(|vote| vote.ballot),
         }
     }
 }
 
-impl<M: Keeper> Host for Tied<M> {
-    const IS_LAST: bool = M::IS_LAST;
+impl<M: FullMember> Host for WithWitness<M> {
+    const DECIDES_ONCE: bool = M::DECIDES_ONCE;
     const IS_SHARED: bool = M::IS_SHARED;
     const IS_FINAL: bool = M::IS_FINAL;
 
     fn start(config: Config, seed: u64, now: Instant) -> Self {
         if witness(&config) != config.me {
-            return informed(M::start(config, seed, now));
+            return knowing_the_witness(M::start(config, seed, now));
         }
-        Self::Witness(Box::new(Tie {
+        Self::Witness(Box::new(WitnessHost {
             config,
             node: Witness::restore(config, Memory::BLANK, seed),
-            medium: Cell {
+            storage: Cell {
                 fact: Memory::BLANK,
                 write: None,
             },
@@ -113,21 +113,21 @@ impl<M: Keeper> Host for Tied<M> {
         match self {
             Self::Member(member) => {
                 member.restart(seed, now, is_stored);
-                *self = informed(member.clone());
+                *self = knowing_the_witness(member.clone());
             }
-            Self::Witness(tie) => {
-                tie.medium.end(is_stored);
-                tie.node = Witness::restore(tie.config, tie.medium.fact, seed);
+            Self::Witness(host) => {
+                host.storage.end(is_stored);
+                host.node = Witness::restore(host.config, host.storage.fact, seed);
             }
         }
     }
 
-    fn hear(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool {
+    fn receive(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool {
         match self {
-            Self::Member(member) => member.hear(now, from, bytes),
-            Self::Witness(tie) => {
+            Self::Member(member) => member.receive(now, from, bytes),
+            Self::Witness(host) => {
                 let message = Message::<[u8; 0]>::from_bytes(bytes);
-                message.is_ok_and(|message| tie.node.handle_message(from, &message).is_ok())
+                message.is_ok_and(|message| host.node.handle_message(from, &message).is_ok())
             }
         }
     }
@@ -148,12 +148,12 @@ impl<M: Keeper> Host for Tied<M> {
     fn write(&mut self) -> bool {
         match self {
             Self::Member(member) => member.write(),
-            Self::Witness(tie) => {
-                let Some(write) = tie.node.poll_persist() else {
+            Self::Witness(host) => {
+                let Some(write) = host.node.poll_persist() else {
                     return false;
                 };
                 let fact = *write.fact();
-                tie.medium.write = Some((write.into_ticket(), fact));
+                host.storage.write = Some((write.into_ticket(), fact));
                 true
             }
         }
@@ -162,11 +162,11 @@ impl<M: Keeper> Host for Tied<M> {
     fn end_write(&mut self, now: Instant, is_stored: bool) {
         match self {
             Self::Member(member) => member.end_write(now, is_stored),
-            Self::Witness(tie) => {
-                if let Some(ticket) = tie.medium.end(is_stored) {
+            Self::Witness(host) => {
+                if let Some(ticket) = host.storage.end(is_stored) {
                     let done = match is_stored {
-                        true => tie.node.handle_persisted(&ticket),
-                        false => tie.node.handle_persist_failed(&ticket),
+                        true => host.node.handle_persisted(&ticket),
+                        false => host.node.handle_persist_failed(&ticket),
                     };
                     done.expect("its own ticket");
                 }
@@ -183,57 +183,57 @@ impl<M: Keeper> Host for Tied<M> {
                 assert!(is_stored, "a witness is asked too early");
                 Some((to, bytes))
             }
-            Self::Witness(tie) => {
-                let transmit = tie.node.poll_transmit::<u32>()?;
+            Self::Witness(host) => {
+                let transmit = host.node.poll_transmit::<u32>()?;
                 Some((transmit.to, bytes_of(&transmit.message)))
             }
         }
     }
 
-    fn wish(&mut self, now: Instant) {
+    fn submit(&mut self, now: Instant) {
         if let Self::Member(member) = self {
-            member.wish(now);
+            member.submit(now);
         }
     }
 
-    fn tend(&mut self, now: Instant) {
+    fn run_app(&mut self, now: Instant) {
         if let Self::Member(member) = self {
-            member.tend(now);
+            member.run_app(now);
         }
     }
 
     fn decided(&self) -> &[u32] {
         match self {
             Self::Member(member) => member.decided(),
-            Self::Witness(tie) => &tie.decided,
+            Self::Witness(host) => &host.decided,
         }
     }
 
     fn transfer(&self) -> Option<(Member, Member)> {
         match self {
-            Self::Witness(tie) if M::IS_SHARED && tie.decided.is_empty() => {
-                let first = tie.config.rule.read().members().iter().next()?;
-                Some((first, tie.config.me))
+            Self::Witness(host) if M::IS_SHARED && host.decided.is_empty() => {
+                let first = host.config.rule.read().members().iter().next()?;
+                Some((first, host.config.me))
             }
             Self::Member(_) | Self::Witness(_) => None,
         }
     }
 
     fn install(&mut self, other: &Self) {
-        if let Self::Witness(tie) = self {
-            tie.decided = other.decided().to_vec();
+        if let Self::Witness(host) = self {
+            host.decided = other.decided().to_vec();
         }
     }
 
     fn promised(&self) -> Option<Ballot> {
         match self {
             Self::Member(member) => member.promised(),
-            Self::Witness(tie) => tie.medium.fact.promised(),
+            Self::Witness(host) => host.storage.fact.promised(),
         }
     }
 
-    fn rests_on(bytes: &[u8]) -> Option<Ballot> {
-        M::rests_on(bytes)
+    fn required_promise(bytes: &[u8]) -> Option<Ballot> {
+        M::required_promise(bytes)
     }
 
     fn proposals(bytes: &[u8]) -> Vec<(Ballot, u64, Vec<u8>)> {
