@@ -94,7 +94,7 @@ fn each_law_is_a_test_of_that_name() {
     assert!(laws.len() >= 10, "{laws:?}");
     for (paths, missing) in [
         ("raft-core/tests/laws.rs", 0),
-        ("paxos-core/tests/properties/laws.rs", 0),
+        ("paxos-core/tests/properties/invariants.rs", 0),
         ("pbft-core/tests/laws.rs pbft-core/tests/storm.rs", 0),
         ("replication-core/tests/laws.rs", 0),
         ("clocks/tests/properties/sync/synchroniser/laws.rs", 2),

@@ -6,7 +6,7 @@ use paxos_core::register::Register;
 use paxos_core::synod::{Memory, Message, Synod, Witness};
 use paxos_core::{Ballot, Epoch};
 
-use crate::table::{Cluster, config, member};
+use crate::cluster::{Cluster, config, member};
 
 const NOW: Instant = Instant::ZERO;
 

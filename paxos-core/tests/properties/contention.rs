@@ -5,7 +5,7 @@ use paxos_core::Epoch;
 use paxos_core::register::{Outcome, Register};
 use paxos_core::synod::{Memory, Transmit};
 
-use crate::table::{config, member};
+use crate::cluster::{config, member};
 
 /// Every write and every message takes one step of 10 ms. Member 2 wins ties between ballots.
 #[test]

@@ -9,7 +9,7 @@ use paxos_core::{Config, Epoch};
 use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
 
-use crate::table::member;
+use crate::cluster::member;
 
 type List = Vec<u32>;
 type Node = Register<List, Threshold, Threshold>;

@@ -8,7 +8,7 @@ use paxos_core::{Config, EnterError, Epoch};
 use quorum::MemberSet;
 use quorum::systems::{Sizes, Threshold};
 
-use crate::table::{Cluster, Node, TIMEOUT, WINDOW, config, member};
+use crate::cluster::{Cluster, Node, TIMEOUT, WINDOW, config, member};
 
 const NOW: Instant = Instant::ZERO;
 

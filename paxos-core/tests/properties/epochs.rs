@@ -10,7 +10,7 @@ use paxos_core::{Config, Epoch};
 use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
 
-use crate::table::member;
+use crate::cluster::member;
 
 /// The changes, and the members of the epoch after this one.
 type Value = (Vec<u32>, MemberSet);

@@ -2,40 +2,40 @@
 
 mod abandoned;
 mod bytes;
-mod calm;
-mod causes;
 mod chain;
+mod cluster;
 mod contention;
-mod deaf;
 mod deletion;
 #[cfg(feature = "egalitarian")]
 mod egalitarian;
 mod elect;
 mod entering;
 mod epochs;
-mod found;
 mod group;
 mod host;
-mod laws;
-mod log_causes;
-mod log_stories;
-mod log_users;
-mod memory;
+mod idle;
+mod invariants;
+mod known_bugs;
+mod log_regressions;
+mod log_scenarios;
+mod log_user_regressions;
 mod multi;
+mod one_way_links;
 mod papers;
 mod reads;
 mod register;
-mod resting;
+mod register_regressions;
+mod regressions;
 #[cfg(feature = "serde")]
 mod serde_checks;
+mod sizes;
+mod stable_leader;
 mod stalled;
 mod stored;
 mod synod;
-mod table;
 #[path = "../../examples/three_nodes.rs"]
 mod three_nodes;
-mod traps;
-mod users;
+mod user_regressions;
 mod wire;
 mod witness;
 mod wrong_clock;

@@ -7,7 +7,7 @@ use paxos_core::{Ballot, Epoch, Write};
 use quorum::Member;
 use quorum::systems::Threshold;
 
-use crate::table::{Cluster, config, member};
+use crate::cluster::{Cluster, config, member};
 
 const NOW: Instant = Instant::ZERO;
 

@@ -3,7 +3,7 @@
 use clocks::{Duration, Instant};
 use paxos_core::multi::{Entry, ReadState, Role, Survey};
 
-use crate::table::{Cluster, Node, TIMEOUT, member};
+use crate::cluster::{Cluster, Node, TIMEOUT, member};
 
 const LEASE: Duration = Duration::from_millis(500);
 const DRIFT_PPM: u32 = 10_000;

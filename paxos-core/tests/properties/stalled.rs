@@ -4,7 +4,7 @@ use clocks::Duration;
 use paxos_core::multi::{ReadState, Role, Slot};
 use quorum::MemberSet;
 
-use crate::table::{Cluster, WINDOW, member};
+use crate::cluster::{Cluster, WINDOW, member};
 
 /// The default persist timeout, a quarter more, and a few rounds for the election.
 const TAKEOVER_MS: u64 = 14_000;

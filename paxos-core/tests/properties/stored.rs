@@ -11,7 +11,7 @@ use paxos_core::synod::Memory;
 use paxos_core::{Ballot, Epoch};
 use quorum::systems::Threshold;
 
-use crate::table::{Cluster, WINDOW, config, member};
+use crate::cluster::{Cluster, WINDOW, config, member};
 
 const FIXTURE: &str = include_str!("../specimens/members.txt");
 

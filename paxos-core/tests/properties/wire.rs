@@ -9,7 +9,7 @@ use paxos_core::register::{Floor, State};
 use paxos_core::synod::{Memory, Message, Vote};
 use paxos_core::{Ballot, Epoch, elect};
 
-use crate::table::{Cluster, Node, TIMEOUT, WINDOW, config, member};
+use crate::cluster::{Cluster, Node, TIMEOUT, WINDOW, config, member};
 
 const DOCUMENT: &str = include_str!("../../../docs/WIRE.md");
 

@@ -10,9 +10,9 @@ use quorum::MemberSet;
 use quorum::expression::Builder;
 use quorum::systems::{ReadWrite, Threshold, read_write};
 
+use crate::cluster::{config, member};
 use crate::group::{Group, Rule, counting};
 use crate::host::{OneValue, WithWitness};
-use crate::table::{config, member};
 
 type One = Synod<u8, Threshold, Threshold>;
 
@@ -333,7 +333,7 @@ fn the_documented_availability_with_witnesses_is_correct() {
     for (full_members, witnesses, accept, rule) in rows {
         let kept = MemberSet::first(full_members as usize);
         let [any, sure] = [false, true].map(|is_sure| failures_tolerated(&rule, kept, is_sure));
-        let row = format!("/// | {keepers} + {witnesses} | {accept} | {any} | {sure} |\n");
+        let row = format!("/// | {full_members} + {witnesses} | {accept} | {any} | {sure} |\n");
         assert!(DOCUMENT.contains(&row), "{row}");
     }
 }

@@ -7,7 +7,7 @@ use paxos_core::register::Register;
 use paxos_core::synod::{Memory, Message, Synod};
 use paxos_core::{Ballot, Epoch};
 
-use crate::table::{Cluster, TIMEOUT, config, member};
+use crate::cluster::{Cluster, TIMEOUT, config, member};
 
 const DAY: Duration = Duration::from_secs(86_400);
 const LEASE: Duration = Duration::from_millis(300);

@@ -9,9 +9,9 @@ use paxos_core::{Ballot, Epoch};
 use quorum::systems::Threshold;
 use quorum::{Member, MemberSet};
 
+use crate::cluster::{Cluster, TIMEOUT, WINDOW, config, member};
 use crate::group::{Group, counting};
 use crate::host::{Counter, Host};
-use crate::table::{Cluster, TIMEOUT, WINDOW, config, member};
 
 fn majority() -> Threshold {
     Threshold::new(MemberSet::first(3), 2).expect("a rule")
@@ -245,9 +245,12 @@ fn an_acknowledged_change_survives_an_earlier_one_that_got_lost() {
         }
         group.hosts[index].1.decided().last().copied()
     };
-    let unheard = play(0, &|_, to, kind| to != holder && kind == 4);
-    assert_eq!(unheard, None);
-    let handled = play(0, &|from, to, _| from == holder || to == holder);
+    let lost = play(0, &|_, to, kind| to != holder && kind == 4);
+    assert_eq!(lost, None);
+    let acknowledged = play(0, &|from, to, _| from == holder || to == holder);
     let seen = play(2, &|from, to, _| from == proposer || to == proposer);
-    assert!(handled.is_some() && seen > handled, "{heard:?} {seen:?}");
+    assert!(
+        acknowledged.is_some() && seen > acknowledged,
+        "{acknowledged:?} {seen:?}"
+    );
 }

@@ -8,7 +8,7 @@ use paxos_core::{Ballot, Config, ConfigError, EnterError, Epoch};
 use quorum::systems::Threshold;
 use quorum::{Member, MemberSet};
 
-use crate::table::{config, member};
+use crate::cluster::{config, member};
 
 type Node = Register<u32, Threshold, Threshold>;
 

@@ -3,7 +3,7 @@
 use clocks::Duration;
 use paxos_core::multi::{Entry, Role};
 
-use crate::table::{Cluster, Node, TIMEOUT, member};
+use crate::cluster::{Cluster, Node, TIMEOUT, member};
 
 const LEASE: Duration = Duration::from_millis(500);
 

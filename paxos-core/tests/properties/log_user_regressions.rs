@@ -7,8 +7,8 @@ use paxos_core::multi::{
 use paxos_core::{EnterError, Epoch};
 use quorum::systems::Threshold;
 
+use crate::cluster::{Cluster, TIMEOUT, WINDOW, config, member};
 use crate::reads::ask;
-use crate::table::{Cluster, TIMEOUT, WINDOW, config, member};
 
 type Linked = Multi<Link<u32>, Threshold, Threshold, 3, WINDOW>;
 

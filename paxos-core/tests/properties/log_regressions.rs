@@ -2,7 +2,7 @@
 
 use paxos_core::multi::{Entry, ProposeError, ReadState, Role, Slot};
 
-use crate::table::{Cluster, TIMEOUT, WINDOW, member};
+use crate::cluster::{Cluster, TIMEOUT, WINDOW, member};
 
 const COMMAND: Entry<u32> = Entry::Command(7);
 

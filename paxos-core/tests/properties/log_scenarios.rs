@@ -5,7 +5,7 @@ use paxos_core::elect;
 use paxos_core::multi::{Entry, FrameError, ProposeError, ReadState, Refused, Role, Slot};
 use paxos_core::{Ballot, Epoch};
 
-use crate::table::{Cluster, TIMEOUT, WINDOW, member};
+use crate::cluster::{Cluster, TIMEOUT, WINDOW, member};
 
 #[test]
 fn three_members_reconfigure_to_five() {

@@ -7,7 +7,7 @@ use paxos_core::{Ballot, Epoch};
 use quorum::Majority;
 use quorum::systems::Threshold;
 
-use crate::table::{config, member};
+use crate::cluster::{config, member};
 
 type Node = Register<u8, Threshold, Threshold>;
 

@@ -8,7 +8,7 @@ use paxos_core::{Ballot, Config, Epoch, Ticket};
 use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
 
-use crate::table::{config, member};
+use crate::cluster::{config, member};
 
 type One = Synod<u8, Threshold, Threshold>;
 type Shared = Register<u8, Threshold, Threshold>;
