@@ -1,4 +1,4 @@
-//! Arrays of any length in the formats of `serde`, which itself knows them only up to 32: a tuple of `N`.
+//! `serde` support for arrays of any length, as tuples. `serde` itself stops at 32 elements.
 
 use core::fmt;
 use core::marker::PhantomData;

@@ -1,40 +1,40 @@
 //! Atomic Lamport and hybrid logical clocks (HLC), shared by threads and interrupt handlers.
 //!
-//! # The problem
+//! When a thread and an interrupt handler both issue timestamps, a lock around the clock deadlocks
+//! if the handler interrupts the thread that holds it. A lock also makes threads wait for each
+//! other.
 //!
-//! An interrupt handler stamps what it measures, a thread stamps what it sends, and the order of their stamps has to be
-//! that of the events. A lock around the clock makes threads wait for each other, and stops for ever when the handler
-//! interrupts the thread that holds it.
+//! [`AtomicLamport`] and [`AtomicHlc`] return the same values and errors as
+//! [`lamport::Clock`](crate::lamport::Clock) and [`hybrid::Clock`](crate::hybrid::Clock), but take
+//! `&self`. A call computes the next value from the last one and installs it atomically, and
+//! retries if the value has changed meanwhile. This is lock-free: an attempt fails only because
+//! another one succeeded.
 //!
-//! # The idea
+//! The atomic update depends on the target, and [`Native`] selects the right implementation:
 //!
-//! [`AtomicLamport`] and [`AtomicHlc`] follow the rules of [`lamport::Clock`](crate::lamport::Clock) and
-//! [`hybrid::Clock`](crate::hybrid::Clock), and give the same numbers and errors, but take `&self`. The rule makes the
-//! next number of the last one, and an atomic step replaces it; if somebody else was faster, the rule is applied again to
-//! the newer number. Nobody ever waits: an attempt fails only because another one succeeded.
-//!
-//! How that step is done depends on the processor, and [`Native`] is what fits the one that the program is built for:
-//!
-//! | compares and swaps | for example | [`Native`] is | bytes |
+//! | compare-and-swap | for example | [`Native`] is | bytes |
 //! |---|---|---|---:|
 //! | 64 bits | x86-64, AArch64, Cortex-A | [`Word64`] | 8 |
 //! | 32 bits | Cortex-M3 to M85, RV32IMAC | [`Words32`] | 132 |
-//! | nothing | Cortex-M0, RV32IMC | `Guarded` | 8 |
+//! | none | Cortex-M0, RV32IMC | `Guarded` | 8 |
 //!
-//! `Guarded` switches interrupts off by means of the crate `critical-section`, for which the program brings the
-//! implementation, as it does for most drivers. `Words32` can be named wherever 32 bits are compared and swapped, so what
-//! runs on a Cortex-M4 can be tested on a server: `AtomicHlc<12, Words32>`.
+//! `Guarded` disables interrupts through the `critical-section` crate, whose implementation the
+//! application provides. `Words32` exists on every target with 32-bit compare-and-swap, so the code
+//! for a Cortex-M4 can be tested on a server as `AtomicHlc<12, Words32>`.
 //!
 //! # Bounds
 //!
-//! A clock is its storage and 8 bytes (Lamport) or 16 (hybrid) for the limits, rounded up to a multiple of 8.
-//! Undisturbed, each call is constant time.
-//! With [`Words32`], up to [`CONTEXTS_MAX`] threads and handlers can be in the middle of a call at once; one more is
-//! refused, which is the only error that the plain clocks do not have.
+//! A clock takes its storage plus 8 bytes (Lamport) or 16 bytes (HLC) for its limits, rounded up to
+//! a multiple of 8. An uncontended call takes constant time. [`Words32`] allows [`CONTEXTS_MAX`]
+//! concurrent calls and rejects further ones, which is the only error that the non-atomic clocks
+//! lack.
 //!
-//! Whoever advances a clock has seen everything that came before its last advance: a stamp that reaches another
-//! thread, in whatever way, is smaller than what that thread takes next. To see it in [`last`](AtomicHlc::last) as
-//! well, it must have come by a way that synchronises, such as a channel.
+//! # Memory ordering
+//!
+//! Each advance of the clock synchronises with the previous one. So a timestamp that reaches
+//! another thread by any means is smaller than the next one that this thread obtains.
+//! [`last`](AtomicHlc::last) is guaranteed to reflect that timestamp only if it arrived through a
+//! synchronising operation, such as a channel.
 
 #[cfg(any(all(test, not(loom)), not(target_has_atomic = "32")))]
 mod guarded;
@@ -57,12 +57,12 @@ pub use words32::{CONTEXTS_MAX, Words32};
 #[cfg(any(all(test, not(loom)), not(target_has_atomic = "32")))]
 pub use guarded::Guarded;
 
-/// The storage that fits the processor.
+/// The best storage for the target.
 #[cfg(target_has_atomic = "64")]
 pub type Native = Word64;
-/// The storage that fits the processor.
+/// The best storage for the target.
 #[cfg(all(target_has_atomic = "32", not(target_has_atomic = "64")))]
 pub type Native = Words32;
-/// The storage that fits the processor.
+/// The best storage for the target.
 #[cfg(not(target_has_atomic = "32"))]
 pub type Native = Guarded;

@@ -1,29 +1,27 @@
 //! TrueTime-style clocks: time as an uncertainty interval, and commit wait.
 //!
-//! # The problem
+//! An ordinary clock returns a time without an error bound. A program that compares such times from
+//! two machines can put events in the wrong order.
 //!
-//! A machine asks what time it is and gets one number. How wrong that number is nobody says, so programs compare the
-//! times of two machines as if both were right, and order two events the wrong way round.
+//! This clock returns an [`Interval`] that contains the true time `[Corbett12]`. Disjoint intervals
+//! have a definite order. Overlapping ones do not, and the program must wait or coordinate. The
+//! interval starts with the error of the last synchronisation, and [`Clock`] widens it by the
+//! oscillator's maximum drift. If the synchronisation is too old or the local clock was disrupted,
+//! the clock returns [`Unknown`].
 //!
-//! # The idea
-//!
-//! The answer is an [`Interval`] `[Corbett12]`: it is not earlier than this and not later than that. Two intervals that
-//! do not touch are in a certain order; two that do are not, and the program must wait or ask somebody else. The
-//! interval is as wide as the last synchronisation left it, and grows from then on, because the oscillator drifts:
-//! [`Clock`] knows by how much at most. When the last synchronisation is too long ago, or something happened that no
-//! bound covers, there is no answer but a reason, [`Unknown`].
-//!
-//! A transaction that takes the latest possible time as its stamp, and ends only when that has certainly passed
-//! ([`Clock::commit_wait`]), has a lower stamp than all that begin after its end, anywhere and without a message between
-//! them. The paper calls this external consistency.
+//! A transaction takes the interval's upper end as its timestamp, and completes only once that time
+//! has definitely passed ([`Clock::commit_wait`]). Its timestamp is then lower than that of every
+//! transaction that starts later, on any machine and without communication. The paper calls this
+//! external consistency.
 //!
 //! # Bounds
 //!
-//! Everything is a value of a few words. Nothing here divides except [`Drift::from_ppb`] and a
-//! [`Clock::commit_wait`] that has to wait.
+//! All types take a few words. Only [`Drift::from_ppb`] and a [`Clock::commit_wait`] that has to
+//! wait perform a division.
 //!
-//! What it cannot do is check its assumptions: that the estimates it is fed are right, and that the oscillator is as
-//! good as declared. It notices only when two of them exclude each other ([`Synchronised::Contradicts`]).
+//! The clock assumes that its estimates are correct and that the oscillator stays within its
+//! declared drift. It detects a violation only if two estimates are incompatible
+//! ([`Synchronised::Contradicts`]).
 
 mod clock;
 mod drift;

@@ -1,26 +1,21 @@
-//! One encoding for each value, the same on every processor.
+//! The canonical encoding: exactly one byte string per value, on every target.
 //!
-//! # The problem
+//! Timestamps are used as database keys and are sent between different architectures. A
+//! general-purpose format may encode one value in several ways, depend on endianness, or sort a
+//! larger number before a smaller one.
 //!
-//! Stamps end up as keys of a database and in frames between unlike machines. A general format may write one value in
-//! two ways, in the order of the processor's bytes, or so that a larger number sorts before a smaller one.
+//! Here integers are fixed-width and big-endian, and a value is the concatenation of its parts,
+//! most significant first. So fixed-length values with a total order sort bytewise in that order.
+//! Decoding rejects every other encoding, so equal values have equal bytes and can be compared by
+//! hash. Values without a total order (vectors, versions, trees) also have a single encoding.
 //!
-//! # The idea
-//!
-//! Numbers are written whole, the highest byte first, and a value is its parts one after the other, the most important
-//! part first. So wherever values have a total order and a fixed length, their bytes sort as they do. Each value
-//! has one encoding and whatever else is read is refused, so that equal values have equal bytes and a hash over them
-//! means something. What has no total order (vectors, versions, trees) has one encoding all the same.
-//!
-//! # Bounds
-//!
-//! [`Canonical::LEN_MAX`] bytes; writing and reading are linear in them. Reading is total: any bytes give a value or
-//! a [`DecodeError`].
+//! An encoding has at most [`Canonical::LEN_MAX`] bytes. Encoding and decoding take linear time,
+//! and any input decodes to a value or a [`DecodeError`].
 
 use core::fmt;
 use core::net::SocketAddrV4;
 
-/// A value that is written in exactly one way.
+/// A value with exactly one encoding.
 ///
 /// ```
 /// use clocks::{Canonical, WallTime};
@@ -31,24 +26,25 @@ use core::net::SocketAddrV4;
 /// assert_eq!(WallTime::from_bytes(bytes), Ok(WallTime::from_micros(258)));
 /// ```
 pub trait Canonical: Sized {
-    /// The longest encoding there is, in bytes: what a buffer for any value needs.
+    /// The maximum length of an encoding, in bytes.
     const LEN_MAX: usize;
 
-    /// Writes the value to the front of `buffer` and returns what is left of it.
+    /// Encodes the value at the start of `buffer` and returns the unused rest.
     ///
     /// # Errors
     ///
-    /// [`BufferTooSmall`]: nothing of use is in the buffer. [`Canonical::LEN_MAX`] bytes are always enough.
+    /// [`BufferTooSmall`]; the buffer's contents are then unspecified. [`Canonical::LEN_MAX`] bytes
+    /// are always enough.
     fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall>;
 
-    /// Reads a value from the front of `bytes` and returns what follows it.
+    /// Decodes a value from the start of `bytes` and returns it with the remaining bytes.
     ///
     /// # Errors
     ///
-    /// [`DecodeError`], for whatever [`put`](Canonical::put) does not write.
+    /// [`DecodeError`] for any input that [`put`](Canonical::put) would not produce.
     fn take(bytes: &[u8]) -> Result<(Self, &[u8]), DecodeError>;
 
-    /// Writes the value to the front of `buffer` and returns its bytes.
+    /// Encodes the value at the start of `buffer` and returns the encoded bytes.
     ///
     /// # Errors
     ///
@@ -59,11 +55,11 @@ pub trait Canonical: Sized {
         buffer.get(..used).ok_or(BufferTooSmall)
     }
 
-    /// The value that these bytes, all of them, stand for.
+    /// Decodes a value that takes up all of `bytes`.
     ///
     /// # Errors
     ///
-    /// As [`take`](Canonical::take), and [`DecodeError::TooLong`] if something follows.
+    /// As [`take`](Canonical::take), and [`DecodeError::TooLong`] if there are trailing bytes.
     fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         match Self::take(bytes)? {
             (value, []) => Ok(value),
@@ -72,7 +68,7 @@ pub trait Canonical: Sized {
     }
 }
 
-/// The caller's buffer has no room for the value. Offer one of [`Canonical::LEN_MAX`] bytes.
+/// The buffer is too small for the value. Pass one of [`Canonical::LEN_MAX`] bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -86,18 +82,19 @@ impl fmt::Display for BufferTooSmall {
 
 impl core::error::Error for BufferTooSmall {}
 
-/// Why bytes are no value. Whoever wrote them is at fault, or what carried them.
+/// Why decoding failed. The bytes were written incorrectly or corrupted in transit.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum DecodeError {
-    /// The bytes end before the value does.
+    /// The input is truncated.
     TooShort,
-    /// Something follows the value.
+    /// There are trailing bytes after the value.
     TooLong,
-    /// No value is written like this: parts out of order, a number out of its range, or a longer way to say something.
+    /// The encoding is invalid: parts are out of order, a number is out of range, or a shorter
+    /// encoding exists.
     NotCanonical,
-    /// The value does not fit the capacity of the type that was asked for. Read it into a larger one.
+    /// The value exceeds the capacity of the requested type. Decode it into a larger one.
     Capacity,
 }
 
@@ -135,7 +132,7 @@ macro_rules! numbers {
 
 numbers! { u8 u16 u32 u64 u128 }
 
-/// As they stand: for identifiers such as a hardware address.
+/// The bytes unchanged, for identifiers such as a MAC address.
 impl<const N: usize> Canonical for [u8; N] {
     const LEN_MAX: usize = N;
 
@@ -153,7 +150,7 @@ impl<const N: usize> Canonical for [u8; N] {
     }
 }
 
-/// The address, then the port: for members that are called by where they listen.
+/// The address, then the port, for members that are identified by their listen address.
 impl Canonical for SocketAddrV4 {
     const LEN_MAX: usize = 6;
 

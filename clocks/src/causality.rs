@@ -1,29 +1,29 @@
-//! How two events, or two versions, are related.
+//! The happens-before relation between two events or versions.
 
 use core::cmp::Ordering;
 
-/// The answer of every clock that knows causes: one happened before the other, or neither did.
+/// The result of comparing two events or versions under the happens-before relation.
 ///
-/// `Concurrent` does not mean "at the same time". It means that neither can have influenced the other.
-/// It is an order only in part, so [`Ordering`] has no word for the fourth case; clocks that compare like this give
-/// `None` for it where they implement [`PartialOrd`].
+/// `Concurrent` does not mean "at the same time". It means that neither can have influenced the
+/// other. [`Ordering`] has no variant for that case, so clocks that implement [`PartialOrd`] return
+/// `None` for it.
 #[doc(alias = "happens-before")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Causality {
-    /// Both know exactly the same events.
+    /// Both have seen exactly the same events.
     Equal,
     /// The left one happened before the right one, `a → b` in `[Lamport78]`.
     Before,
     /// The right one happened before the left one.
     After,
-    /// Neither knew of the other.
+    /// Neither happened before the other.
     Concurrent,
 }
 
 impl Causality {
-    /// From whether the left side knows something that the right side does not, and the reverse.
+    /// Builds the relation from whether each side has seen an event that the other has not.
     #[inline]
     #[must_use]
     pub const fn from_news(left: bool, right: bool) -> Self {
@@ -35,7 +35,7 @@ impl Causality {
         }
     }
 
-    /// The same relation seen from the other side.
+    /// The relation with the operands swapped.
     #[inline]
     #[must_use]
     pub const fn reverse(self) -> Self {
@@ -47,7 +47,7 @@ impl Causality {
         }
     }
 
-    /// As [`PartialOrd`] says it: `None` for [`Causality::Concurrent`].
+    /// Converts to a [`PartialOrd`] result, which is `None` for [`Causality::Concurrent`].
     #[inline]
     #[must_use]
     pub const fn ordering(self) -> Option<Ordering> {

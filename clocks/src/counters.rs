@@ -1,16 +1,14 @@
-//! How far each process has got: what vector clocks and version vectors have in common.
+//! A sparse map from process id to counter, shared by vector clocks and version vectors.
 //!
-//! They differ in what is counted, which is why they are two public types: a vector clock counts every event, receiving
-//! included, a version vector only updates. Here a counter is just a number that grows.
+//! The two are separate public types because they count different things: a vector clock counts
+//! every event, including receives, and a version vector counts only updates.
 //!
-//! # The idea
+//! Entries are sorted by id, so two maps are compared or merged in one pass. Zero counters are not
+//! stored, so each value has one representation, and equality, hashing and encoding can work
+//! directly on the entries.
 //!
-//! A list sorted by identifier, so that two of them are compared and joined in one pass. What nobody has counted is
-//! zero and takes no entry, so there is one list for each content: equality, hash and bytes need no thought.
-//!
-//! # Bounds
-//!
-//! `N` entries of an identifier and 8 bytes, and a length. Looking one up is a binary search, all else is linear.
+//! A map takes `N` entries of an id and 8 bytes, plus a length. Lookup is a binary search, and all
+//! other operations are linear.
 
 use core::cmp::Ordering;
 use core::fmt;
@@ -19,11 +17,11 @@ use heapless::Vec;
 
 use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 
-/// A counter for each identifier, zero for all that are not among the at most `N` entries.
+/// At most `N` non-zero counters, by id. An absent id has the counter zero.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Counters<I, const N: usize> {
-    /// Sorted by identifier, each once, none zero. The type of the length is that of the encoding.
+    /// Sorted by id, without duplicates or zeros. The length is a `u16`, as in the encoding.
     entries: Vec<(I, u64), N, u16>,
 }
 
@@ -42,7 +40,6 @@ impl fmt::Display for Full {
 impl core::error::Error for Full {}
 
 impl<I, const N: usize> Counters<I, N> {
-    /// Nothing counted yet.
     #[inline]
     pub(crate) const fn new() -> Self {
         Self {
@@ -52,7 +49,7 @@ impl<I, const N: usize> Counters<I, N> {
 }
 
 impl<I: Copy + Ord, const N: usize> Counters<I, N> {
-    /// How far `id` has got.
+    /// The counter of `id`.
     #[inline]
     pub(crate) fn get(&self, id: I) -> u64 {
         let place = self.place(id);
@@ -61,7 +58,7 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
             .map_or(0, |entry| entry.1)
     }
 
-    /// Raises the counter of `id` to `to`, unless it is as high already.
+    /// Raises the counter of `id` to at least `to`.
     #[inline]
     pub(crate) fn raise(&mut self, id: I, to: u64) -> Result<(), Full> {
         let place = self.place(id);
@@ -73,7 +70,7 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
         Ok(())
     }
 
-    /// Raises each counter to that of `other`.
+    /// Takes the pointwise maximum with `other`.
     #[inline]
     pub(crate) fn merge(&mut self, other: &Self) -> Result<(), Full> {
         self.merge_entries(&other.entries)
@@ -84,7 +81,7 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
         self.entries.retain(|entry| entry.0 != id);
     }
 
-    /// Which of the two has counted further.
+    /// Compares the counters pointwise.
     pub(crate) fn causality(&self, other: &Self) -> Causality {
         let (mut left, mut right) = (false, false);
         let (mut ours, mut theirs) = (self.entries.as_slice(), other.entries.as_slice());
@@ -111,7 +108,7 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
         Causality::from_news(left | !ours.is_empty(), right | !theirs.is_empty())
     }
 
-    /// The identifiers that have counted something, in their order, and how far they have got.
+    /// The non-zero counters, in order of id.
     #[inline]
     pub(crate) fn iter(
         &self,
@@ -119,19 +116,20 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
         self.entries.iter().copied()
     }
 
-    /// How many identifiers have counted something.
+    /// The number of non-zero counters.
     #[inline]
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// How many identifiers have counted something in either of the two.
+    /// The number of entries that a merge with `other` would have.
     pub(crate) fn len_merged(&self, other: &Self) -> usize {
         self.len()
             .saturating_add(self.count_missing(&other.entries))
     }
 
-    /// Joins a sorted list of counters above zero, from the back, so that nothing is moved twice.
+    /// Merges a sorted list of non-zero counters in place, back to front, so that no entry moves
+    /// twice.
     fn merge_entries(&mut self, mut others: &[(I, u64)]) -> Result<(), Full> {
         let Some(&any) = others.first() else {
             return Ok(());
@@ -172,7 +170,7 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
         self.entries.binary_search_by(|entry| entry.0.cmp(&id)).ok()
     }
 
-    /// How many identifiers of a sorted list have no entry here.
+    /// The number of ids in the sorted list `others` that have no entry here.
     fn count_missing(&self, others: &[(I, u64)]) -> usize {
         let mut ours = self.entries.iter().map(|entry| entry.0).peekable();
         let is_missing = |other: &&(I, u64)| {
@@ -182,7 +180,7 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
         others.iter().filter(is_missing).count()
     }
 
-    /// Takes the next entry of a list that somebody else wrote.
+    /// Validates and appends a decoded entry.
     fn push(&mut self, entry: (I, u64)) -> Result<(), DecodeError> {
         let in_order = self.entries.last().is_none_or(|last| last.0 < entry.0);
         if entry.1 == 0 || !in_order {
@@ -218,7 +216,7 @@ impl<I: Canonical + Copy + Ord, const N: usize> Canonical for Counters<I, N> {
     }
 }
 
-/// As a list of pairs; what breaks its order is refused.
+/// Serializes as a list of pairs. Deserialization rejects a list that is not canonical.
 #[cfg(feature = "serde")]
 mod serde {
     use heapless::Vec;

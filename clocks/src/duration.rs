@@ -1,8 +1,9 @@
 //! A length of time, in the unit of [`Instant`](crate::Instant).
 //!
-//! `core::time::Duration` is seconds and nanoseconds in 16 bytes, and its operators panic on overflow. Timeouts here
-//! are one `u64` of microseconds, and arithmetic on them saturates. Conversion from the standard type rounds up, and
-//! division by zero gives the longest duration: waiting too long costs time, waiting too short can cost more.
+//! `core::time::Duration` takes 16 bytes, and its operators panic on overflow. This type is one
+//! `u64` of microseconds with saturating arithmetic. Conversion from the standard type rounds up,
+//! and division by zero gives the maximum, because a timeout that is too long is safer than one
+//! that is too short.
 
 /// A length of time in whole microseconds, up to 584,000 years.
 ///
@@ -24,10 +25,10 @@ pub struct Duration {
 }
 
 impl Duration {
-    /// No time at all.
+    /// The zero duration.
     pub const ZERO: Self = Self { micros: 0 };
 
-    /// The longest duration there is: as a timeout, one that never ends.
+    /// The maximum duration. As a timeout, it never expires.
     pub const MAX: Self = Self { micros: u64::MAX };
 
     /// `micros` microseconds.
@@ -62,7 +63,7 @@ impl Duration {
         self.micros
     }
 
-    /// The length in whole milliseconds, what is left over dropped: for people to read, not to set timers with.
+    /// The length in milliseconds, rounded down. Use it for display, not for setting timers.
     #[inline]
     #[must_use]
     pub const fn as_millis(self) -> u64 {
@@ -96,8 +97,10 @@ impl Duration {
         }
     }
 
-    /// The `divisor`-th part, rounded down to a microsecond. A `divisor` of zero gives [`Duration::MAX`], for zero
-    /// time as well: nothing divided by nothing must not become a timeout that fires at once.
+    /// Divides by `divisor`, rounding down to a microsecond.
+    ///
+    /// A `divisor` of zero gives [`Duration::MAX`], even for a zero duration, so that the result is
+    /// never a timeout that fires at once.
     #[inline]
     #[must_use]
     pub const fn saturating_div(self, divisor: u64) -> Self {
@@ -108,7 +111,7 @@ impl Duration {
     }
 }
 
-/// Exact.
+/// The conversion is exact.
 impl From<Duration> for core::time::Duration {
     #[inline]
     fn from(duration: Duration) -> Self {
@@ -116,7 +119,8 @@ impl From<Duration> for core::time::Duration {
     }
 }
 
-/// Rounds up to a whole microsecond, so that a timeout does not become shorter, and saturates at [`Duration::MAX`].
+/// Rounds up to a whole microsecond, so that a timeout does not become shorter, and saturates at
+/// [`Duration::MAX`].
 impl From<core::time::Duration> for Duration {
     #[inline]
     fn from(duration: core::time::Duration) -> Self {

@@ -1,16 +1,13 @@
 //! Hybrid logical clocks (HLC): timestamps that stay close to wall time and respect causality.
 //!
-//! # The problem
+//! A query such as "what did the database hold at noon?" needs physical timestamps, but clock skew
+//! can give an effect an earlier timestamp than its cause. [Lamport clocks](crate::lamport) respect
+//! causality but are unrelated to wall time.
 //!
-//! One wants to ask a database what it held at noon. Stamps of the physical clocks answer that, but clocks differ, so an
-//! effect can get an earlier stamp than its cause. [Lamport's numbers](crate::lamport) respect causes and know nothing of
-//! noon.
-//!
-//! # The idea
-//!
-//! A stamp is the time of the physical clock, unless this process did or heard of something later: then it is that, and a
-//! counter that grows by one `[Kulkarni14]`. So it never precedes a cause, and is ahead of the physical clock by no more
-//! than the clocks differ. Here both parts are one number, and the rule is three lines:
+//! An HLC timestamp is the physical time, unless the process has issued or observed a later
+//! timestamp. In that case it is that timestamp with its logical counter incremented
+//! `[Kulkarni14]`. So it never precedes a cause, and it leads the physical clock by at most the
+//! clock skew. Both parts are packed into one integer, and the algorithm is:
 //!
 //! ```text
 //! send      next = max(last + 1, now << LOGICAL)
@@ -18,22 +15,23 @@
 //! refuse    next, if it is further ahead of now than mint_ahead
 //! ```
 //!
-//! [`Clock`] follows it. What else a process needs in order to trust its stamps is apart from it: [`Persisted`] for a
-//! clock that must give no time twice over restarts, [`Watch`] to notice that its own physical clock was set.
-//! Other programs take a time as [`text`], as [NTP64](Time::to_ntp64) or as a [UUID](Time::to_uuid_v7).
+//! [`Clock`] implements this. [`Persisted`] adds a durable bound, so that no timestamp is reused
+//! after a restart, and [`Watch`] detects steps of the physical clock. For other programs, a
+//! timestamp converts to [`text`], [NTP64](Time::to_ntp64) or a [UUID](Time::to_uuid_v7).
 //!
 //! # Bounds
 //!
-//! A time is 8 bytes, a clock 24; every call is constant time, without a division. How long the numbers last is up to
-//! their layout, see [`Time`].
+//! A timestamp is 8 bytes and a clock 24. Every call takes constant time and has no division. The
+//! range of timestamps depends on their layout; see [`Time`].
 //!
-//! Stamps that are not related may come in either order, and a smaller one is no proof of a cause. Nothing here says how
-//! far the physical clocks are apart: [`Limits::accept_ahead`] is what you claim about them.
+//! Concurrent events may be ordered either way, and a smaller timestamp does not imply causality.
+//! The clock does not measure skew: [`Limits::accept_ahead`] is the bound that you declare.
 //!
 //! # Deviations
 //!
-//! The counter of the paper has no end. Here it carries into the physical part when it is full, so that the order holds in
-//! a burst as well, at the price of stamps ahead of the clock, within [`Limits::mint_ahead`].
+//! The paper's counter is unbounded. Here it carries into the physical part when it overflows. That
+//! preserves the order during a burst, and lets timestamps lead the physical clock by up to
+//! [`Limits::mint_ahead`].
 
 mod clock;
 mod convert;

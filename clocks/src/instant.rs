@@ -1,16 +1,16 @@
-//! A point in time, as a number that somebody else read from a clock.
+//! A reading of the caller's monotonic clock.
 //!
-//! A machine that reads a clock itself cannot be simulated, replayed or explored. So `now` is an argument
-//! everywhere, and it must be the same type on a server with an operating system and on a board with a 32-bit
-//! counter: microseconds in a `u64`, since an origin that the driver chooses. That is enough for 584,000 years, so
-//! overflow is not a case anyone has to handle; arithmetic saturates rather than panics.
+//! A state machine that reads a clock itself cannot be simulated, replayed or model checked, so
+//! `now` is always an argument. The type is the same on a server and on a microcontroller with a
+//! 32-bit counter: a `u64` of microseconds since an origin that the driver chooses. That lasts
+//! 584,000 years, so callers need not handle overflow, and arithmetic saturates.
 
 use crate::Duration;
 
-/// Microseconds since an origin that the driver chooses: power-up, process start, whatever its clock counts from.
+/// Microseconds since an origin that the driver chooses, such as power-up or process start.
 ///
-/// Instants of different processes have nothing to do with each other. There are no operators `+` and `-`, because
-/// they would have to panic or to hide that they saturate.
+/// Instants of different processes are not comparable. There are no `+` and `-` operators, because
+/// they would have to panic or saturate silently.
 ///
 /// ```
 /// use clocks::{Duration, Instant};
@@ -33,7 +33,7 @@ impl Instant {
     /// The origin.
     pub const ZERO: Self = Self { micros: 0 };
 
-    /// The last instant there is: as a deadline, one that is never reached.
+    /// The maximum instant. As a deadline, it is never reached.
     pub const MAX: Self = Self { micros: u64::MAX };
 
     /// The instant `micros` microseconds after the origin.
@@ -79,7 +79,7 @@ impl Instant {
         }
     }
 
-    /// How long ago `earlier` was, or [`Duration::ZERO`] if it is not earlier at all.
+    /// The time elapsed since `earlier`, or [`Duration::ZERO`] if `earlier` is later.
     #[inline]
     #[must_use]
     pub const fn saturating_since(self, earlier: Self) -> Duration {

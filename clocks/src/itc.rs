@@ -1,21 +1,20 @@
 //! Interval tree clocks (ITC): causality under dynamic membership, without allocating ids.
 //!
-//! # The problem
+//! A vector clock needs an index for each member, so a coordinator must allocate and reclaim
+//! indexes. Devices that join through a neighbour and leave for good have no coordinator. Without
+//! reclamation vectors grow without bound, and two members that share an index make concurrent
+//! events look ordered.
 //!
-//! A vector clock has a slot for each member, so somebody has to give out the slots and to know when one is free again.
-//! Devices that join through a neighbour and leave for good have nobody to ask. Slots that nobody takes back make vectors
-//! grow for ever, and a slot that two members use orders what has no order.
+//! In an interval tree clock `[Almeida08]`, an id is a part of the interval from 0 to 1, and the
+//! first stamp owns all of it. Any member can admit another without coordination: it
+//! [forks](Stamp::fork) its stamp and gives away half of its id. When a member leaves, another one
+//! [takes over](Stamp::take_over) its stamp.
 //!
-//! # The idea
-//!
-//! Interval tree clocks `[Almeida08]`. The first stamp owns the whole interval from 0 to 1. Any member lets another one in
-//! by itself: it [forks](Stamp::fork) its stamp and gives away half of what it owns. A member that goes has its stamp
-//! [taken over](Stamp::take_over) by another one.
-//!
-//! Beside that id, a stamp has a number for each part of the interval. An [event](Stamp::event) raises numbers where the
-//! stamp is the owner, so that nobody else can have done the same; a history lies in another one's past if none of its
-//! numbers is higher. Where parts have one owner again, one number replaces theirs: the tree follows the group as it is
-//! and forgets what it was.
+//! A stamp also has an event tree, which holds a counter for each part of the interval. An
+//! [event](Stamp::event) raises counters only where the stamp is the owner, so no other member can
+//! make the same change. One history precedes another if none of its counters is higher. When
+//! adjacent parts have a single owner again, their counters merge, so the size of the tree follows
+//! the current membership.
 //!
 //! ```
 //! use clocks::{Causality, itc::Stamp};
@@ -36,37 +35,42 @@
 //!
 //! # Bounds
 //!
-//! Both trees of a stamp have room for `LEAVES` leaves, from 1 to 256: 11 bytes for each, and up to 30 more. In
-//! [canonical bytes](crate::Canonical) only the leaves in use count, with one or two bytes while counters lie close
-//! together. Every call goes through the trees a fixed number of times, without recursion, and works on the stack with
-//! several times the size of a stamp. What does not fit is refused and changes nothing.
+//! The id tree and the event tree each hold up to `LEAVES` leaves, from 1 to 256. A stamp takes 11
+//! bytes per leaf and up to 30 more. Its [encoding](crate::Canonical) has only the leaves in use,
+//! at one or two bytes each while the counters are close together. Every call makes a fixed number
+//! of passes over the trees, without recursion, and uses several times the size of a stamp on the
+//! stack. An operation whose result does not fit fails and changes nothing.
 //!
-//! How many leaves a group needs depends on who lets members in, best the one with the lowest
-//! [`id_depth`](Stamp::id_depth), and on who takes over from those that go, best the one that then has the fewest
-//! [`id_leaves`](Stamp::id_leaves), which is tried with clones. When 1,000 members pass through a group of 8, it needs 8
-//! leaves if everybody is asked, 21 if three are, and 50 if chance decides, because ids fall into pieces (the test
-//! `churn_leaves_pieces_behind_unless_members_are_asked`).
+//! The number of leaves that a group needs depends on how it handles churn. A new member should
+//! fork from the member with the lowest [`id_depth`](Stamp::id_depth). A leaving member should be
+//! taken over by the one that ends up with the fewest [`id_leaves`](Stamp::id_leaves), which you
+//! can find by trying it on clones. When 1,000 members pass through a group of 8, it needs 8 leaves
+//! if all members are considered, 21 if three are, and 50 with a random choice, because the ids
+//! fragment (see the test `churn_fragments_ids_unless_the_best_member_is_chosen`).
 //!
 //! # Members that die
 //!
-//! What a member owned when it died without a word stays divided for ever, and ids only get deeper. Whoever let it in
-//! can keep a copy of the stamp that it gave away, and [take over](Stamp::take_over) that copy. It may do so only if
+//! The id of a member that dies without leaving is never reclaimed, and the other ids only get
+//! deeper. The member that admitted it can keep a copy of the forked stamp and
+//! [take over](Stamp::take_over) that copy. This is safe only if
 //!
-//! - the member never speaks again, and nothing that it said is still on its way;
-//! - the member has neither forked nor joined a stamp, so that the copy still tells what it owned;
-//! - the one who takes over has received from everybody who may have heard of the member.
+//! - the dead member never sends again, and none of its messages is still in flight;
+//! - it has neither forked nor joined a stamp, so that the copy still has its id;
+//! - the member that takes over has received a message from every member that may have heard from
+//!   it.
 //!
-//! Otherwise two members count in the same part, as they do if a stamp is copied, or comes back from an old
-//! backup after a restart: store a stamp before anything that it counted is seen outside. A stamp notices when others know
-//! of more in its part than it has counted itself, and refuses with [`JoinError::Overlap`]; what happened before that
-//! may be in a wrong order.
+//! Otherwise two members count events in the same part of the interval. That also happens if a
+//! stamp is copied or restored from an old backup, so persist a stamp before its events become
+//! visible to others. A stamp that receives a higher counter for its own part than it has issued
+//! fails with [`JoinError::Overlap`]. Events before that may already be ordered wrongly.
 //!
 //! # Deviations
 //!
-//! The paper's trees have a number at each node, to be added up on the way to a leaf. Here are the leaves alone,
-//! with their sums: the same functions and the same normal forms, in one array and half the memory. `fill` and `grow`
-//! choose as in the paper; its weight of 1,000 for a new leaf is the first of three numbers that are compared one after
-//! the other. The bytes are our own.
+//! The paper's trees have a number at each node, and a leaf's value is the sum along its path. This
+//! implementation stores only the leaves, with their sums. That represents the same functions with
+//! the same normal forms, in one array and half the memory. `fill` and `grow` make the same choices
+//! as in the paper. Its cost of 1,000 for a new leaf becomes the first element of a triple that is
+//! compared lexicographically. The encoding differs from the paper's.
 
 mod bytes;
 mod error;
@@ -86,10 +90,11 @@ use walk::overlay;
 
 /// An interval tree clock stamp: the events that a member knows of, and the id that it owns.
 ///
-/// Not `Copy`, and to be cloned with care: of two equal stamps only one may go on.
+/// It is not `Copy`. Clone it with care, because only one of two equal stamps may be used further.
 ///
-/// Four operations are the paper's: [`fork`](Self::fork), [`event`](Self::event), [`take_over`](Self::take_over), which the paper
-/// calls *join*, and [`peek`](Self::peek). [`send`](Self::send) and [`receive`](Self::receive) are what everyday life makes of them.
+/// The paper's four operations are [`fork`](Self::fork), [`event`](Self::event),
+/// [`take_over`](Self::take_over) (its *join*) and [`peek`](Self::peek). [`send`](Self::send) and
+/// [`receive`](Self::receive) are built from them.
 ///
 /// A capacity that is not between 1 and 256 does not compile:
 ///
@@ -105,8 +110,9 @@ pub struct Stamp<const LEAVES: usize> {
 }
 
 impl<const LEAVES: usize> Stamp<LEAVES> {
-    /// The first stamp of a group, which owns everything and knows of nothing. All others come from it by forks: two seeds
-    /// are two groups.
+    /// The first stamp of a group, which owns the whole interval and has seen no events.
+    ///
+    /// All other stamps must be forked from it. A second seed starts a separate group.
     #[must_use]
     pub fn seed() -> Self {
         Self {
@@ -115,9 +121,9 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
         }
     }
 
-    /// A stamp for a new member. It knows what this one does, and owns half of what this one owned.
+    /// Creates a stamp for a new member, with the same events and half of this stamp's id.
     ///
-    /// It must reach one member at most. If it may be lost on the way, keep a copy and see
+    /// Deliver it to at most one member. If it can be lost in transit, keep a copy and see
     /// [members that die](self#members-that-die).
     ///
     /// # Errors
@@ -132,7 +138,7 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
         })
     }
 
-    /// Counts an event: from now on this stamp knows of something that no other one does.
+    /// Records a local event, which no other stamp has seen yet.
     ///
     /// # Errors
     ///
@@ -141,14 +147,14 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
         self.events.0.event(&self.id)
     }
 
-    /// What this stamp knows, to be compared, stored with data, or sent.
+    /// The events that this stamp has seen, to compare, store with data, or send.
     #[inline]
     #[must_use]
     pub fn peek(&self) -> &Events<LEAVES> {
         &self.events
     }
 
-    /// Counts the sending of a message, and lends what goes with it.
+    /// Records a send event, and returns the events to attach to the message.
     ///
     /// # Errors
     ///
@@ -158,7 +164,8 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
         Ok(&self.events)
     }
 
-    /// Adds what came with a message, and counts its arrival. Late and doubled messages do no harm.
+    /// Merges a message's events and records a receive event. Late and duplicate messages are
+    /// harmless.
     ///
     /// # Errors
     ///
@@ -170,9 +177,9 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
         Ok(())
     }
 
-    /// Takes over what a member knew and owned that has left.
+    /// Takes over the id and the events of a member that has left. This is the paper's *join*.
     ///
-    /// The stamp is gone afterwards, because nobody may count with it again:
+    /// It consumes the other stamp, which must not be used again:
     ///
     /// ```compile_fail,E0382
     /// let mut a = clocks::itc::Stamp::<8>::seed();
@@ -183,7 +190,7 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
     ///
     /// # Errors
     ///
-    /// [`NotTaken`]: nothing changed. It gives the other stamp back, which is still good.
+    /// [`NotTaken`]: nothing changed. The error returns the other stamp, which is still valid.
     pub fn take_over(&mut self, other: Self) -> Result<(), NotTaken<LEAVES>> {
         match self.merge(&other) {
             Ok(()) => Ok(()),
@@ -194,12 +201,15 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
         }
     }
 
-    /// As [`take_over`](Self::take_over), but the other stamp stays, and **must not be used again**. If both go on, they count
-    /// in the same part, and events that have nothing to do with each other compare as if one had caused the other.
+    /// As [`take_over`](Self::take_over), but it borrows the other stamp, which **must not be used
+    /// again**.
+    ///
+    /// If both stamps stay in use, their ids overlap, and concurrent events compare as if one had
+    /// caused the other.
     ///
     /// # Errors
     ///
-    /// [`JoinError`]: nothing changed, and the other stamp is still good.
+    /// [`JoinError`]: nothing changed, and the other stamp is still valid.
     #[deprecated(
         since = "0.1.1",
         note = "the joined stamp can still be used, which spoils the order of events: `take_over` consumes it"
@@ -215,20 +225,20 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
         Ok(())
     }
 
-    /// How many nodes lie above the deepest leaf of the id. It grows with each fork, and shrinks when neighbours join.
+    /// The depth of the id tree. It grows with forks, and shrinks when adjacent ids are joined.
     #[must_use]
     pub fn id_depth(&self) -> usize {
         self.id.depth()
     }
 
-    /// How many leaves of the id are in use, out of `LEAVES`.
+    /// The number of leaves in the id tree, at most `LEAVES`.
     #[inline]
     #[must_use]
     pub fn id_leaves(&self) -> usize {
         self.id.opens().len()
     }
 
-    /// What both know, unless the other side knows better what this stamp has counted.
+    /// The join of both event trees. Fails if `other` has a higher counter within this stamp's id.
     fn joined(&self, other: &Events<LEAVES>) -> Result<Events<LEAVES>, JoinError> {
         let both = overlay(self.events.0.leaves(), other.0.leaves());
         let mut owned = overlay(self.id.leaves(), both).filter(|(_, (owned, _))| *owned);
@@ -238,7 +248,7 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
         Ok(Events(self.events.0.merge(&other.0, Ord::max)?))
     }
 
-    /// As read from outside. `None` if the id owns nothing, which no stamp does.
+    /// Builds a decoded stamp. Returns `None` for an empty id, which no valid stamp has.
     fn from_parts(id: Tree<bool, LEAVES>, events: Events<LEAVES>) -> Option<Self> {
         (!id.is_nobody()).then_some(Self { id, events })
     }

@@ -1,37 +1,31 @@
 //! Deterministic randomness for timeouts.
 //!
-//! # The problem
+//! Members that time out together split the vote and then time out together again. Randomised
+//! timeouts break the tie [Ongaro14 §3.4], but only if the members draw different values. A coarse
+//! unit, such as whole milliseconds in a short range, makes collisions common, so
+//! [`Jitter::between`] draws microseconds.
 //!
-//! Members that time out together campaign together, split the vote, and time out together again. Randomised
-//! timeouts break the tie [Ongaro14 §3.4], if the draws of two members really differ. They do not when the random
-//! number is drawn in a coarse unit: whole milliseconds out of a range of a few, or a number modulo a small base, make
-//! collisions the rule. [`Jitter::between`] draws in microseconds, the finest unit there is here.
+//! The generator is SplitMix64 `[Steele14]`, with the mixing function and the output of Vigna's
+//! reference implementation `splitmix64.c`. Its period is 2^64. It is not cryptographically secure:
+//! one output reveals all later ones.
 //!
-//! # The idea
-//!
-//! A generator that is one word of state, a few shifts and two multiplications: SplitMix64 `[Steele14]`, with the
-//! mixing function and the output of Vigna's reference implementation `splitmix64.c`. Its period is 2^64. It
-//! has no secrets: whoever sees one output knows all that follow, so nothing that must be unguessable may come from it.
-//!
-//! # Bounds
-//!
-//! 8 bytes. [`next_u64`](Jitter::next_u64) is constant time; [`below`](Jitter::below) draws at most 64 numbers, fewer
-//! than two on average. Nothing divides.
+//! The state is 8 bytes. [`next_u64`](Jitter::next_u64) takes constant time, and
+//! [`below`](Jitter::below) draws at most 64 numbers, fewer than two on average. Neither divides.
 
 use crate::Duration;
 
-/// The odd number nearest to 2^64 divided by the golden ratio: the distance between two states.
+/// The state increment: the odd number nearest to 2^64 divided by the golden ratio.
 const GAMMA: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// How often [`Jitter::below`] draws before it accepts a bias that no one can measure.
+/// The number of draws after which [`Jitter::below`] gives up and accepts a negligible bias.
 const DRAWS_MAX: u32 = 64;
 
-/// A seeded generator: equal seeds give equal numbers, on every machine and in every release.
+/// A seeded random number generator whose output is the same on every target and in every release.
 ///
-/// Give each member a seed of its own, and each start another one, so that two members do not follow each other in
-/// step. Seeds that are neighbours, such as `1`, `2` and `3`, are as good as any.
+/// Use a different seed for each member and each restart, so that members do not run in lockstep.
+/// Consecutive seeds such as `1`, `2` and `3` are fine.
 ///
-/// Not `Copy`: two copies of a generator draw the same numbers, which should be seen in the source.
+/// The type is not `Copy`, because a copy draws the same numbers and so should be explicit.
 ///
 /// ```
 /// use clocks::{Duration, Jitter};
@@ -47,7 +41,7 @@ pub struct Jitter {
 }
 
 impl Jitter {
-    /// The generator that starts from `seed`. Every seed is as good, zero included.
+    /// Creates a generator. Any seed is fine, including zero.
     #[inline]
     #[must_use]
     pub const fn new(seed: u64) -> Self {
@@ -65,17 +59,18 @@ impl Jitter {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number in `0..bound`, each with the same probability; 0, without drawing, if `bound` is 0 or 1.
+    /// A uniform number in `0..bound`. Returns 0 without drawing if `bound` is 0 or 1.
     ///
-    /// Draws as many bits as `bound - 1` has and rejects what is too large, which is less than half of the draws. After
-    /// 64 rejections in a row, once in more than 2^64 calls, it folds the last draw into the range instead.
+    /// This is rejection sampling on as many bits as `bound - 1` has, so fewer than half of the
+    /// draws are rejected. After 64 rejections in a row, which has a probability below 2^-64, the
+    /// last draw is folded into the range.
     #[inline]
     pub const fn below(&mut self, bound: u64) -> u64 {
         self.below_within(bound, DRAWS_MAX)
     }
 
-    /// A duration from `min` up to, but not including, `max`, drawn in microseconds; `min`, without drawing, if there
-    /// is nothing between them.
+    /// A uniform duration in `min..max`, in microsecond steps. Returns `min` without drawing if the
+    /// range has at most one value.
     #[inline]
     pub const fn between(&mut self, min: Duration, max: Duration) -> Duration {
         let width = max.saturating_sub(min);
@@ -93,7 +88,7 @@ impl Jitter {
             drawn = self.next_u64() & mask;
             draws += 1;
         }
-        // The mask is below twice the bound, so that one subtraction is enough.
+        // The mask is less than twice the bound, so one subtraction is enough.
         if drawn >= bound { drawn - bound } else { drawn }
     }
 }
@@ -102,7 +97,7 @@ impl Jitter {
 mod tests {
     use super::Jitter;
 
-    /// With 64 draws nobody would live to see it, so the number of draws is an argument here.
+    /// 64 rejections in a row never occur in practice, so this test allows only one draw.
     #[test]
     fn last_draw_is_folded_into_the_range() {
         for bound in [2, 3, 5, 9, 1_000, (1 << 63) + 1, u64::MAX] {

@@ -1,26 +1,19 @@
 //! Lamport clocks: logical timestamps, and a total order that respects causality.
 //!
-//! # The problem
+//! Each process counts its events, and on receiving a message continues from the larger of its own
+//! counter and the sender's `[Lamport78]`. So if `a` happened before `b`, `a` has the smaller
+//! counter. Two processes can reach the same counter, and a [`Stamp`] breaks the tie by process id.
 //!
-//! Processes that share no clock must agree on one order of what they did, and it must never put an effect before its
-//! cause.
+//! The converse does not hold: an event with a smaller counter may be concurrent with `b`. Use a
+//! vector clock to tell the two cases apart.
 //!
-//! # The idea
+//! A message with a counter near `u64::MAX` would exhaust the clock, so a clock rejects counters
+//! that are too far ahead of its own. This does not stop a Byzantine sender, which can advance one
+//! clock in small steps until correct processes reject its messages. Messages from untrusted
+//! senders need a signature.
 //!
-//! Everyone counts events, and whoever receives a message goes on from the larger of the two counts `[Lamport78]`. So if
-//! `a` happened before `b`, the number of `a` is smaller. Two processes can reach the same number; the identifier of the
-//! process, as the second part of a [`Stamp`], makes the order total.
-//!
-//! The reverse does not hold: a smaller number may belong to an event that `b` never heard of. A vector clock can tell.
-//!
-//! A message can carry any number, and one close to the end would leave nothing to count with. So a clock refuses what
-//! is too far ahead of it. That protects the numbers, not the group: whoever lies step by step can drive one clock so far
-//! ahead that honest ones refuse it. What comes from strangers needs a signature.
-//!
-//! # Bounds
-//!
-//! A clock is 16 bytes and every call is constant time. At a million events in each second the numbers last
-//! for half a million years. They end with an error and never start again.
+//! A clock is 16 bytes, and every call takes constant time. At a million events per second the
+//! counter lasts half a million years. It then returns an error and never wraps.
 
 use core::fmt;
 
@@ -48,27 +41,28 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// A clock that has counted nothing, and accepts numbers that are at most `accept_ahead` larger than its own.
+    /// Creates a clock at zero that accepts counters up to `accept_ahead` above its own.
     ///
-    /// Choose it larger than the number of events that the group can have while this process hears of none, or honest
-    /// messages are refused afterwards; and far smaller than 2^64.
+    /// Choose `accept_ahead` far below 2^64, but above the number of events that the group can have
+    /// while this process is disconnected. Otherwise it rejects valid messages afterwards.
     #[inline]
     #[must_use]
     pub const fn new(accept_ahead: u64) -> Self {
         Self::restore(accept_ahead, 0)
     }
 
-    /// A clock that goes on after `last`, for a process that starts again.
+    /// Creates a clock that continues after `last`, for a process that restarts.
     ///
-    /// That must be no less than the last number it gave away, or it gives away the same ones again. It need not
-    /// be exact: whoever stores a number a thousand ahead, before it is reached, writes once in a thousand events.
+    /// `last` must be at least the last counter issued before the restart, or counters are reused.
+    /// An upper bound is enough: a process that always persists a value 1,000 ahead needs one write
+    /// per 1,000 events.
     #[inline]
     #[must_use]
     pub const fn restore(accept_ahead: u64, last: u64) -> Self {
         Self { last, accept_ahead }
     }
 
-    /// The number of an event here, such as sending a message.
+    /// Advances the clock for a local or send event, and returns the new counter.
     ///
     /// # Errors
     ///
@@ -84,7 +78,8 @@ impl Clock {
         }
     }
 
-    /// The number of receiving a message that was sent with the number `remote`.
+    /// Advances the clock past `remote`, the counter of a received message, and returns the new
+    /// counter.
     ///
     /// # Errors
     ///
@@ -100,7 +95,7 @@ impl Clock {
         }
     }
 
-    /// The last number that this clock gave, 0 before the first.
+    /// The last counter issued, or 0 before the first.
     #[inline]
     #[must_use]
     pub const fn last(&self) -> u64 {
@@ -108,7 +103,7 @@ impl Clock {
     }
 }
 
-/// The rule for an event, apart from where the last number is kept.
+/// The counter of a local or send event. The atomic clock uses this too.
 #[inline]
 pub(crate) const fn after(last: u64) -> Result<u64, Exhausted> {
     match last.checked_add(1) {
@@ -117,7 +112,7 @@ pub(crate) const fn after(last: u64) -> Result<u64, Exhausted> {
     }
 }
 
-/// The rule for receiving a message.
+/// The counter of a receive event.
 #[inline]
 pub(crate) const fn after_both(
     last: u64,
@@ -134,20 +129,20 @@ pub(crate) const fn after_both(
     }
 }
 
-/// When and where something happened: a total order in which no effect precedes its cause.
+/// A Lamport timestamp: a counter and a process id, in a total order that respects causality.
 ///
-/// `id` must tell apart all processes that stamp, or else two events can have the same stamp.
+/// `id` must be unique among the processes, or two events can have the same stamp.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Stamp<I> {
-    /// What the clock gave. It decides first.
+    /// The clock's counter, which is compared first.
     pub counter: u64,
-    /// Whose clock it was. It decides between equal numbers, for no better reason than that everybody decides alike.
+    /// The issuing process. It breaks ties, arbitrarily but the same way everywhere.
     pub id: I,
 }
 
-/// The bytes sort as the stamps do if those of `I` sort as it does.
+/// The encoding preserves the order of stamps if the encoding of `I` preserves the order of ids.
 impl<I: Canonical> Canonical for Stamp<I> {
     const LEN_MAX: usize = u64::LEN_MAX + I::LEN_MAX;
 
@@ -164,7 +159,9 @@ impl<I: Canonical> Canonical for Stamp<I> {
     }
 }
 
-/// All numbers are used up. The group needs new clocks, and a way to tell old stamps from new ones. Nothing changed.
+/// The counter has reached `u64::MAX`. Nothing changed.
+///
+/// The group needs new clocks, and a way to tell old stamps from new ones.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -178,14 +175,15 @@ impl fmt::Display for Exhausted {
 
 impl core::error::Error for Exhausted {}
 
-/// Why a number of somebody else was not followed. Nothing changed.
+/// Why a remote counter was rejected. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ObserveError {
-    /// It is ahead of this clock by more than the clock accepts: the sender is broken or hostile, or this process heard of
-    /// nothing for too long. Drop the message; in the second case [`restore`](Clock::restore) from a number that
-    /// somebody trusted vouches for.
+    /// The counter is more than `accept_ahead` above this clock's. Drop the message.
+    ///
+    /// Either the sender is faulty, or this process was disconnected for too long. In the second
+    /// case, [`restore`](Clock::restore) the clock from a trusted counter.
     TooFarAhead {
         /// How far it is ahead.
         ahead: u64,

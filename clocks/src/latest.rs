@@ -1,16 +1,16 @@
 //! The latest time that a state machine has seen, and the rule for a wrong clock.
 //!
-//! A machine's time never runs back: a reading before the latest one counts as the latest, so no
-//! promise ends early. By that rule alone, one reading far in the future would stop every timer
-//! until that time has come.
+//! A state machine's time never goes back: a reading before the latest one counts as the latest, so
+//! no promise expires early. With only that rule, one reading far in the future would stop every
+//! timer until that time is reached.
 //!
 //! So two advancing readings in a row that are both more than [`Latest::FAR`] behind mean that the
 //! clock was corrected, and the machine continues from the second one. A single low reading changes
 //! nothing, however many calls it is passed to.
 //!
 //! Bounds: a reading that is at most [`Latest::FAR`] ahead stops the timers for as long as it is
-//! ahead. A reading far ahead cannot be told from a long pause, so the timers that it ends stay
-//! ended; leases are safe only while clocks keep their declared drift.
+//! ahead. A reading far ahead cannot be told from a long pause, so the timers that it expires stay
+//! expired; leases are safe only while clocks keep their declared drift.
 
 use crate::{Duration, Instant};
 
@@ -37,15 +37,16 @@ pub struct Latest {
     behind: Instant,
 }
 
-/// What [`Latest::observe`] made of a reading.
+/// How [`Latest::observe`] classified a reading.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "timers stand still unless a correction is applied to them"]
 pub enum Reading {
-    /// It is not before the latest time, and is now the latest.
+    /// The reading is at or after the latest time, and replaces it.
     Current,
-    /// It is before the latest time, which stays. Do not rely on a lease at this reading.
+    /// The reading is before the latest time, which is kept. Do not rely on a lease at this
+    /// reading.
     Behind,
     /// The clock was corrected, and the latest time went back to this reading. It is unknown how
     /// much time has really passed: give up the leases that you hold, and restart every wait or
@@ -57,10 +58,10 @@ pub enum Reading {
 }
 
 impl Latest {
-    /// A reading that is more than this behind the latest one was not merely passed in late.
+    /// A reading further than this behind the latest one indicates a wrong clock, not just a delay.
     pub const FAR: Duration = Duration::from_secs(10);
 
-    /// How long after a reading far behind the clock should be read again.
+    /// How soon to read the clock again after a reading that is far behind.
     const RECHECK: Duration = Duration::from_millis(1);
 
     /// Starts at `now`.
@@ -73,14 +74,14 @@ impl Latest {
         }
     }
 
-    /// The time that counts.
+    /// The latest time, which the state machine should use as the current time.
     #[inline]
     #[must_use]
     pub const fn now(&self) -> Instant {
         self.now
     }
 
-    /// Takes a reading of the clock.
+    /// Records a reading of the clock.
     #[inline]
     pub fn observe(&mut self, now: Instant) -> Reading {
         if now < self.now {
@@ -106,8 +107,10 @@ impl Latest {
         Reading::Behind
     }
 
-    /// After a reading far behind: when the clock should be read again. Include it in the machine's
-    /// own `poll_timeout`, whose other deadlines may lie in the wrong future.
+    /// When to read the clock again, if the last reading was far behind.
+    ///
+    /// Include this in the state machine's own `poll_timeout`, because its other deadlines may have
+    /// been computed from the wrong reading.
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {

@@ -1,12 +1,13 @@
-//! What lies between a local clock and the time that others agree on.
+//! The offset of a local clock from wall time, and estimates of it.
 
 use crate::bounded::{Drift, Interval};
 use crate::{Duration, Instant, WallTime};
 
-/// Wall time minus local time, in microseconds: what is to be added to an [`Instant`] to get a [`WallTime`].
+/// Wall time minus local time, in microseconds. Adding it to an [`Instant`] gives a [`WallTime`].
 ///
-/// Large and of no meaning by itself, because the origin of the local clock is arbitrary. The difference between two
-/// offsets is how far a clock has wandered, or how far one clock is ahead of another; that is an `Offset` as well.
+/// A single offset is large and has no meaning by itself, because the local clock's origin is
+/// arbitrary. The difference of two offsets, which is also an `Offset`, shows how far a clock has
+/// drifted or how far it is ahead of another.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
@@ -14,21 +15,21 @@ use crate::{Duration, Instant, WallTime};
 pub struct Offset(i64);
 
 impl Offset {
-    /// `micros` microseconds, positive where wall time is the larger number.
+    /// An offset of `micros` microseconds, positive if wall time is greater than local time.
     #[inline]
     #[must_use]
     pub const fn from_micros(micros: i64) -> Self {
         Self(micros)
     }
 
-    /// In microseconds, positive where wall time is the larger number.
+    /// The offset in microseconds, positive if wall time is greater than local time.
     #[inline]
     #[must_use]
     pub const fn as_micros(self) -> i64 {
         self.0
     }
 
-    /// What lies between a local reading and the wall time at that same moment. Saturates beyond 292,000 years.
+    /// `wall - local`, for two readings taken at the same moment. Saturates beyond 292,000 years.
     #[inline]
     #[must_use]
     pub const fn between(local: Instant, wall: WallTime) -> Self {
@@ -42,28 +43,28 @@ impl Offset {
         Self(if wall >= local { distance } else { -distance })
     }
 
-    /// The wall time at a local reading, kept between [`WallTime::EPOCH`] and [`WallTime::MAX`].
+    /// The wall time at a local reading, clamped to [`WallTime::EPOCH`] and [`WallTime::MAX`].
     #[inline]
     #[must_use]
     pub const fn wall(self, local: Instant) -> WallTime {
         WallTime::from_micros(local.as_micros().saturating_add_signed(self.0))
     }
 
-    /// The sum, as far as there are numbers.
+    /// `self + other`, saturating.
     #[inline]
     #[must_use]
     pub const fn saturating_add(self, other: Self) -> Self {
         Self(self.0.saturating_add(other.0))
     }
 
-    /// The difference, as far as there are numbers: by how much this one is the larger.
+    /// `self - other`, saturating.
     #[inline]
     #[must_use]
     pub const fn saturating_sub(self, other: Self) -> Self {
         Self(self.0.saturating_sub(other.0))
     }
 
-    /// How far two offsets lie apart, whichever is the larger.
+    /// The absolute difference of two offsets.
     #[inline]
     #[must_use]
     pub const fn distance(self, other: Self) -> Duration {
@@ -71,29 +72,30 @@ impl Offset {
     }
 }
 
-/// What somebody found out about the wall time: at the local instant `at` it was `at + offset`, give or take `error`.
+/// An estimate of wall time: at the local instant `at` it was `at + offset`, plus or minus `error`.
 ///
-/// The error is a bound, not a deviation: the truth lies within it as long as the assumptions of whoever made the
-/// estimate hold, and it includes what is lost by reading clocks in whole microseconds.
+/// The error is a hard bound, not a standard deviation. It holds as long as the assumptions of the
+/// estimate's source do, and includes the rounding of clock readings to microseconds.
 ///
-/// Whoever asks another machine sets `at` to when it began to ask. Then an estimate whose exchange was disturbed, by a
-/// sleep or a migration, is older than the disturbance, and [`bounded::Clock`](crate::bounded::Clock) knows it. One by NTP
-/// is of the moment at which the latest answer came: there, a disturbance is for the client to forget.
+/// A client that queries another machine sets `at` to the start of the exchange. If a sleep or a VM
+/// migration disrupts the exchange, [`bounded::Clock`](crate::bounded::Clock) then sees that the
+/// estimate predates the disruption. NTP estimates are the exception: `at` is the arrival of the
+/// latest response, so the NTP client must discard its own samples after a disruption.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Estimate {
-    /// When it held, on the local clock.
+    /// The local instant that the estimate refers to.
     pub at: Instant,
-    /// The middle of what is possible.
+    /// The midpoint of the possible offsets.
     pub offset: Offset,
-    /// How far the truth can lie from it, on either side.
+    /// The maximum distance of the true offset from `offset`, in either direction.
     pub error: Duration,
 }
 
 impl Estimate {
-    /// What it says about another local instant, earlier or later: the same offset, and an error that has grown by
-    /// what a clock of this drift can have lost or gained in between.
+    /// Extrapolates to an earlier or later local instant. The offset stays, and the error grows by
+    /// the maximum drift over the time in between.
     #[inline]
     #[must_use]
     pub const fn carried_to(self, at: Instant, drift: Drift) -> Self {
@@ -106,8 +108,8 @@ impl Estimate {
         }
     }
 
-    /// The one that says more about the later of their two instants, and the newer one if they say as much: to keep the
-    /// best of several.
+    /// The estimate with the smaller error at the later of the two instants, or the newer one on a
+    /// tie.
     #[must_use]
     pub fn better(self, other: Self, drift: Drift) -> Self {
         let (older, newer) = if self.at <= other.at {
@@ -122,14 +124,14 @@ impl Estimate {
         }
     }
 
-    /// What the wall time can have been at the instant [`at`](Estimate::at).
+    /// The possible wall times at the instant [`at`](Estimate::at).
     #[inline]
     #[must_use]
     pub const fn interval(self) -> Interval {
         Interval::around(self.offset.wall(self.at), self.error)
     }
 
-    /// Whether no wall time satisfies both, so that at least one of them is wrong, or the drift between them.
+    /// Whether no wall time satisfies both estimates. If so, one of them or `drift` is wrong.
     #[must_use]
     pub const fn contradicts(self, other: Self, drift: Drift) -> bool {
         let error = other.carried_to(self.at, drift).error;

@@ -1,26 +1,22 @@
 //! Clock synchronisation: NTP, PTP, Cristian's algorithm and the Berkeley algorithm.
 //!
-//! # The problem
+//! A message that carries the time arrives after an unknown delay. Two machines can measure the
+//! round trip, but not how it divides between the two directions. So every exchange has an error of
+//! up to half the round trip.
 //!
-//! A message that says what time it is arrives late, and nobody knows how late. Two machines can measure how long a question
-//! and its answer took together, but not how much of that was the way back. So every exchange leaves an error of up
-//! to half the round trip, whatever one computes.
-//!
-//! # The idea
-//!
-//! Each way of asking a reference ends in an [`Estimate`](crate::Estimate): an offset, and a bound for how wrong it is. From
-//! there on it does not matter who was asked.
+//! Each protocol that queries a reference clock produces an [`Estimate`](crate::Estimate), which is
+//! an offset with an error bound. Its consumers do not depend on the protocol.
 //!
 //! ```text
-//! cristian      one server, one question        ─┐
-//! ptp           one master, stamps by hardware   ├─▶ Estimate ─┬─▶ bounded::Clock   how wrong can it be?
-//! synchroniser  several by NTP, of which some lie ┘            └─▶ discipline       a time that never runs back
-//! berkeley      nobody knows: take the average   ──▶ differences ─▶ discipline
+//! cristian      one server, one request         ─┐
+//! ptp           one master, hardware timestamps  ├─▶ Estimate ─┬─▶ bounded::Clock  an interval
+//! synchroniser  NTP servers, some faulty        ─┘             └─▶ discipline      monotonic time
+//! berkeley      no reference, an average        ──▶ adjustments ─▶ discipline
 //! ```
 //!
-//! What is known about the network beforehand makes the bound smaller, and is declared as a [`Path`]: the least time that a
-//! message takes, and by how much the two ways can differ. Nothing here can check it: no exchange of messages sees
-//! a difference between the ways.
+//! A [`Path`] declares what is known about the network in advance, which tightens the bound: the
+//! minimum delay, and the maximum asymmetry between the two directions. This cannot be verified,
+//! because no exchange of messages can measure asymmetry.
 
 pub mod berkeley;
 pub mod cristian;

@@ -1,21 +1,15 @@
-//! A clock that does not wrap, from a hardware counter that does.
+//! Extends a wrapping 32-bit hardware counter to a 64-bit monotonic clock.
 //!
-//! # The problem
+//! At 1 MHz a 32-bit counter wraps after 71 minutes. Counting the wraps is easy, but the obvious
+//! conversions to microseconds fail. Converting each difference loses a fraction every time, so a
+//! clock that is read often runs slow. Multiplying the total count by a million overflows 64 bits
+//! within hours at 1 GHz, and 128-bit division is expensive on microcontrollers.
 //!
-//! Small microcontrollers count time in 32 bits: at 1 MHz that wraps after 71 minutes. Counting the wraps extends it,
-//! but the conversion to microseconds has traps. Converting each difference and adding the results loses a fraction
-//! every time, and a clock that is read often runs slow. Multiplying the total count by a million overflows
-//! 64 bits within hours at 1 GHz, and 128-bit division is expensive on the boards that need this.
+//! So the clock keeps whole seconds and a remainder in ticks. Both are exact, and the remainder is
+//! below 2^32, so its conversion fits in 64 bits. The result is always exactly
+//! `total_ticks * 1_000_000 / hertz`, rounded down.
 //!
-//! # The idea
-//!
-//! Keep whole seconds and, in ticks, what is left of the current one. Both are exact, and what is left is
-//! less than 2^32 ticks, so that its conversion fits 64 bits. The result is always the total count times a million
-//! divided by the frequency, rounded down, as if computed with unlimited precision.
-//!
-//! # Bounds
-//!
-//! At most three 64-bit divisions per observation, one if the second has not changed.
+//! An observation takes at most three 64-bit divisions, and one within the same second.
 
 use core::num::{NonZeroU32, NonZeroU64};
 
@@ -27,13 +21,13 @@ const MICROS_PER_SEC: u64 = 1_000_000;
 ///
 /// The origin is the zero of the counter before its first observed wrap.
 ///
-/// # What the driver owes
+/// # Requirements
 ///
-/// - An observation at least once per wrap: less than a [`wrap_period`](Tick32::wrap_period) from one to the next.
-///   Each period that passes unobserved is lost, and time is behind by it from then on. A device that
-///   sleeps longer needs to wake up for an observation, or a slower counter.
-/// - Observations in the order in which the counter was read. A value that is older than the one before looks like
-///   almost a whole period of progress. Where an interrupt handler also observes, read and observe in one critical
+/// - Observe the counter at intervals shorter than [`wrap_period`](Tick32::wrap_period). Each
+///   missed wrap sets the clock behind by one period for good. A device that sleeps longer must
+///   wake up to observe, or use a slower counter.
+/// - Observe values in the order in which they were read. An older value looks like almost a whole
+///   period of progress. If an interrupt handler also observes, read and observe in one critical
 ///   section.
 ///
 /// ```
@@ -64,7 +58,7 @@ impl Tick32 {
     #[inline]
     #[must_use]
     pub const fn new(hertz: NonZeroU32) -> Self {
-        // `From` cannot be called in a constant; the widening loses nothing, so that the fallback is never taken.
+        // `From` is not const. The widened value is never zero, so the fallback is unreachable.
         let hertz = match NonZeroU64::new(hertz.get() as u64) {
             Some(hertz) => hertz,
             None => NonZeroU64::MIN,
@@ -77,10 +71,10 @@ impl Tick32 {
         }
     }
 
-    /// The time at which the counter was read as `ticks`: never before the time that was returned last.
+    /// Converts the counter reading `ticks` to an instant. The results never decrease.
     pub fn observe(&mut self, ticks: u32) -> Instant {
-        // No overflow below: `rest` is less than 2^32 before and 2^33 after this line, and less than 2^32 at the end,
-        // where a million times as much is less than 2^52.
+        // This cannot overflow: `rest` is below 2^33 after the addition, and below 2^32 again when
+        // it is multiplied by a million, which gives less than 2^52.
         self.rest = self
             .rest
             .wrapping_add(u64::from(ticks.wrapping_sub(self.last)));
@@ -96,8 +90,8 @@ impl Tick32 {
         ))
     }
 
-    /// How long the counter takes to come round, rounded down to a microsecond. Less than this may pass between
-    /// two observations.
+    /// The time that the counter takes to wrap, rounded down to a microsecond. Observations must be
+    /// less than this apart.
     #[inline]
     #[must_use]
     pub const fn wrap_period(&self) -> Duration {

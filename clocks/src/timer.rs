@@ -1,22 +1,16 @@
-//! The timers of a machine in one table, which also knows when the machine wants to be woken.
+//! A table of a state machine's timers that tracks the next deadline.
 //!
-//! # The problem
+//! With one field per timer, the code that computes the next wake-up must list them all, and a
+//! timer that it omits never fires. Here timers are keyed by an enum, and one table answers both
+//! [`deadline`](TimerTable::deadline) and [`next`](TimerTable::next).
 //!
-//! A machine has a handful of timers. With a field for each, every place that asks "what is next?" must name them all,
-//! and the one that is forgotten never fires. Here a timer is a key of an enum, and the table that answers
-//! [`deadline`](TimerTable::deadline) is the same one that answers [`next`](TimerTable::next).
+//! The most frequent query is whether any timer is due, and usually none is. So the earliest
+//! deadline is cached, and the table is scanned only when the earliest timer is postponed or
+//! cleared. A heap would make that logarithmic, but for a dozen timers a scan is smaller.
 //!
-//! # The idea
-//!
-//! The question asked most often is whether anything is due, and the answer is mostly no. So the earliest deadline is
-//! kept beside the table: asking is one load, and the table is searched only when the earliest timer itself moves
-//! back or goes away. A heap would make that search logarithmic; for the dozen timers of a machine a scan is smaller.
-//!
-//! # Bounds
-//!
-//! At most 32 timers; `8 * COUNT + 16` bytes (a test says so). [`next`](TimerTable::next),
-//! [`deadline`](TimerTable::deadline) and a [`pop_expired`](TimerTable::pop_expired) with nothing due are constant
-//! time; whatever moves the earliest deadline back is `COUNT` steps.
+//! A table has at most 32 timers and takes `8 * COUNT + 16` bytes. [`next`](TimerTable::next),
+//! [`deadline`](TimerTable::deadline) and a [`pop_expired`](TimerTable::pop_expired) with nothing
+//! due take constant time. A scan takes `COUNT` steps.
 
 use core::fmt;
 use core::hash::{Hash, Hasher};
@@ -24,10 +18,11 @@ use core::marker::PhantomData;
 
 use crate::Instant;
 
-/// The timers of one machine: an enum without fields, numbered from 0.
+/// The key of a timer: a fieldless enum, numbered from 0.
 ///
-/// [`index`](TimerKey::index) and [`from_index`](TimerKey::from_index) must be inverse to each other for the indexes
-/// `0..COUNT`. An implementation that breaks this loses timers; it cannot cause a panic or an endless loop.
+/// [`index`](TimerKey::index) and [`from_index`](TimerKey::from_index) must be inverses on
+/// `0..COUNT`. An incorrect implementation loses timers, but cannot cause a panic or an infinite
+/// loop.
 ///
 /// ```
 /// use clocks::TimerKey;
@@ -56,23 +51,23 @@ use crate::Instant;
 /// assert_eq!(Timer::from_index(Timer::Heartbeat.index()), Some(Timer::Heartbeat));
 /// ```
 pub trait TimerKey: Copy {
-    /// How many timers there are.
+    /// The number of timers.
     const COUNT: usize;
 
-    /// The number of this timer, below [`TimerKey::COUNT`]. Among timers with the same deadline the lower number
-    /// goes first.
+    /// This timer's index, below [`TimerKey::COUNT`]. Timers with equal deadlines fire in index
+    /// order.
     fn index(self) -> usize;
 
-    /// The timer whose number is `index`, or `None` if `index` is not below [`TimerKey::COUNT`].
+    /// The timer with this index, or `None` if `index` is not below [`TimerKey::COUNT`].
     fn from_index(index: usize) -> Option<Self>;
 }
 
-/// A deadline, or none, for each of the `COUNT` timers of `K`.
+/// An optional deadline for each of the `COUNT` timers of `K`.
 ///
-/// `COUNT` is written out because a constant of a trait cannot be an array length yet; that it is `K::COUNT` is
-/// checked when the program is built.
+/// `COUNT` is a separate parameter because an associated constant cannot yet be an array length. A
+/// compile-time check ensures that it equals `K::COUNT`.
 ///
-/// Equality, hash and debug output are about which timers are set to what.
+/// `Eq`, `Hash` and `Debug` depend only on which timers are set and on their deadlines.
 ///
 /// ```
 /// use clocks::{Duration, Instant, TimerKey, TimerTable};
@@ -95,7 +90,7 @@ pub trait TimerKey: Copy {
 /// assert_eq!(timers.pop_expired(now), None);
 /// ```
 ///
-/// A table of another size does not build:
+/// A table of the wrong size does not compile:
 ///
 /// ```compile_fail,E0080
 /// # use clocks::{TimerKey, TimerTable};
@@ -109,11 +104,12 @@ pub trait TimerKey: Copy {
 /// let timers = TimerTable::<Only, 2>::new();
 /// ```
 pub struct TimerTable<K, const COUNT: usize> {
-    /// Zero where no timer is set. A place for each, and one bit that says so: an `Option` would take twice as much.
+    /// Zero for a timer that is not set. With the bitmap `set`, this takes half the space of
+    /// `Option`s.
     deadlines: [Instant; COUNT],
     set: u32,
-    /// The set timer with the smallest deadline, the lowest among equal ones, and that deadline. Always exact; of no
-    /// meaning if none is set.
+    /// The cached index and deadline of the earliest timer, with ties going to the lowest index.
+    /// Always up to date, but meaningless if no timer is set.
     earliest: u8,
     earliest_deadline: Instant,
     keys: PhantomData<fn() -> K>,
@@ -155,16 +151,16 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
         }
     }
 
-    /// Makes sure that the timer is not set.
+    /// Cancels the timer if it is set.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub fn clear(&mut self, key: K) {
         self.clear_index(key.index());
     }
 
-    /// Clears and returns a timer whose deadline is `now` or earlier: the one with the earliest deadline, among equal
-    /// ones the one with the lowest index. `None` if nothing is due, which costs one comparison.
+    /// Clears and returns the earliest timer that is due at `now`. Ties go to the lowest index.
     ///
-    /// To be called until it gives `None`; a timer that is set again meanwhile, to `now` or earlier, comes again.
+    /// Call it until it returns `None`, which costs one comparison. A timer that is meanwhile set
+    /// to `now` or earlier is returned again.
     #[inline]
     pub fn pop_expired(&mut self, now: Instant) -> Option<K> {
         while self.set != 0 && self.earliest_deadline <= now {
@@ -177,7 +173,7 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
         None
     }
 
-    /// The earliest deadline of all timers, `None` if none is set. Two loads.
+    /// The earliest deadline, or `None` if no timer is set. It costs two loads.
     #[inline]
     #[must_use]
     pub fn next(&self) -> Option<Instant> {
@@ -209,11 +205,11 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
         }
     }
 
-    /// Finds the earliest anew.
+    /// Recomputes the cached earliest timer.
     fn search(&mut self) {
         let mut earliest: Option<(usize, Instant)> = None;
         for (index, deadline) in self.deadlines.iter().enumerate() {
-            // Strictly earlier: among equal deadlines the lowest index stays.
+            // The comparison is strict, so that ties go to the lowest index.
             if self.set & bit(index) != 0
                 && earliest.is_none_or(|(_, earliest)| *deadline < earliest)
             {
@@ -225,13 +221,13 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
     }
 
     fn note_earliest(&mut self, index: usize, deadline: Instant) {
-        // Below COUNT, so below 32.
+        // The index is below `COUNT`, which is at most 32.
         self.earliest = u8::try_from(index).unwrap_or(0);
         self.earliest_deadline = deadline;
     }
 }
 
-/// The bit of a timer; none beyond the last that there can be.
+/// The bitmap mask of a timer, or zero if `index` is out of range.
 #[inline]
 const fn bit(index: usize) -> u32 {
     if index < 32 { 1 << index } else { 0 }

@@ -1,18 +1,15 @@
 //! Causal traces: events with vector timestamps, as text, SVG space-time diagrams or ShiViz logs.
 //!
-//! # The problem
+//! Timestamps in the logs of separate devices are unreliable, because clocks run ahead or were
+//! never set. Debugging needs to know which event can have caused which, and a merged log does not
+//! show that.
 //!
-//! When devices that talk to each other do something wrong, each has a log of its own, and times in logs say little: a
-//! clock runs ahead, another was never set. What one wants to see is which event can have caused which, and a list of
-//! lines does not show it.
-//!
-//! # The idea
-//!
-//! An [`Event`] carries the vector stamp of its process. That is all one needs to put the events of many processes into
-//! one order, to find the message that belongs to an arrival, and to say of any two events whether one can have
-//! influenced the other. A [`Recorder`] keeps the latest events of a device, or of a whole simulation; a [`History`]
-//! shows them: as [text](History::text) for a terminal, as a [picture](History::svg) that marks the past and the future
-//! of one event, and as a [log](History::shiviz) for ShiViz `[Beschastnikh16]`.
+//! An [`Event`] carries the vector timestamp of its process. That is enough to order the events of
+//! all processes, to match each receive with its send, and to decide happens-before for any two
+//! events. A [`Recorder`] keeps the latest events of a device or a simulation. A [`History`]
+//! renders them as [text](History::text) for a terminal, as an [SVG diagram](History::svg) that
+//! marks the past and future of one event, or as a [log](History::shiviz) for ShiViz
+//! `[Beschastnikh16]`.
 //!
 //! ```
 //! use clocks::trace::{Event, History, Kind, Recorder};
@@ -37,12 +34,13 @@
 //!
 //! # Bounds
 //!
-//! A recorder has room for `LEN` events and forgets the oldest for a new one: after a fault one wants the end. An event
-//! takes `8 * N + 32` bytes and its words; recording one is constant time. Drawing writes to any [`core::fmt::Write`] and
-//! keeps nothing, so it looks up again and again which events belong together: at worst its time grows with the cube of
-//! their number. It is for hundreds of events.
+//! A recorder holds `LEN` events and drops the oldest when it is full, because the last events
+//! before a fault matter most. An event takes `8 * N + 32` bytes plus its label, and is recorded in
+//! constant time. Rendering writes to any [`core::fmt::Write`] and keeps no index, so it searches
+//! repeatedly for related events and takes cubic time in the worst case. It is meant for hundreds
+//! of events.
 //!
-//! Nothing here checks that the stamps are true. Wrong stamps give a wrong picture.
+//! Timestamps are not validated, and wrong ones give a wrong diagram.
 
 mod escape;
 mod history;
@@ -59,50 +57,51 @@ use crate::vector::Dense;
 pub use history::History;
 pub use shiviz::shiviz_entry;
 
-/// What kind of event it is.
+/// Whether an event is local, a send or a receive.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Kind {
-    /// Something that concerns nobody else.
+    /// An event that involves no message.
     Local,
-    /// A message leaves, to one process or to several.
+    /// A message is sent to one or more processes.
     Send,
-    /// A message arrives.
+    /// A message is received.
     Receive {
         /// The process that sent it.
         from: usize,
-        /// Which of its events that was: its own entry in the stamp that the message carries.
+        /// The sender's own counter in the message's timestamp, which identifies the send event.
         sent: u64,
     },
 }
 
 /// One event of one of `N` processes.
 ///
-/// `W` says in words what happened. It is formatted when somebody looks, not when it happens: a `&'static str`, an enum
-/// with numbers in it, or a `heapless::String`. Whatever else is to be kept with an event has its place in there, too.
+/// `W` is the label, which is formatted only for rendering. It can be a `&'static str`, an enum
+/// with data or a `heapless::String`, and can hold anything else that you want to keep with the
+/// event.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Event<W, const N: usize> {
-    /// Where it happened, from 0 to `N - 1`. An event of another process is not drawn.
+    /// The process, in `0..N`. An event with any other value is not drawn.
     pub process: usize,
-    /// Whether it has to do with a message.
+    /// Whether it is local, a send or a receive.
     pub kind: Kind,
-    /// What happened, in words.
+    /// The label, which describes what happened.
     pub what: W,
-    /// What the process knew after it, including the event itself.
+    /// The process's vector clock just after the event.
     pub stamp: Dense<N>,
 }
 
 impl<W, const N: usize> Event<W, N> {
-    /// How this event is related to another.
+    /// The happens-before relation between this event and `other`.
     #[must_use]
     pub fn causality(&self, other: &Self) -> Causality {
         self.stamp.causality(&other.stamp)
     }
 
-    /// Whether this is the event in which the message left that arrived in `arrival`.
+    /// Whether this event sent the message that `arrival` receives.
     fn is_cause_of(&self, arrival: &Self) -> bool {
         match arrival.kind {
             Kind::Receive { from, sent } => {
@@ -113,7 +112,7 @@ impl<W, const N: usize> Event<W, N> {
     }
 }
 
-/// The latest `LEN` events, at least one, of up to `N` processes.
+/// A ring buffer of the last `LEN` events of up to `N` processes. `LEN` must be at least 1.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recorder<W, const N: usize, const LEN: usize> {
     events: Deque<Event<W, N>, LEN>,
@@ -121,7 +120,7 @@ pub struct Recorder<W, const N: usize, const LEN: usize> {
 }
 
 impl<W, const N: usize, const LEN: usize> Recorder<W, N, LEN> {
-    /// Without events.
+    /// Creates an empty recorder.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -130,22 +129,22 @@ impl<W, const N: usize, const LEN: usize> Recorder<W, N, LEN> {
         }
     }
 
-    /// Keeps an event. If there is no room the oldest is forgotten.
+    /// Records an event, and drops the oldest if the buffer is full.
     pub fn record(&mut self, event: Event<W, N>) {
         if self.events.is_full() {
             self.events.pop_front();
             self.forgotten = self.forgotten.saturating_add(1);
         }
-        // There is room: a recorder for no events does not build.
+        // This cannot fail, because a capacity of zero does not compile.
         let _ = self.events.push_back(event);
     }
 
-    /// The events, the oldest first. They are moved into one piece for that.
+    /// The events, oldest first. This rotates the buffer to make them contiguous.
     pub fn events(&mut self) -> &[Event<W, N>] {
         self.events.make_contiguous()
     }
 
-    /// How many events were forgotten.
+    /// The number of events that were dropped.
     #[must_use]
     pub const fn forgotten(&self) -> u64 {
         self.forgotten
@@ -158,7 +157,7 @@ impl<W, const N: usize, const LEN: usize> Default for Recorder<W, N, LEN> {
     }
 }
 
-/// The events, the oldest first, in one or two pieces.
+/// Formats the events, oldest first, as the ring buffer's two slices.
 #[cfg(feature = "defmt")]
 impl<W: defmt::Format, const N: usize, const LEN: usize> defmt::Format for Recorder<W, N, LEN> {
     fn format(&self, f: defmt::Formatter<'_>) {
@@ -166,9 +165,9 @@ impl<W: defmt::Format, const N: usize, const LEN: usize> defmt::Format for Recor
     }
 }
 
-/// Puts events that several processes recorded into an order in which they can have happened.
+/// Sorts the events of several processes into an order that respects causality.
 ///
-/// Whoever knows of an event has a stamp with a larger sum.
+/// It sorts by the sum of the counters, which is greater for an effect than for its cause.
 pub fn arrange<W, const N: usize>(events: &mut [Event<W, N>]) {
     events.sort_unstable_by_key(|event| {
         let known: u128 = event.stamp.counters().iter().copied().map(u128::from).sum();

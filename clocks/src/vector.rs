@@ -1,36 +1,32 @@
 //! Vector clocks (dense, sparse, differential, matrix and Bloom) for the happens-before relation.
 //!
-//! # The problem
+//! When two copies of a value differ, one may supersede the other, or they may be concurrent. A
+//! Lamport clock cannot tell which, because it orders any two events.
 //!
-//! Two copies of a value differ. Was one made by somebody who had seen the other, so that it may replace it, or did two
-//! people change it without knowing of each other? No single number answers that: a Lamport clock puts any two
-//! events into some order, related or not.
+//! In a vector clock, each process keeps a counter for every process: the number of that process's
+//! events that it has seen `[Fidge88]`, `[Mattern89]`. Each message carries the whole vector. One
+//! event happened before another exactly if none of its counters is greater and at least one is
+//! smaller. If each has a greater counter, they are concurrent.
 //!
-//! # The idea
-//!
-//! Each process keeps a counter for every process: its own, of its events, and for each other one how many of that
-//! one's events it has heard of `[Fidge88]`, `[Mattern89]`. A message carries the whole vector. Then one event happened
-//! before another exactly if its vector is nowhere larger and somewhere smaller. If each is larger somewhere, neither
-//! knew of the other.
-//!
-//! | | for | bytes on the wire |
+//! | | use it for | bytes on the wire |
 //! |---|---|---|
-//! | [`Dense`] | processes that have numbers from 0 to `N - 1` | `8 * N` |
-//! | [`Sparse`] | up to `N` processes that have identifiers and may come one by one | 2, and 8 and an identifier for each |
-//! | [`delta::Clock`] | links that keep the order of messages | 8, `N / 8`, and 8 for each counter that changed |
-//! | [`Matrix`] | knowing what everybody has seen, so that it can be dropped | `2 + 8 * N * N`, or `8 * N` with delay |
-//! | [`Bloom`] | guesses among any number of processes | `4 * M` for as many counters as one likes |
+//! | [`Dense`] | processes numbered `0..N` | `8 * N` |
+//! | [`Sparse`] | up to `N` processes with ids, which may join over time | 2, plus 8 and an id per process |
+//! | [`delta::Clock`] | FIFO links | `8 + N / 8`, plus 8 per changed counter |
+//! | [`Matrix`] | garbage collection of what all processes have seen | `2 + 8 * N * N`, or `8 * N` with a delay |
+//! | [`Bloom`] | probabilistic causality among any number of processes | `4 * M`, for any `M` |
 //!
 //! # Causal broadcast
 //!
-//! To deliver messages to everybody, and none before those that its sender had seen `[Birman91]`, count only the sending.
-//! Whoever delivers one calls [`merge`](Dense::merge): with [`observe`](Dense::observe) deliveries would count as well,
-//! and the others would wait for messages that nobody sent.
+//! Causal broadcast delivers a message only after all those that its sender had seen `[Birman91]`.
+//! It counts only send events, so call [`merge`](Dense::merge) on delivery.
+//! [`observe`](Dense::observe) would count deliveries too, and the other processes would wait for
+//! messages that were never sent.
 //!
 //! ```
 //! use clocks::vector::Dense;
 //!
-//! /// Whether it is the next message of `from`, and all that it builds on has been delivered here.
+//! /// Whether this is the next message of `from`, and all its dependencies have been delivered.
 //! fn is_next(message: &Dense<3>, from: usize, here: &Dense<3>) -> bool {
 //!     let mut next = here.clone();
 //!     next.tick(from).is_ok() && message.get(from) == next.get(from) && *message <= next
@@ -52,18 +48,20 @@
 //!
 //! # Bounds
 //!
-//! Exact causality takes a counter for each process, whatever one does; that is the price of the answer. All of it is
-//! here in fixed memory, and every operation is one pass over it.
+//! Exact causality needs one counter per process. All types have a fixed size, and every operation
+//! makes one pass over the counters.
 //!
-//! # What this does not do
+//! # Limits
 //!
-//! A vector clock counts every event of a process, receiving included. A *version* vector looks the same and counts
-//! only changes of one piece of data: with a vector clock in its place, a replica that only took over a change would
-//! look as if it had made one. For data there is the module `version`.
+//! A vector clock counts every event of a process, including receives. A *version* vector has the
+//! same shape but counts only the updates of one data item. With a vector clock in its place, a
+//! replica that only received an update would appear to have made one. For data, use the module
+//! `version`.
 //!
-//! Processes trust each other here: one that lies about counters spoils the order of all who listen to it. A process
-//! that forgets its own counter, because it restarted, stamps new events like old ones. The first message that
-//! knows better is refused with [`ObserveError::Forgotten`]; keep the clock, or come back as a new process.
+//! Counters are trusted, so a Byzantine process corrupts the order for all that receive its
+//! messages. A process that loses its own counter in a restart reuses timestamps. It then rejects
+//! the first message that has a higher counter for it with [`ObserveError::Forgotten`]. Persist the
+//! clock, or rejoin as a new process.
 
 mod bloom;
 pub mod delta;
@@ -79,7 +77,7 @@ pub use sparse::Sparse;
 
 use core::fmt;
 
-/// Why an event could not be counted. Nothing changed.
+/// Why an event could not be recorded. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -88,7 +86,8 @@ pub enum TickError {
     /// planned for.
     #[doc(alias = "NoSlot")]
     NoPlace,
-    /// The process has had 2^64 - 1 events, or somebody claimed so. Only a new process can go on.
+    /// The counter has reached `u64::MAX`, possibly through a forged message. Continue as a new
+    /// process.
     Exhausted,
 }
 
@@ -116,11 +115,11 @@ pub enum ObserveError {
     NoPlace,
     /// As [`TickError::Exhausted`].
     Exhausted,
-    /// The message knows of events of this process that this process does not know of itself. It has restarted without
-    /// its clock, two processes use one place, or the sender is wrong.
+    /// The message has a higher counter for this process than the process itself. Either the
+    /// process restarted without its clock, two processes share a slot, or the sender is faulty.
     ///
-    /// Events since the restart may carry the stamps of earlier ones. Where that is no harm, [`Dense::merge`] or
-    /// [`Sparse::merge`] takes over what the message knows, and after it the message is received like any other.
+    /// Events since the restart may have reused earlier timestamps. If that is acceptable, catch up
+    /// with [`Dense::merge`] or [`Sparse::merge`], and then observe the message again.
     Forgotten,
 }
 

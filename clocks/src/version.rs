@@ -1,52 +1,50 @@
 //! Version vectors and dotted version vectors: detecting conflicts and missing updates.
 //!
-//! # The problem
+//! Replicas that accept updates without coordination must later find out what the other one lacks,
+//! and whether one value supersedes another or conflicts with it. Ordering by wall time picks a
+//! winner and silently loses the other write.
 //!
-//! Several replicas of some data accept changes without asking each other. When they meet again, each needs to know
-//! what the other lacks, and whether two values are old and new or were written without knowledge of each other. Wall
-//! clocks pick a winner and lose the other write in silence.
+//! Each replica numbers its own updates from 1. A replica id and such a counter identify an update,
+//! and are called a [`Dot`]. A replica that has an update normally has all earlier ones from the
+//! same source, so one counter per replica describes all that it has seen.
 //!
-//! # The idea
-//!
-//! A replica numbers its own changes, 1, 2, 3 and so on. Its identifier and such a number name a change: a [`Dot`].
-//! Whoever knows a change of a replica normally knows all earlier ones too, so that one number for each replica says all
-//! that is known.
-//!
-//! | | what it says | use it for |
+//! | | what it holds | use it for |
 //! |---|---|---|
-//! | [`VersionVector`] | the changes known, as one number for each replica | a file or record, the state of a synchronisation |
-//! | [`Dotted`] | one change and what its writer knew | versions that are stored one by one |
-//! | [`Siblings`] | the current values of a key and what they replaced | **a replicated key that clients read and write** |
-//! | [`Knowledge`] | the changes known, with gaps | changes that arrive one by one and out of order |
+//! | [`VersionVector`] | the updates seen, as one counter per replica | a file, a record, or the progress of a synchronisation |
+//! | [`Dotted`] | one update and its causal past | versions that are stored separately |
+//! | [`Siblings`] | the current values of a key and their causal context | **a replicated key that clients read and write** |
+//! | [`Knowledge`] | the updates seen, with gaps | updates that arrive individually and out of order |
 //!
 //! # Bounds
 //!
-//! One entry for each replica that has ever made a change; clients, of which there are many more, take none. All memory
-//! is in the types. What finds no room is refused whole.
+//! There is one entry for each replica that has ever made an update, and none for clients. All
+//! types have a fixed size. An operation whose result does not fit fails and changes nothing.
 //!
 //! # When a replica leaves
 //!
-//! Its entry stays, and nothing here ever drops one by itself: a store that drops old entries takes ancestors for
-//! strangers, shows replaced values again as conflicts, and goes on doing so each time two replicas meet. What can be
-//! done is to `retire` it by agreement:
+//! Its entry is never pruned automatically. A store that prunes old entries mistakes ancestors for
+//! concurrent versions, so replaced values reappear as conflicts at every synchronisation. Instead,
+//! the replicas can agree to `retire` it:
 //!
-//! 1. The replica makes no more changes, and every other one knows its last and has none of its values. Ask them all
-//!    before the first one goes on.
-//! 2. Each of them calls `retire` with that last change, on every value of these types that it keeps.
-//! 3. From then on they do the same to whatever arrives, a context or a copy from another replica, if it still
-//!    [has](VersionVector::get) an entry for the one that left, and before it is merged. If that is refused, it is from
-//!    before the agreement and of no use any more.
-//! 4. They drop late copies of single changes that the replica made. Everybody has seen them, but no vector can say so any
-//!    more.
+//! 1. The leaving replica stops making updates. Confirm that every other replica has its last
+//!    update and holds none of its values, before any of them continues.
+//! 2. Each replica calls `retire` with that last update, on every value of these types that it
+//!    keeps.
+//! 3. From then on, it does the same before merging any incoming context or replica state that
+//!    still [has](VersionVector::get) an entry for the retired replica. If that fails, the input
+//!    predates the agreement and must be discarded.
+//! 4. It drops late copies of the retired replica's individual updates. All replicas have seen
+//!    them, but no vector records that any more.
 //!
-//! A replica that comes back, or that lost its memory, must not count from 1 again under its old name: its new changes
-//! would look like old ones that everybody has seen. Use an [`Incarnation`] as the identifier and give it a new epoch.
-//! [`Siblings::sync_checked`] reports a replica that did not, where two sets show it.
+//! A replica that rejoins or loses its state must not count from 1 again under its old id, because
+//! its new updates would look like ones that were already seen. Use an [`Incarnation`] as the id,
+//! and give it a new epoch. [`Siblings::sync_checked`] reports a violation if the two sets show it.
 //!
-//! # What this does not do
+//! # Limits
 //!
-//! Numbers that arrive are believed. A peer or client that invents some can hide changes, use up a counter or take the
-//! places of other replicas, so what comes from strangers needs a signature. That goes for contexts as well.
+//! Incoming counters are trusted. A peer or client that forges them can hide updates, exhaust a
+//! counter or fill the slots of other replicas. Input from untrusted sources, including contexts,
+//! needs a signature.
 
 mod checked;
 mod dot;
@@ -65,14 +63,15 @@ pub use vector::{IncrementError, VersionVector};
 
 use core::fmt;
 
-/// Why a replica cannot be forgotten yet. Nothing changed.
+/// Why a replica cannot be retired yet. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RetireError {
-    /// That change, or one before it, is not known here. Synchronise first. Also if the replica has been retired already.
+    /// That update or an earlier one has not been seen here, so synchronise first. This is also
+    /// returned if the replica is already retired.
     Missing,
-    /// The replica has made later changes. The caller is mistaken about the last one.
+    /// The replica has made updates after the one that was passed as its last.
     NotLast,
     /// A value that the replica wrote is still current. Wait until it is replaced, or replace it.
     Current,

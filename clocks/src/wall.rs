@@ -1,14 +1,16 @@
-//! Time that different machines can talk about.
+//! Wall-clock time, which can be compared between machines.
 //!
-//! An [`Instant`](crate::Instant) counts from an origin that nobody else knows: right for timeouts, meaningless in a
-//! message. What is compared between machines counts from an epoch that they all share. The two are different types,
-//! because a stamp made from the time since power-up looks right until a second machine, or a restart, sees it.
+//! An [`Instant`](crate::Instant) counts from a local origin, which suits timeouts but is
+//! meaningless in a message. Wall time counts from a shared epoch. They are separate types because
+//! a timestamp made from uptime looks correct until a second machine, or a restarted process, reads
+//! it.
 
 use crate::{BufferTooSmall, Canonical, DecodeError, Duration};
 
-/// Microseconds since an epoch that all who compare them share: usually 1970 in UTC, or the founding of the group.
+/// Microseconds since a shared epoch, usually 1970 UTC or the creation of the group.
 ///
-/// It comes from a clock that somebody sets, so it may jump and run back; whatever takes one says what it does then.
+/// A wall clock can be set, so it may jump in either direction. Each API that takes a `WallTime`
+/// documents how it handles that.
 ///
 /// ```
 /// use std::time::SystemTime;
@@ -30,7 +32,7 @@ impl WallTime {
     /// The epoch.
     pub const EPOCH: Self = Self(0);
 
-    /// The last time there is, 584,000 years after the epoch.
+    /// The maximum time, 584,000 years after the epoch.
     pub const MAX: Self = Self(u64::MAX);
 
     /// `micros` microseconds after the epoch.
@@ -61,7 +63,7 @@ impl WallTime {
         Self(self.0.saturating_sub(duration.as_micros()))
     }
 
-    /// How long ago `earlier` was, or [`Duration::ZERO`] if it is not earlier at all.
+    /// The time elapsed since `earlier`, or [`Duration::ZERO`] if `earlier` is later.
     #[inline]
     #[must_use]
     pub const fn saturating_since(self, earlier: Self) -> Duration {

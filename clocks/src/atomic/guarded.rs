@@ -1,10 +1,11 @@
-//! A number for processors without compare-and-swap, behind a critical section.
+//! A `u64` in a critical section, for targets without compare-and-swap.
 //!
-//! A Cortex-M0 can only load and store. There nothing but switching interrupts off makes two steps one; the crate
-//! `critical-section` is how libraries of the field ask the program for it. (`portable-atomic` would do the same for these
-//! processors, with a loop around it.)
+//! A Cortex-M0 has only atomic loads and stores, so an atomic update must disable interrupts. The
+//! `critical-section` crate is the standard interface for that. `portable-atomic` would do the same
+//! on these targets, inside a retry loop.
 //!
-//! Loom, which explores the other two, would find nothing to explore: while the section lasts nobody else runs.
+//! Unlike the other two storages, this one has no loom test, because a critical section allows no
+//! interleavings.
 
 use core::cell::Cell;
 
@@ -12,10 +13,11 @@ use critical_section::Mutex;
 
 use super::storage::{Number, Refused, Storage};
 
-/// One number in a critical section: 8 bytes, for processors that cannot compare and swap.
+/// Storage in a critical section, for targets without compare-and-swap. It takes 8 bytes.
 ///
-/// Interrupts are off for some dozens of instructions. The program brings the critical section, for instance with the
-/// feature `critical-section-single-core` of `cortex-m`, or that of `riscv`.
+/// Interrupts are disabled for a few dozen instructions. The application provides the critical
+/// section, for example with the `critical-section-single-core` feature of `cortex-m` or its
+/// equivalent in `riscv`.
 #[derive(Debug)]
 pub struct Guarded(Mutex<Cell<u64>>);
 

@@ -1,4 +1,4 @@
-//! A hybrid clock for many.
+//! The atomic hybrid logical clock.
 
 use core::num::NonZeroU32;
 
@@ -9,8 +9,9 @@ use crate::hybrid::{Limits, ObserveError, Run, RunError, TickError, Time};
 
 /// A [`hybrid::Clock`](crate::hybrid::Clock) that threads and interrupt handlers share.
 ///
-/// Each call brings its own `now`. It need not be in order: a thread that was interrupted between reading the physical
-/// clock and stamping gets a stamp that is later than that of whoever interrupted it.
+/// Each call passes its own `now`, and these need not be in order. If a thread is interrupted
+/// between reading the physical clock and calling `tick`, it gets a later timestamp than the
+/// interrupt handler did.
 ///
 /// ```
 /// use clocks::atomic::AtomicHlc;
@@ -34,7 +35,7 @@ pub struct AtomicHlc<const LOGICAL: u32 = 12, S = Native> {
 }
 
 impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
-    /// A clock that has minted nothing.
+    /// Creates a clock that has issued no timestamp.
     #[cfg(not(loom))]
     #[must_use]
     pub const fn new(limits: Limits) -> Self {
@@ -44,7 +45,7 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
         }
     }
 
-    /// A clock that has minted nothing.
+    /// Creates a clock that has issued no timestamp.
     #[cfg(loom)]
     pub fn new(limits: Limits) -> Self {
         Self {
@@ -53,7 +54,7 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
         }
     }
 
-    /// The time of an event here, such as sending a message: later than every time that this clock gave before.
+    /// Issues a timestamp for a local or send event, later than all that this clock has issued.
     ///
     /// # Errors
     ///
@@ -63,7 +64,8 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
         self.mint(|last| self.rule.tick(last, now, 0))
     }
 
-    /// The time of receiving what was stamped `remote`: later than that, and than every time that this clock gave.
+    /// Issues a timestamp for a receive event, later than `remote` and all that this clock has
+    /// issued.
     ///
     /// # Errors
     ///
@@ -77,8 +79,8 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
         self.mint(|last| self.rule.observe(last, now, remote))
     }
 
-    /// The times of `count` events at once, which nobody else gets: see [`Run`] for what they may stamp. A thread that stamps
-    /// a lot disturbs the others less.
+    /// Reserves `count` consecutive timestamps in one atomic update, which reduces contention.
+    /// [`Run`] explains which events they may be used for.
     ///
     /// # Errors
     ///
@@ -93,8 +95,8 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
         Ok(Run::ending_at(last, count))
     }
 
-    /// From now on, every time is later than `last`. For a process that starts again, before it uses the clock: see
-    /// [`hybrid::Clock::restore`](crate::hybrid::Clock::restore).
+    /// Makes all future timestamps later than `last`. Call it after a restart, before using the
+    /// clock; see [`hybrid::Clock::restore`](crate::hybrid::Clock::restore).
     ///
     /// # Errors
     ///
@@ -103,7 +105,7 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
         self.last.raise(last.bits())
     }
 
-    /// The last time that this clock gave, [`Time::ZERO`] before the first.
+    /// The last timestamp issued, or [`Time::ZERO`] before the first.
     ///
     /// # Errors
     ///
@@ -123,7 +125,7 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
     }
 }
 
-/// What [`last`](AtomicHlc::last) says.
+/// Formats the result of [`last`](AtomicHlc::last).
 #[cfg(feature = "defmt")]
 impl<const LOGICAL: u32, S: Storage> defmt::Format for AtomicHlc<LOGICAL, S> {
     fn format(&self, f: defmt::Formatter<'_>) {

@@ -1,4 +1,4 @@
-//! A Lamport clock for many.
+//! The atomic Lamport clock.
 
 use super::{Crowded, Native, Refused, Storage};
 use crate::lamport::{Exhausted, ObserveError, after, after_both};
@@ -23,7 +23,8 @@ pub struct AtomicLamport<S = Native> {
 }
 
 impl<S: Storage> AtomicLamport<S> {
-    /// A clock that has counted nothing. `accept_ahead` is as in [`lamport::Clock::new`](crate::lamport::Clock::new).
+    /// Creates a clock at zero. `accept_ahead` is as in
+    /// [`lamport::Clock::new`](crate::lamport::Clock::new).
     #[cfg(not(loom))]
     #[must_use]
     pub const fn new(accept_ahead: u64) -> Self {
@@ -31,14 +32,14 @@ impl<S: Storage> AtomicLamport<S> {
         Self { last, accept_ahead }
     }
 
-    /// A clock that has counted nothing.
+    /// Creates a clock at zero.
     #[cfg(loom)]
     pub fn new(accept_ahead: u64) -> Self {
         let last = S::zero();
         Self { last, accept_ahead }
     }
 
-    /// The number of an event here, such as sending a message: larger than every number that this clock gave before.
+    /// Advances the clock for a local or send event. The result is greater than all earlier ones.
     ///
     /// # Errors
     ///
@@ -48,7 +49,8 @@ impl<S: Storage> AtomicLamport<S> {
         self.last.advance(after)
     }
 
-    /// The number of receiving a message that was sent with the number `remote`.
+    /// Advances the clock past `remote`, the counter of a received message, and returns the new
+    /// counter.
     ///
     /// # Errors
     ///
@@ -59,8 +61,8 @@ impl<S: Storage> AtomicLamport<S> {
             .advance(|last| after_both(last, remote, self.accept_ahead))
     }
 
-    /// From now on, every number is larger than `last`. For a process that starts again, before it uses the clock: see
-    /// [`lamport::Clock::restore`](crate::lamport::Clock::restore).
+    /// Makes all future counters greater than `last`. Call it after a restart, before using the
+    /// clock; see [`lamport::Clock::restore`](crate::lamport::Clock::restore).
     ///
     /// # Errors
     ///
@@ -69,7 +71,7 @@ impl<S: Storage> AtomicLamport<S> {
         self.last.raise(last)
     }
 
-    /// The last number that this clock gave, 0 before the first.
+    /// The last counter issued, or 0 before the first.
     ///
     /// # Errors
     ///
@@ -80,7 +82,7 @@ impl<S: Storage> AtomicLamport<S> {
     }
 }
 
-/// What [`last`](AtomicLamport::last) says.
+/// Formats the result of [`last`](AtomicLamport::last).
 #[cfg(feature = "defmt")]
 impl<S: Storage> defmt::Format for AtomicLamport<S> {
     fn format(&self, f: defmt::Formatter<'_>) {

@@ -1,29 +1,30 @@
-//! What a shared clock needs of the place for its number.
+//! The interface to an atomically updated `u64`, and its errors.
 
 use core::convert::Infallible;
 use core::fmt;
 
-/// A place for the number of a shared clock: one of the types of [this module](super). There can be no others.
+/// The storage for an atomic clock's value. It is sealed: only the types of [this module](super)
+/// implement it.
 pub trait Storage: Number {}
 
-/// What every storage can do. Nobody else can name it, so it may change.
+/// The operations of a storage. Other crates cannot name this trait, so it may change.
 pub trait Number: Sized {
     /// Holds 0.
     #[cfg(not(loom))]
     const ZERO: Self;
 
-    /// Holds 0. Loom counts its atomics when they are made, so they cannot be constants.
+    /// Holds 0. Loom registers its atomics when they are created, so they cannot be constants.
     #[cfg(loom)]
     fn zero() -> Self;
 
-    /// Replaces the number by what `next` makes of it, as if nobody else did anything meanwhile, and returns that. If
-    /// `next` refuses, the number stays.
+    /// Atomically replaces the value with `next(value)` and returns the new value. If `next` fails,
+    /// the value is unchanged.
     ///
-    /// `next` may be asked several times, also about numbers that never were: only its last answer counts. So it must be
-    /// pure, and have an answer for every number.
+    /// `next` may be called several times, also with torn values, and only its last result is used.
+    /// So it must be pure and accept any input.
     fn advance<E>(&self, next: impl Fn(u64) -> Result<u64, E>) -> Result<u64, Refused<E>>;
 
-    /// The number: a step that is refused and says at what.
+    /// Reads the value, through an update that fails with the value as its error.
     #[inline]
     fn load(&self) -> Result<u64, Crowded> {
         match self.advance(Err) {
@@ -32,7 +33,7 @@ pub trait Number: Sized {
         }
     }
 
-    /// Makes the number at least `least`.
+    /// Raises the value to at least `least`.
     fn raise(&self, least: u64) -> Result<(), Crowded> {
         match self.advance(|number| Ok::<_, Infallible>(number.max(least))) {
             Ok(_) => Ok(()),
@@ -41,10 +42,10 @@ pub trait Number: Sized {
     }
 }
 
-/// Too many were in the middle of a call on the clock at once: more than [`CONTEXTS_MAX`](super::CONTEXTS_MAX).
+/// More than [`CONTEXTS_MAX`](super::CONTEXTS_MAX) calls were in progress at once. Nothing changed.
 ///
-/// Nothing changed. Let one of them go on before you try again: an interrupt handler has to return for that. It happens
-/// only with [`Words32`](super::Words32).
+/// Retry after one of them has finished. An interrupt handler must return to allow that. Only
+/// [`Words32`](super::Words32) has this error.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -58,12 +59,12 @@ impl fmt::Display for Crowded {
 
 impl core::error::Error for Crowded {}
 
-/// Why a shared clock gave no number. Nothing changed.
+/// Why an atomic clock issued no value. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refused<E> {
-    /// For the reason that the plain clock has as well.
+    /// An error that the non-atomic clock also returns.
     Clock(E),
     /// As [`Crowded`].
     Crowded,

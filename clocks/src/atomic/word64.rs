@@ -1,4 +1,4 @@
-//! A 64-bit number for processors that compare and swap it whole.
+//! An atomic `u64`, for targets with 64-bit compare-and-swap.
 
 #[cfg(loom)]
 use loom::sync::atomic::{AtomicU64, Ordering};
@@ -8,7 +8,7 @@ use core::sync::atomic::{AtomicU64, Ordering};
 
 use super::storage::{Number, Refused, Storage};
 
-/// One 64-bit atomic word: 8 bytes, for processors that can compare and swap that much.
+/// Storage in one atomic word, for targets with 64-bit compare-and-swap. It takes 8 bytes.
 #[derive(Debug)]
 pub struct Word64(AtomicU64);
 
@@ -28,7 +28,7 @@ impl Number for Word64 {
         let mut last = self.0.load(Ordering::Acquire);
         loop {
             let new = next(last).map_err(Refused::Clock)?;
-            // Release and acquire: whoever advances the number later has seen all that came before this step.
+            // `AcqRel` makes everything before this update visible to the thread that updates next.
             let exchanged =
                 self.0
                     .compare_exchange_weak(last, new, Ordering::AcqRel, Ordering::Acquire);

@@ -1,35 +1,37 @@
-//! A 64-bit number for processors that compare and swap 32 bits.
+//! A lock-free `u64`, for targets with only 32-bit compare-and-swap (CAS).
 //!
-//! # The problem
+//! A Cortex-M3 or M4 has no 64-bit CAS. A lock around two words deadlocks when an interrupt handler
+//! needs the clock that the interrupted thread has locked. A version tag can wrap while a thread is
+//! suspended, which is the ABA problem.
 //!
-//! A Cortex-M3 or M4 has no 64-bit compare-and-swap. A lock around two words stops for ever when an interrupt handler
-//! wants the clock that the interrupted thread has locked. A tag that is counted up with each change comes round: who
-//! sleeps long enough takes the new number for the old one.
+//! # Algorithm
 //!
-//! # The idea
+//! There are [`SLOTS`] slots for a value, and one 32-bit word with two bits per slot: *claimed* and
+//! *fresh*. The current value is in the only slot that is fresh and not claimed. A writer
 //!
-//! There are [`SLOTS`] places for a number, and one 32-bit word that says what each is for, in two bits: *claimed*, and
-//! *fresh*. The number in force is in the only slot that is fresh and not claimed. Whoever wants to change it
+//! 1. claims a slot that has neither bit set, and marks it fresh;
+//! 2. reads the current value and writes the next one into its slot, to which it has exclusive
+//!    access;
+//! 3. releases its claim and marks all other slots stale, which makes its slot the current one.
 //!
-//! 1. claims a slot that is neither, and marks it fresh;
-//! 2. reads the number in force and writes the next one into the claimed slot, which nobody else touches;
-//! 3. gives up the claim and makes all other slots stale, which puts the claimed one in force.
+//! Steps 1 and 3 each update the word by CAS. If the writer's slot is stale in step 3, another
+//! writer has committed first, so it marks the slot fresh again and repeats step 2. If the slot is
+//! still fresh, the slot that it read was current throughout, and a current slot is never claimed
+//! or written. So the read was not torn, and no update is lost. This argument depends only on the
+//! two bits, so it does not matter if the word returns to an earlier value: there is no ABA
+//! problem.
 //!
-//! Steps 1 and 3 change the word by compare-and-swap. If the claimed slot is stale in step 3, then somebody else was
-//! faster: it is marked fresh again, and step 2 repeated. If it is still fresh, the slot that was read has been in force
-//! all the time, when it can be neither claimed nor written, so its halves belong together and nothing newer is lost.
-//! This follows from the two bits alone, however often the word had the same value before: nothing comes round.
+//! No caller blocks. An interrupt handler claims a different slot than the interrupted thread, and
+//! an attempt fails only because another one succeeded.
 //!
-//! Nobody waits: an interrupt handler finds another slot than the one that the interrupted thread has claimed. An
-//! attempt fails only because another succeeded.
-//!
-//! The word changes only by read-modify-write operations that acquire and release, so each change of it happens before
-//! the next; the numbers themselves need no order. `tests/loom_atomic.rs` explores it.
+//! Every change of the word is an `AcqRel` read-modify-write and so happens before the next. The
+//! slots therefore need only relaxed accesses. `tests/loom_atomic.rs` model checks the algorithm.
 //!
 //! # Bounds
 //!
-//! 132 bytes. Undisturbed, an operation takes two compare-and-swaps, and two loads and stores of halves. [`CONTEXTS_MAX`]
-//! can be in the middle of one at once, the next is refused with [`Crowded`](super::Crowded).
+//! The storage takes 132 bytes. An uncontended update takes two CAS operations, two 32-bit loads
+//! and two stores. At most [`CONTEXTS_MAX`] calls can be in progress, and further ones fail with
+//! [`Crowded`](super::Crowded).
 
 #[cfg(loom)]
 use loom::sync::atomic::{AtomicU32, Ordering};
@@ -39,16 +41,18 @@ use core::sync::atomic::{AtomicU32, Ordering};
 
 use super::storage::{Number, Refused, Storage};
 
-/// Two bits for each fill a word.
+/// At two bits per slot, 16 slots fill a 32-bit word.
 const SLOTS: usize = 16;
 
-/// How many threads and interrupt handlers can be in the middle of an operation at once: one slot is always in force.
+/// The maximum number of concurrent calls. It is one less than the number of slots, because one
+/// slot holds the current value.
 pub const CONTEXTS_MAX: usize = SLOTS - 1;
 
-/// Several 32-bit atomic words: 132 bytes, without locks, for processors that can compare and swap only so much.
+/// Lock-free storage for targets with only 32-bit compare-and-swap. It takes 132 bytes.
 ///
-/// Up to [`CONTEXTS_MAX`] threads and interrupt handlers can be in the middle of a call at once. There may be many more of
-/// them: a call takes less than a hundred instructions, and only who is interrupted within these stays in the middle.
+/// At most [`CONTEXTS_MAX`] calls can be in progress at once. Many more threads and interrupt
+/// handlers can share the clock, because a call takes fewer than a hundred instructions and holds
+/// its slot for longer only if it is preempted.
 #[derive(Debug)]
 pub struct Words32 {
     roles: AtomicU32,
@@ -91,15 +95,16 @@ impl Slot {
     }
 }
 
-/// A slot, as a word in which only the bit of its number is set.
+/// A slot, identified by a mask with one bit set.
 type Bit = u32;
 
-/// What each slot is for: the lower half of the word says which are fresh, the upper half which are claimed.
+/// The state of all slots: the fresh bits in the lower half, and the claimed bits in the upper
+/// half.
 #[derive(Clone, Copy)]
 struct Roles(u32);
 
 impl Roles {
-    /// The first slot is in force.
+    /// The initial state, in which the first slot is current.
     const NEW: Self = Self(1);
 
     #[inline]
@@ -134,7 +139,7 @@ impl Roles {
         (roles, Some(claim))
     }
 
-    /// From now on, the slot is fresh as long as the number in force stays.
+    /// Marks the slot claimed and fresh. It stays fresh until another writer commits.
     #[inline]
     const fn renew(self, own: Bit) -> (Self, Claim) {
         let roles = Self::new(self.claimed() | own, self.fresh() | own);
@@ -142,13 +147,13 @@ impl Roles {
         (roles, Claim { own, in_force })
     }
 
-    /// Puts the claimed slot in force, unless another number is in force by now: then the claim is renewed.
+    /// Makes the claimed slot current, or renews the claim if another writer has committed first.
     #[inline]
     const fn install(self, own: Bit) -> (Self, Option<Claim>) {
         self.release(own, own)
     }
 
-    /// Gives the claimed slot back, unless another number is in force by now: then the claim is renewed.
+    /// Frees the claimed slot, or renews the claim if another writer has committed first.
     #[inline]
     const fn withdraw(self, own: Bit) -> (Self, Option<Claim>) {
         self.release(own, self.fresh() & !own)
@@ -164,7 +169,7 @@ impl Roles {
     }
 }
 
-/// The slot that somebody may write, and the one that was in force when the claim was made or renewed.
+/// A writer's own slot, and the slot that was current when the claim was made or renewed.
 #[derive(Clone, Copy)]
 struct Claim {
     own: Bit,
@@ -175,13 +180,13 @@ impl Words32 {
     #[inline]
     fn slot(&self, slot: Bit) -> &Slot {
         let [first, ..] = &self.slots;
-        // Every bit has its slot, so the first one is never the answer to a wrong question.
+        // Every mask has a slot, so the fallback is unreachable.
         self.slots
             .get(slot.trailing_zeros() as usize)
             .unwrap_or(first)
     }
 
-    /// Changes the roles to what `change` makes of them, and returns what else it says.
+    /// Applies `change` to the slot states in a CAS loop, and returns its second result.
     #[inline]
     fn change<T>(&self, change: impl Fn(Roles) -> (Roles, T)) -> T {
         let mut roles = self.roles.load(Ordering::Relaxed);
@@ -251,8 +256,8 @@ mod tests {
     use super::super::storage::Crowded;
     use super::*;
 
-    /// Takes the next number while `others` more are in the middle of that, each having interrupted the one before. The
-    /// last one calls `innermost`.
+    /// Increments the value while `others` nested calls do the same, each interrupting the one
+    /// before. The last one calls `innermost`.
     fn nested(
         clock: &Words32,
         others: usize,
@@ -273,7 +278,7 @@ mod tests {
     #[test]
     fn interrupt_handlers_complete_in_the_middle_of_each_other() {
         let clock = Words32::ZERO;
-        // Whoever comes last is through first.
+        // The innermost call finishes first.
         assert_eq!(nested(&clock, 0, &|| ()), Ok(1));
         assert_eq!(nested(&clock, 1, &|| ()), Ok(3));
         let innermost = || assert_eq!(clock.load(), Ok(3));
@@ -291,7 +296,7 @@ mod tests {
         assert_eq!(clock.load(), Ok(15));
     }
 
-    /// Two operations later the same slot is in force again, and the roles are what they were.
+    /// The ABA case: after two updates, the same slot is current and the word has its old value.
     #[test]
     fn changes_that_lead_back_to_the_same_roles_are_noticed() {
         for interruptions in 1..=2 * SLOTS as u64 {

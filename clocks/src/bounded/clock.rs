@@ -1,4 +1,4 @@
-//! A local clock that knows how far from the truth it can be.
+//! A local clock with an error bound.
 
 use core::fmt;
 
@@ -8,22 +8,22 @@ use crate::{Duration, Estimate, Instant, Latest, Reading, WallTime};
 /// A TrueTime-style clock. It returns an interval that contains the true time, or the reason why it
 /// has none.
 ///
-/// # What it assumes
+/// # Assumptions
 ///
-/// - Every [`Estimate`] is true within its error.
-/// - The local clock is never faster or slower than the declared [`Drift`], and it does not stop. A sleep in which it
-///   stood still, or the migration of a virtual machine, must be reported by [`disrupt`](Clock::disrupt).
-/// - It counts microseconds. If it counts in longer steps, such as 31 of them at 32,768 Hz, add one step to the error of
-///   every estimate.
+/// - Every [`Estimate`] is correct within its error.
+/// - The local clock stays within the declared [`Drift`] and never stops. Report a sleep that
+///   stopped it, or a VM migration, with [`disrupt`](Clock::disrupt).
+/// - The local clock has a resolution of one microsecond. If it is coarser, such as 31 µs at 32,768
+///   Hz, add one step to the error of every estimate.
 ///
-/// Then the truth is inside of every interval it gives. It cannot check this; it notices only an estimate that
-/// excludes what it knew.
+/// Under these assumptions every interval contains the true time. The clock cannot verify them, and
+/// detects only an estimate that contradicts the previous one.
 ///
 /// # A new estimate replaces the old one
 ///
-/// The common part of both would be narrower, and true under the same assumptions. But then one wrong estimate would
-/// live on in all that follow. Here it is forgotten at the next synchronisation; so give it the best estimate of a
-/// round rather than every single one.
+/// Intersecting the two would give a narrower interval that is valid under the same assumptions,
+/// but one wrong estimate would then affect all later ones. Since only the last estimate is used,
+/// pass the best one of a round, not every sample.
 ///
 /// ```
 /// use clocks::bounded::{Clock, Drift, Synchronised, Unknown};
@@ -45,7 +45,7 @@ use crate::{Duration, Estimate, Instant, Latest, Reading, WallTime};
 /// let interval = clock.now(now)?;
 /// assert_eq!(interval.width(), Duration::from_micros(10_002));
 ///
-/// // Commit wait: nobody may learn of the transaction before its stamp has passed everywhere.
+/// // Commit wait: do not reveal the transaction until its timestamp has definitely passed.
 /// let stamp = interval.latest();
 /// while let Some(until) = clock.commit_wait(now, stamp)? {
 ///     now = until; // Here the driver sleeps.
@@ -59,7 +59,8 @@ use crate::{Duration, Estimate, Instant, Latest, Reading, WallTime};
 pub struct Clock {
     drift: Drift,
     validity: Duration,
-    /// The latest local instant anybody showed: a clock that runs back has not, as far as `latest` is concerned.
+    /// The latest local instant seen, so that a clock that goes back cannot lower an interval's
+    /// end.
     seen: Latest,
     known: Known,
 }
@@ -68,7 +69,7 @@ pub struct Clock {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Known {
     Estimate(Estimate),
-    /// Nothing, and estimates from before `from` do not count.
+    /// No estimate. Estimates from before `from` are ignored.
     Nothing {
         why: Unknown,
         from: Instant,
@@ -76,8 +77,10 @@ enum Known {
 }
 
 impl Clock {
-    /// A clock that knows nothing yet. After `validity` without a synchronisation it knows nothing again: choose it so
-    /// that the interval is still of use by then and the drift still believable.
+    /// Creates an unsynchronised clock.
+    ///
+    /// An estimate expires after `validity`. Choose it so that the interval is still narrow enough
+    /// to be useful by then, and the drift bound is still credible.
     #[must_use]
     pub const fn new(drift: Drift, validity: Duration) -> Self {
         Self {
@@ -91,10 +94,11 @@ impl Clock {
         }
     }
 
-    /// What time it can be, at a moment when the local clock showed `local`.
+    /// The interval that contains the true time when the local clock read `local`.
     ///
-    /// Read the local clock after the event that is to be stamped, not before. A `local` below one that it saw before
-    /// makes the interval begin earlier and end no earlier: it never gives up what it already held possible.
+    /// Read the local clock after the event that you are timestamping, not before. A `local` below
+    /// an earlier reading moves the interval's start back but not its end, so no time that was
+    /// considered possible is excluded.
     ///
     /// When [`Latest`] finds that the local clock was corrected, as after a reading far in the
     /// future, the clock is [`Unknown::Disrupted`] until the next estimate. That takes two readings
@@ -114,13 +118,15 @@ impl Clock {
         Ok(interval.begun_earlier(seen.saturating_since(local)))
     }
 
-    /// The local instant until which to wait before `stamp` has certainly passed; `None` if it has `[Corbett12]`.
+    /// The local instant at which `stamp` will definitely have passed, or `None` if it already has
+    /// `[Corbett12]`.
     ///
-    /// Ask again after waiting: a synchronisation meanwhile may have taught better.
+    /// Call again after waiting, because a new estimate may have changed the result.
     ///
     /// # Errors
     ///
-    /// [`Unknown`]. [`Unknown::Expired`] also if `stamp` lies so far ahead that the clock will have expired by then.
+    /// [`Unknown`]. [`Unknown::Expired`] also if `stamp` lies so far ahead that the clock will have
+    /// expired by then.
     pub fn commit_wait(
         &mut self,
         local: Instant,
@@ -130,8 +136,8 @@ impl Clock {
             return Ok(None);
         }
         let estimate = self.estimate()?;
-        // What was missing when the estimate was made: from then on time passes. The earliest time can have been before
-        // the epoch, which an interval does not say.
+        // The wait is measured from the estimate. Its lower end may be before the epoch, which an
+        // `Interval` cannot represent, so compute it in `i128`.
         let earliest = i128::from(estimate.at.as_micros())
             + i128::from(estimate.offset.as_micros())
             - i128::from(estimate.error.as_micros());
@@ -141,17 +147,17 @@ impl Clock {
             .and_then(|missing| self.drift.outlast(Duration::from_micros(missing)))
             .filter(|wait| *wait <= self.validity)
             .and_then(|wait| estimate.at.checked_add(wait))
-            // A clock that ran back must first come forward again.
+            // A clock that went back must first catch up.
             .map(|until| until.max(self.seen.now()))
-            // At the end of time it would never be over.
+            // At `Instant::MAX` the wait would never end.
             .filter(|until| *until > local);
         until.map(Some).ok_or(Unknown::Expired)
     }
 
-    /// Takes what somebody found out about the time, and says how it fits to what was known.
+    /// Applies a new estimate, and returns how it compares with the previous one.
     ///
-    /// If they contradict each other nothing is known any more: the estimate was wrong, or the one before it, or the
-    /// local clock jumped, and nobody here can tell which. The next estimate counts as the first.
+    /// If they contradict each other, both are discarded, because the clock cannot tell which is
+    /// wrong or whether the local clock jumped. The next estimate then counts as the first.
     pub fn synchronise(&mut self, estimate: Estimate) -> Synchronised {
         let verdict = match self.known {
             Known::Nothing { from, .. } if estimate.at < from => return Synchronised::Outdated,
@@ -173,19 +179,22 @@ impl Clock {
         } else {
             Known::Estimate(estimate)
         };
-        // Outdated estimates do not get here, so a correction never revives one from before a
-        // disruption. It leaves nothing to undo: this estimate replaces all that was known.
+        // Outdated estimates have returned above, so a correction never revives one from before a
+        // disruption. The result can be ignored, because this estimate replaces all earlier state.
         let _: Reading = self.seen.observe(estimate.at);
         verdict
     }
 
-    /// Something happened that the declared drift does not cover, and the local clock shows `local` now: a virtual
-    /// machine was moved or restored, a device slept while its clock stood still, somebody set it.
+    /// Reports an event that the declared drift does not cover. `local` is the current reading.
     ///
-    /// Nothing is known until an estimate whose exchange began later than `local`. One that began at `local` itself may
-    /// have begun before a sleep in which the clock stood still. If the clock was set back, drop the estimates that were
-    /// made before: by their numbers they look newer than `local`. An NTP client is to begin anew with each server, because
-    /// its estimates build on earlier answers.
+    /// Examples are a VM migration or restore, a sleep that stopped the local clock, and a step of
+    /// that clock.
+    ///
+    /// The time is unknown until an estimate arrives whose exchange began after `local`. An
+    /// exchange that began exactly at `local` may predate a sleep that stopped the clock. If the
+    /// clock was set back, discard earlier estimates, because they appear newer than `local`. An
+    /// NTP client must reset its state for every server, because its estimates build on earlier
+    /// responses.
     pub const fn disrupt(&mut self, local: Instant) {
         self.seen = Latest::new(local);
         self.known = Known::Nothing {
@@ -194,8 +203,8 @@ impl Clock {
         };
     }
 
-    /// The last local instant at which it still knows the time without another synchronisation; `None` if it knows
-    /// nothing.
+    /// The last local instant at which the current estimate is valid, or `None` if the time is
+    /// unknown.
     #[must_use]
     pub fn valid_until(&self) -> Option<Instant> {
         let estimate = self.estimate().ok()?;
@@ -216,19 +225,19 @@ impl Clock {
     }
 }
 
-/// How a new estimate fitted to what a [`Clock`] knew.
+/// How a new estimate compares with the previous one of a [`Clock`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Synchronised {
-    /// Nothing was known that it could contradict. It counts.
+    /// There was no valid estimate to compare it with. It was accepted.
     First,
-    /// Both can be true. The new one counts.
+    /// The two are compatible. The new one was accepted.
     Agrees,
     /// It is older than the last one, or than the last disruption. It was ignored.
     Outdated,
-    /// They exclude each other, so one of the assumptions of [`Clock`] is broken. Neither counts any more. If it
-    /// happens again, declare more drift, or find the server that lies.
+    /// The two are incompatible, so an assumption of [`Clock`] is violated, and both were
+    /// discarded. If this recurs, declare more drift or find the faulty server.
     Contradicts,
 }
 
@@ -238,13 +247,13 @@ pub enum Synchronised {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Unknown {
-    /// Nobody ever told it.
+    /// The clock has never had an estimate.
     NeverSynchronised,
-    /// The last synchronisation is too long ago.
+    /// The last estimate is older than the clock's `validity`.
     Expired,
-    /// The local clock was disturbed or corrected since.
+    /// The local clock was disrupted or corrected after the last estimate.
     Disrupted,
-    /// The last estimate excluded what was known before.
+    /// The last estimate contradicted the one before it.
     Contradicted,
 }
 

@@ -1,15 +1,15 @@
-//! How wrong an oscillator becomes with time.
+//! The bound on an oscillator's frequency error.
 
 use crate::Duration;
 
-/// Half of the speed of time: an oscillator that may be this wrong says nothing about anything.
+/// A drift of 50 %. At or above this, the error is treated as unbounded.
 const PPB_USELESS: u32 = 500_000_000;
 
-/// How much faster or slower than true time a local clock runs at most, as its data sheet says it.
+/// The maximum rate error of a local clock, as given in the oscillator's data sheet.
 ///
-/// A crystal is within 20 to 100 parts per million over its life and its range of temperature, and an RC oscillator
-/// within one to five percent. If in doubt, more: a wider interval costs waiting, a drift above the declared one makes
-/// every interval a lie.
+/// A crystal stays within 20 to 100 ppm over its lifetime and temperature range, and an RC
+/// oscillator within 1 to 5 %. If in doubt, declare more: a wider interval only costs waiting,
+/// whereas too small a bound invalidates every interval.
 ///
 /// ```
 /// use clocks::{Duration, bounded::Drift};
@@ -23,15 +23,14 @@ const PPB_USELESS: u32 = 500_000_000;
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Drift {
     ppb: u32,
-    /// What the truth can gain on the local clock or lose to it, in parts of 2^32, rounded up.
+    /// The maximum error per unit of local time, in units of 2^-32, rounded up.
     rate: u32,
 }
 
 impl Drift {
-    /// Parts per billion: nanoseconds in a second. 1 ppm is 1,000 ppb.
+    /// A drift in parts per billion, or nanoseconds per second. 1 ppm is 1,000 ppb.
     ///
-    /// From 500,000,000 on, an oscillator that may run at half its speed, nothing follows from it and
-    /// [`growth`](Drift::growth) has no limit.
+    /// At 500,000,000 or more, which allows half speed, [`growth`](Drift::growth) is unbounded.
     #[must_use]
     pub const fn from_ppb(ppb: u32) -> Self {
         if ppb >= PPB_USELESS {
@@ -40,24 +39,25 @@ impl Drift {
                 rate: u32::MAX,
             };
         }
-        // A clock that is slow by p counts 1 - p while 1 passes: what it counted is wrong by p / (1 - p) of itself.
+        // A clock that is slow by p counts 1 - p per unit of true time, so its relative error is p
+        // / (1 - p).
         let counted = 1_000_000_000 - ppb;
         let rate = ((ppb as u64) << 32).div_ceil(counted as u64);
         Self {
             ppb,
-            // Below one, because the drift is below one half.
+            // The ratio is below 1 because p is below 1/2, so it fits in 32 bits.
             rate: low(rate),
         }
     }
 
-    /// As it was declared.
+    /// The declared drift in parts per billion.
     #[inline]
     #[must_use]
     pub const fn as_ppb(self) -> u32 {
         self.ppb
     }
 
-    /// By how much the truth can have moved away while the local clock counted `elapsed`, rounded up.
+    /// The maximum error that accumulates while the local clock counts `elapsed`, rounded up.
     #[inline]
     #[must_use]
     pub const fn growth(self, elapsed: Duration) -> Duration {
@@ -65,20 +65,22 @@ impl Drift {
         if self.ppb >= PPB_USELESS && elapsed > 0 {
             return Duration::MAX;
         }
-        // Two products of 32 bits each, so that neither overflows and a small processor multiplies in hardware.
+        // Two products of 32-bit factors cannot overflow, and a microcontroller computes them in
+        // hardware.
         let rate = self.rate as u64;
         let high = (elapsed >> 32) * rate;
         let low = (low(elapsed) as u64 * rate).div_ceil(1 << 32);
         Duration::from_micros(high + low)
     }
 
-    /// The shortest time that the local clock must count until the truth has certainly moved on by more than
-    /// `duration`; `None` if there is no such time.
+    /// The shortest local duration that guarantees more than `duration` of true time, or `None` if
+    /// there is none.
     pub(super) const fn outlast(self, duration: Duration) -> Option<Duration> {
         if self.ppb >= PPB_USELESS {
             return None;
         }
-        // Counted time x is worth x * sure / 2^32 at least. In two steps, as by hand, because x has up to 96 bits.
+        // A local duration x is at least x * sure / 2^32 of true time. Solving for x needs up to 96
+        // bits, so use long division in two steps.
         let sure = (1 << 32) - self.rate as u64;
         let Some(target) = duration.as_micros().checked_add(1) else {
             return None;
@@ -94,7 +96,7 @@ impl Drift {
     }
 }
 
-/// The lower half.
+/// The low 32 bits.
 const fn low(number: u64) -> u32 {
     let [.., a, b, c, d] = number.to_be_bytes();
     u32::from_be_bytes([a, b, c, d])

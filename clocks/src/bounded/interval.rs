@@ -1,10 +1,8 @@
-//! From when to when the truth can lie.
+//! The uncertainty interval.
 
 use crate::{BufferTooSmall, Canonical, DecodeError, Duration, WallTime};
 
-/// The true time is not before `earliest` and not after `latest`.
-///
-/// It is never the wrong way round: whoever holds one can rely on `earliest <= latest`.
+/// An interval that contains the true time. `earliest <= latest` always holds.
 ///
 /// ```
 /// use clocks::{Duration, WallTime, bounded::Interval};
@@ -25,7 +23,7 @@ pub struct Interval {
 }
 
 impl Interval {
-    /// From `earliest` to `latest`, both included; `None` if that is the wrong way round.
+    /// The interval `earliest..=latest`, or `None` if `earliest > latest`.
     #[inline]
     #[must_use]
     pub const fn new(earliest: WallTime, latest: WallTime) -> Option<Self> {
@@ -35,7 +33,7 @@ impl Interval {
         Some(Self { earliest, latest })
     }
 
-    /// `middle` give or take `error`, as far as there is time on either side.
+    /// `middle` plus or minus `error`, saturating at both ends.
     #[inline]
     #[must_use]
     pub const fn around(middle: WallTime, error: Duration) -> Self {
@@ -59,37 +57,38 @@ impl Interval {
         self.latest
     }
 
-    /// From the one end to the other: how much is not known.
+    /// The uncertainty: `latest - earliest`.
     #[inline]
     #[must_use]
     pub const fn width(self) -> Duration {
         self.latest.saturating_since(self.earliest)
     }
 
-    /// Whether the true time can have been `time`.
+    /// Whether `time` is in the interval.
     #[inline]
     #[must_use]
     pub const fn contains(self, time: WallTime) -> bool {
         self.earliest.as_micros() <= time.as_micros() && time.as_micros() <= self.latest.as_micros()
     }
 
-    /// Whether all of this one lies before all of the other, so that the order of the two is certain.
+    /// Whether this interval ends before `other` starts, so that their order is certain.
     ///
-    /// A moment that is known exactly is an interval too: `now.definitely_after(stamp.into())`.
+    /// To compare with an exact time, convert it: `now.definitely_after(stamp.into())`.
     #[inline]
     #[must_use]
     pub const fn definitely_before(self, other: Self) -> bool {
         self.latest.as_micros() < other.earliest.as_micros()
     }
 
-    /// Whether all of this one lies after all of the other.
+    /// Whether this interval starts after `other` ends.
     #[inline]
     #[must_use]
     pub const fn definitely_after(self, other: Self) -> bool {
         other.definitely_before(self)
     }
 
-    /// What both allow; `None` if they exclude each other, so that at least one of them is wrong.
+    /// The overlap, or `None` if the intervals are disjoint. Disjoint intervals for the same moment
+    /// cannot both be right.
     #[inline]
     #[must_use]
     pub fn intersection(self, other: Self) -> Option<Self> {
@@ -99,7 +98,7 @@ impl Interval {
         )
     }
 
-    /// The same end, and a beginning that is earlier by so much.
+    /// Moves the start back by `by` and keeps the end.
     #[inline]
     pub(super) const fn begun_earlier(self, by: Duration) -> Self {
         Self {
@@ -136,7 +135,7 @@ impl Canonical for Interval {
     }
 }
 
-/// What an [`Interval`] looks like outside, where nothing is certain about it.
+/// The unvalidated `serde` representation of an [`Interval`].
 #[cfg(feature = "serde")]
 #[derive(serde::Serialize, serde::Deserialize)]
 #[serde(rename = "Interval")]

@@ -1,20 +1,21 @@
-//! Hybrid times that know how uncertain the clock was.
+//! HLC timestamps with an uncertainty bound.
 
 use super::Interval;
 use crate::hybrid::Time;
 use crate::{BufferTooSmall, Canonical, DecodeError, WallTime};
 
-/// A hybrid time, and the latest that it can have been when it was minted.
+/// An HLC timestamp with an upper bound on the true time at which it was issued.
 ///
-/// A hybrid time alone orders causes and their effects. What happened without a message between them it orders by
-/// clocks, and may be wrong. With the uncertainty one can tell which of those orders are certain, and a reader of
-/// versioned data can tell which values it must not overlook.
+/// An HLC timestamp alone respects causality, but orders concurrent events by their physical
+/// clocks, which may be wrong. The upper bound shows which of those orders are certain, and which
+/// versions a reader of multi-version data must not skip.
 ///
-/// # What it assumes
+/// # Assumptions
 ///
-/// All who exchange stamps drive their [`hybrid::Clock`](crate::hybrid::Clock) with the **earliest** time of their
-/// interval, and mint fewer than `2^LOGICAL` stamps in a microsecond. Then no hybrid time is ahead of the truth,
-/// messages only carry the truth along, and the moment of minting lies between the stamp's own time and `latest`.
+/// Every process drives its [`hybrid::Clock`](crate::hybrid::Clock) with the **earliest** time of
+/// its interval, and issues fewer than `2^LOGICAL` timestamps per microsecond. Then no HLC
+/// timestamp is ahead of true time, even after receiving messages, and the true time of issue lies
+/// between the stamp's own time and `latest`.
 ///
 /// ```
 /// use clocks::bounded::{Interval, Read, Stamp};
@@ -28,7 +29,7 @@ use crate::{BufferTooSmall, Canonical, DecodeError, WallTime};
 /// let now = Interval::around(WallTime::from_micros(50_000), Duration::from_micros(2_000));
 /// let reader = Stamp::new(clock.tick(now.earliest())?, now).expect("no peer's clock is ahead");
 ///
-/// // Somebody's write has the time 49,000. It may have been finished before this reader began.
+/// // This write at 49,000 may have completed before the reader began.
 /// let written = hybrid::Time::first_at(WallTime::from_micros(49_000)).unwrap();
 /// let Read::Restart(reader) = reader.read(written) else { panic!() };
 /// assert_eq!(reader.read(written), Read::Visible);
@@ -48,50 +49,50 @@ pub struct Stamp<const LOGICAL: u32 = 12> {
 }
 
 impl<const LOGICAL: u32> Stamp<LOGICAL> {
-    /// The stamp of an event that the hybrid clock gave `time` when it was `now`.
+    /// Combines the HLC timestamp `time` with the interval `now` in which it was issued.
     ///
-    /// `None` if `time` is certainly in the future: somebody's clock is ahead of the truth, and its stamps came here.
-    /// No stamp of it would be certain about anything.
+    /// Returns `None` if `time` is definitely in the future. That means that this clock has
+    /// observed a clock that is ahead of true time, so the assumptions do not hold.
     #[inline]
     #[must_use]
     pub const fn new(time: Time<LOGICAL>, now: Interval) -> Option<Self> {
         Self::from_parts(time, now.latest())
     }
 
-    /// What orders it among all stamps, causes first.
+    /// The HLC timestamp, which orders stamps consistently with causality.
     #[inline]
     #[must_use]
     pub const fn time(self) -> Time<LOGICAL> {
         self.time
     }
 
-    /// The latest that it can have been.
+    /// The latest possible true time of issue.
     #[inline]
     #[must_use]
     pub const fn latest(self) -> WallTime {
         self.latest
     }
 
-    /// Whether it was certainly minted before the other, wherever that was. Two stamps of which neither is before the
-    /// other have only the order of their causes.
+    /// Whether this stamp was definitely issued before `other`, on any machine. If neither is
+    /// definitely before the other, only their causal order is known.
     #[inline]
     #[must_use]
     pub const fn definitely_before(self, other: Self) -> bool {
         self.latest.as_micros() < other.time.wall().as_micros()
     }
 
-    /// Whether it was certainly minted after the other.
+    /// Whether this stamp was definitely issued after `other`.
     #[inline]
     #[must_use]
     pub const fn definitely_after(self, other: Self) -> bool {
         other.definitely_before(self)
     }
 
-    /// What a reader with this stamp must do with a value that was `written` then.
+    /// Decides how a reader with this stamp must treat a value with the timestamp `written`.
     ///
-    /// It sees all that has an earlier time than its own, and nothing later. But a value that is later only within the
-    /// uncertainty may have been finished, and known to whoever asks, before the reader began. To miss it would be to
-    /// read the past. So the reader starts over at the time of that value.
+    /// The reader sees values up to its own timestamp. A later value within the uncertainty window
+    /// may have been committed, and seen by the client, before the read began. Skipping it would be
+    /// a stale read, so the reader restarts at that value's timestamp.
     #[inline]
     #[must_use]
     pub const fn read(self, written: Time<LOGICAL>) -> Read<LOGICAL> {
@@ -116,21 +117,21 @@ impl<const LOGICAL: u32> Stamp<LOGICAL> {
     }
 }
 
-/// Whether a value belongs to what a reader sees.
+/// Whether a value is visible to a reader.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Read<const LOGICAL: u32 = 12> {
-    /// It is part of the past that the reader sees.
+    /// The value is in the reader's snapshot.
     Visible,
-    /// Nobody knows whether it was there first: read everything again with this stamp. Its uncertainty ends where that
-    /// of the first one did, so that it becomes narrower each time and the restarts come to an end.
+    /// The value is in the uncertainty window: restart the whole read with this stamp. The upper
+    /// bound is unchanged, so the window shrinks with each restart and the restarts terminate.
     Restart(Stamp<LOGICAL>),
-    /// It was written after the reader began: leave it out.
+    /// The value was written after the read began. Skip it.
     Invisible,
 }
 
-/// The hybrid time, then the latest: 16 bytes, which sort as stamps do.
+/// The HLC timestamp, then the upper bound: 16 bytes that sort in the same order as the stamps.
 impl<const LOGICAL: u32> Canonical for Stamp<LOGICAL> {
     const LEN_MAX: usize = Time::<LOGICAL>::LEN_MAX + WallTime::LEN_MAX;
 
@@ -146,7 +147,7 @@ impl<const LOGICAL: u32> Canonical for Stamp<LOGICAL> {
     }
 }
 
-/// What a [`Stamp`] looks like outside, where nothing is certain about it.
+/// The unvalidated `serde` representation of a [`Stamp`].
 #[cfg(feature = "serde")]
 #[derive(serde::Serialize, serde::Deserialize)]
 #[serde(rename = "Stamp")]

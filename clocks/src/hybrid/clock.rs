@@ -1,4 +1,4 @@
-//! The clock that one owner drives.
+//! The single-threaded, in-memory HLC.
 
 use core::num::NonZeroU32;
 
@@ -9,8 +9,8 @@ use crate::{Duration, WallTime};
 /// A hybrid logical clock (HLC). Its timestamps are later than everything that this process has
 /// done or observed, and close to its physical clock.
 ///
-/// It knows nothing of earlier lives: after a restart a physical clock that is behind would mint the same times again.
-/// Where stamps outlive the process, use [`Persisted`](super::Persisted).
+/// It persists nothing, so it can reissue timestamps if the physical clock is behind after a
+/// restart. If timestamps outlive the process, use [`Persisted`](super::Persisted).
 ///
 /// ```
 /// use clocks::{Duration, WallTime, hybrid};
@@ -23,7 +23,7 @@ use crate::{Duration, WallTime};
 /// let mut there: hybrid::Clock = hybrid::Clock::new(limits);
 ///
 /// let sent = here.tick(WallTime::from_micros(5_000))?;
-/// // The clock there is 2 ms behind. What it stamps is later all the same.
+/// // The receiver's clock is 2 ms behind, but its timestamp is still later.
 /// let received = there.observe(WallTime::from_micros(3_000), sent)?;
 /// assert!(received > sent);
 /// assert!(there.tick(WallTime::from_micros(3_000))? > received);
@@ -38,15 +38,17 @@ pub struct Clock<const LOGICAL: u32 = 12> {
 }
 
 impl<const LOGICAL: u32> Clock<LOGICAL> {
-    /// A clock that has minted nothing.
+    /// Creates a clock that has issued no timestamp.
     #[inline]
     #[must_use]
     pub const fn new(limits: Limits) -> Self {
         Self::restore(limits, Time::ZERO)
     }
 
-    /// A clock that goes on after `last`, which must be no earlier than what it gave before it stopped: the latest stamp of
-    /// a database that holds them all, for example.
+    /// Creates a clock that continues after `last`.
+    ///
+    /// `last` must be at least the last timestamp issued before the restart, for example the
+    /// maximum in a database that stores them all.
     #[inline]
     #[must_use]
     pub const fn restore(limits: Limits, last: Time<LOGICAL>) -> Self {
@@ -56,9 +58,9 @@ impl<const LOGICAL: u32> Clock<LOGICAL> {
         }
     }
 
-    /// The time of an event here, such as sending a message: later than every time that this clock gave before.
+    /// Issues a timestamp for a local or send event, later than all that this clock has issued.
     ///
-    /// `now` is what the physical clock shows; it may have run back.
+    /// `now` is the reading of the physical clock, which may have gone back.
     ///
     /// # Errors
     ///
@@ -69,7 +71,8 @@ impl<const LOGICAL: u32> Clock<LOGICAL> {
         Ok(self.last)
     }
 
-    /// The time of receiving what was stamped `remote`: later than that, and than every time that this clock gave.
+    /// Issues a timestamp for a receive event, later than `remote` and all that this clock has
+    /// issued.
     ///
     /// # Errors
     ///
@@ -84,7 +87,7 @@ impl<const LOGICAL: u32> Clock<LOGICAL> {
         Ok(self.last)
     }
 
-    /// The times of `count` events at once, which nobody else gets: as good as that many calls of [`tick`](Clock::tick) with
+    /// Reserves `count` consecutive timestamps, like `count` calls of [`tick`](Clock::tick) with
     /// the same `now`.
     ///
     /// # Errors
@@ -96,13 +99,13 @@ impl<const LOGICAL: u32> Clock<LOGICAL> {
         Ok(Run::ending_at(self.last, count))
     }
 
-    /// How far its times may be ahead of the physical clock.
+    /// How far timestamps may be ahead of the physical clock.
     #[inline]
     pub(super) const fn mint_ahead(&self) -> Duration {
         self.rule.mint_ahead()
     }
 
-    /// The last time that this clock gave, [`Time::ZERO`] before the first.
+    /// The last timestamp issued, or [`Time::ZERO`] before the first.
     #[inline]
     #[must_use]
     pub const fn last(&self) -> Time<LOGICAL> {

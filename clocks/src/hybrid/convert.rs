@@ -1,9 +1,9 @@
-//! Conversions between hybrid times and NTP64 or UUIDv7 that keep the order.
+//! Order-preserving conversions between HLC timestamps and NTP64 or UUIDv7.
 //!
-//! Both formats count binary fractions, which are finer than a microsecond. A microsecond begins
-//! at its fraction rounded up, and its counter values follow. The way back rounds down to the
-//! latest time that is not after the foreign value. So the next timestamp of a clock that has
-//! observed a foreign value converts to a greater one.
+//! Both formats have binary fractions that are finer than a microsecond. A microsecond maps to its
+//! fraction rounded up, and its counter values map to the values that follow. The reverse
+//! conversion rounds down to the latest timestamp that is not after the foreign value. So after a
+//! clock has observed a foreign value, its next timestamp converts to a greater one.
 
 use super::Time;
 use crate::WallTime;
@@ -13,22 +13,22 @@ const MICROS_PER_MILLI: u64 = 1_000;
 
 const UUID_VERSION: u64 = 7;
 const UUID_VARIANT: u64 = 0b10;
-/// The counter takes the 16 bits behind the variant.
+/// The counter takes the 16 bits after the variant field.
 const UUID_COUNTER_SHIFT: u32 = 46;
 
 impl<const LOGICAL: u32> Time<LOGICAL> {
     /// This time as 32 bits of seconds and 32 bits of a fraction, or `None` from 2^32 seconds on
     /// (the year 2106). A later time gives a greater number, and nothing is lost.
     ///
-    /// The epoch stays what it is: 1970 for the `NTP64` of uhlc and Zenoh. NTP's packets count
-    /// from 1900 and wrap in 2036, so they have no order; see `sync::ntp::Timestamp`.
+    /// The epoch is unchanged, and is 1970 for the `NTP64` of uhlc and Zenoh. Timestamps in NTP
+    /// packets count from 1900 and wrap in 2036, so they have no order; see `sync::ntp::Timestamp`.
     ///
     /// ```
     /// let time = <clocks::hybrid::Time>::from_bits(1_500_000 << 12 | 7);
     /// assert_eq!(time.to_ntp64(), Some(0x0000_0001_8000_0007));
     /// ```
     ///
-    /// A microsecond has room for 4,294 values, so more than 12 logical bits do not build.
+    /// A microsecond has room for 4,294 values, so more than 12 logical bits do not compile.
     #[must_use]
     pub const fn to_ntp64(self) -> Option<u64> {
         const { assert!(LOGICAL <= 12, "NTP64 has room for 12 logical bits") };

@@ -1,28 +1,25 @@
-//! A hybrid clock that gives no time twice, whenever the power fails.
+//! An HLC that never issues a timestamp twice, even across crashes.
 //!
-//! # The problem
+//! A restarted clock has forgotten the timestamps that it issued. If the physical clock was set
+//! back, or the timestamps were ahead of it, they are issued again. Persisting each timestamp
+//! before use would cost one write per event.
 //!
-//! A clock that starts again knows nothing of the times it gave. If the physical clock was set back meanwhile, or had
-//! been ahead of it, the same times are given to other events. To store each one before it is used would take a write
-//! for each.
+//! So the clock persists an upper bound ahead of time, and issues no timestamp above the durable
+//! bound. After a restart it continues above that bound.
 //!
-//! # The idea
+//! The bound is [`Limits::mint_ahead`] plus a reserve ahead of the physical clock, and is renewed
+//! when less than half of the reserve is left. No timestamp is more than `mint_ahead` ahead, so a
+//! burst or a message from a fast clock neither waits for storage nor causes a write. Only the
+//! passage of time causes writes.
 //!
-//! A bound is stored instead, some way ahead, and no time beyond the stored bound is given. Whoever starts again goes on
-//! after the bound: whatever was given before lies below it.
-//!
-//! The bound lies [`Limits::mint_ahead`] and a reserve ahead of the physical clock, and is renewed when less than half of
-//! the reserve is left. Since no time may be further ahead than `mint_ahead`, a burst or a message from a fast clock never
-//! has to wait for the medium, and cannot cause a write either: only the passing of time does.
-//!
-//! A reading far in the future stores a bound far in the future. As long as no time was given from
-//! that reading, the bound comes down again with the next write, which is due as soon as the clock
-//! is given a right reading. A bound at the very end of time stays.
+//! A reading far in the future stores a bound far in the future. If no timestamp was issued from
+//! that reading, the next write lowers the bound again, and it is due as soon as the clock gets a
+//! correct reading. A bound at the maximum timestamp is never lowered.
 //!
 //! # Bounds
 //!
-//! 72 bytes, constant time, one write of 8 bytes in half a reserve. After a crash there is a pause, which [`Persisted`]
-//! tells more about.
+//! The clock takes 72 bytes, every call takes constant time, and there is one 8-byte write per half
+//! reserve. [`Persisted`] describes the pause after a crash.
 
 use core::fmt;
 use core::num::NonZeroU32;
@@ -30,35 +27,36 @@ use core::num::NonZeroU32;
 use super::{Clock, Limits, ObserveError, Run, RunError, TickError, Time};
 use crate::{Duration, Latest, WallTime};
 
-/// A [`Clock`] with a durable bound that it stays below.
+/// A [`Clock`] that never exceeds a durable upper bound.
 ///
-/// It wants something written, and says so: [`poll_persist`](Persisted::poll_persist) lends the bound until it is stored,
-/// [`poll_timeout`](Persisted::poll_timeout) tells when to ask next. It asks for its times with
-/// [`tick`](Persisted::tick), [`tick_run`](Persisted::tick_run) and [`observe`](Persisted::observe).
+/// Get timestamps from [`tick`](Persisted::tick), [`tick_run`](Persisted::tick_run) and
+/// [`observe`](Persisted::observe). [`poll_persist`](Persisted::poll_persist) returns the next
+/// bound to store, and [`poll_timeout`](Persisted::poll_timeout) says when to poll again.
 ///
 /// # Choosing the reserve
 ///
-/// A process that starts again at once after a crash finds its bound further ahead than it may mint. It is refused until
-/// the physical clock has caught up: for up to the whole reserve. So take as reserve the longest pause that you can bear after a
-/// crash, and no more than a small part of the time that the process usually lives: one that crashes every 40 s is without times for
-/// more than half of the time with a reserve of 60 s, and for 2 s of every 40 s with one of 2 s. The price of a short reserve is a
-/// write in half of it.
+/// After a crash and an immediate restart, the stored bound is more than `mint_ahead` in the
+/// future. The clock issues nothing until physical time has caught up, which takes up to the whole
+/// reserve. So choose the longest pause that you can accept after a crash, and keep it well below
+/// the process's typical uptime. A process that crashes every 40 s is unavailable more than half of
+/// the time with a reserve of 60 s, and for 2 s of every 40 s with a reserve of 2 s. A shorter
+/// reserve costs more writes: one per half reserve.
 ///
-/// Crashes in quick succession do not add up: the pause counts from the last write before the first of them, because no bound is
-/// renewed while no time can be given.
+/// The pauses of crashes in quick succession do not add up. The bound is not renewed during a
+/// pause, so the pause counts from the last write before the first crash.
 ///
-/// The first times after a pause are ahead by all of `mint_ahead`, which peers must [allow for](Limits::accept_ahead). Two things
-/// avoid the pause:
+/// The first timestamps after a pause are the full `mint_ahead` ahead, which peers must
+/// [allow for](Limits::accept_ahead). There are two ways to avoid the pause:
 ///
-/// - A process that ends on purpose stores its [last time](Persisted::last) in place of the bound.
-/// - A process that stamps rarely takes a reserve of zero, and asks [`poll_persist`](Persisted::poll_persist) before each
-///   stamp.
+/// - On a clean shutdown, store the [last timestamp](Persisted::last) in place of the bound.
+/// - If timestamps are rare, use a reserve of zero and call
+///   [`poll_persist`](Persisted::poll_persist) before each one.
 ///
 /// # A wrong clock
 ///
-/// A time that was given cannot be taken back, and neither can a bound that is read after a crash.
-/// If either comes from a reading far in the future, no time is given until then. The clock cannot
-/// tell such a reading from a long pause, so the caller must check each reading with a
+/// Neither an issued timestamp nor a bound that is read after a crash can be taken back. If either
+/// comes from a reading far in the future, the clock issues nothing until that time. It cannot tell
+/// such a reading from a long pause, so the caller must check each reading with a
 /// [`Watch`](super::Watch). The caller must also keep the newest bound: after storage was wiped or
 /// restored from a backup, the process needs a new [`Stamp::id`](super::Stamp::id).
 ///
@@ -69,7 +67,7 @@ use crate::{Duration, Latest, WallTime};
 ///
 /// let limits = hybrid::Limits {
 ///     mint_ahead: Duration::from_millis(500),
-///     // What peers may mint ahead, and 10 ms between the physical clocks.
+///     // The peers' `mint_ahead`, plus 10 ms of clock skew.
 ///     accept_ahead: Duration::from_millis(510),
 /// };
 /// let reserve = Duration::from_secs(60);
@@ -84,7 +82,7 @@ use crate::{Duration, Latest, WallTime};
 /// }
 /// let before = clock.tick(now)?;
 ///
-/// // The power fails, and the physical clock is late when it returns.
+/// // The power fails, and the physical clock is behind after the restart.
 /// let bound = hybrid::Time::from_bytes(&flash)?;
 /// let mut clock: hybrid::Persisted = hybrid::Persisted::restore(limits, reserve, 0xfeed, bound);
 /// assert!(clock.tick(WallTime::EPOCH).is_err());
@@ -103,11 +101,11 @@ use crate::{Duration, Latest, WallTime};
 pub struct Persisted<const LOGICAL: u32 = 12> {
     clock: Clock<LOGICAL>,
     reserve: Duration,
-    /// The last time that may be given.
+    /// The durable bound: the greatest timestamp that may be issued.
     durable: Time<LOGICAL>,
     /// Whether the driver has yet to report the latest write.
     is_writing: bool,
-    /// The last time that was given since that write began, or else the last time there is.
+    /// The last timestamp issued since that write began, or the maximum timestamp if there is none.
     minted: Time<LOGICAL>,
     start: u64,
     version: u64,
@@ -116,20 +114,22 @@ pub struct Persisted<const LOGICAL: u32 = 12> {
 impl<const LOGICAL: u32> Persisted<LOGICAL> {
     /// Bootstraps the clock of a process that has never issued a timestamp.
     ///
-    /// `reserve` is how far ahead bounds are stored. There is a write whenever half of it has passed, and after a crash a
-    /// pause of up to all of it: see [how to choose it](Self#choosing-the-reserve). `start` is as in
-    /// [`restore`](Persisted::restore).
+    /// `reserve` is how far ahead bounds are stored. There is one write per half reserve, and a
+    /// pause of up to one reserve after a crash; see [how to choose it](Self#choosing-the-reserve).
+    /// `start` is as in [`restore`](Persisted::restore).
     #[doc(alias = "bootstrap")]
     #[must_use]
     pub const fn found(limits: Limits, reserve: Duration, start: u64) -> Self {
         Self::restore(limits, reserve, start, Time::ZERO)
     }
 
-    /// The clock of a process that starts again. `bound` is what was read back: of several sound records the newest, or the
-    /// largest if nothing tells which is the newest. Erased memory is not a sound record.
+    /// Restores the clock after a restart, from the stored `bound`.
     ///
-    /// `start` must differ at every start and between the clocks of a process (from an entropy source, or a counter), so that
-    /// a ticket of another clock or an earlier life is known as such.
+    /// If there are several valid records, use the newest, or the largest if their order is
+    /// unknown. Erased flash is not a valid record.
+    ///
+    /// `start` must be unique to this incarnation and this clock, so that foreign tickets are
+    /// detected. Take it from an entropy source or a counter.
     #[must_use]
     pub const fn restore(
         limits: Limits,
@@ -186,18 +186,21 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         self.below_the_bound(|clock| clock.observe(now, remote))
     }
 
-    /// Lends the bound that is to be stored. `None` if there is enough left, if a write is under way, or if `now` is beyond
-    /// [`Time::HORIZON`].
+    /// Returns the next bound to store, if a write is due.
     ///
-    /// The bound is lower than the stored one if the next write would otherwise be due more than the
-    /// reserve and [`Latest::FAR`] from `now`. It is never below a time that was given.
+    /// Returns `None` if enough of the reserve is left, if a write is in flight, or if `now` is
+    /// beyond [`Time::HORIZON`].
     ///
-    /// Let a [`Watch`](super::Watch) check the physical clock first. After a crash with a bound of
-    /// the next century the next start can only wait for that, or [`found`](Persisted::found) a new
-    /// clock under another [`Stamp::id`](super::Stamp::id).
+    /// The new bound is lower than the stored one if the next write would otherwise be due more
+    /// than the reserve plus [`Latest::FAR`] after `now`. It is never below an issued timestamp.
+    ///
+    /// Check `now` with a [`Watch`](super::Watch) first. After a crash with a bound far in the
+    /// future, the process can only wait for that time, or bootstrap a new clock with
+    /// [`found`](Persisted::found) under another [`Stamp::id`](super::Stamp::id).
     #[inline]
     pub fn poll_persist(&mut self, now: WallTime) -> Option<Write<'_, LOGICAL>> {
-        // Beyond the horizon nothing can be minted, and a bound from there would end all later lives.
+        // No timestamp exists beyond the horizon, and such a bound would block every later
+        // incarnation.
         let is_sound = now <= Time::<LOGICAL>::HORIZON;
         if !is_sound || now < self.due(now.min(self.minted.wall()))? {
             return None;
@@ -205,7 +208,7 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         let last = now
             .saturating_add(self.clock.mint_ahead())
             .saturating_add(self.reserve);
-        // The first time after the last microsecond that is covered, so that all of it is.
+        // Use the start of the next microsecond, so that all counter values of `last` are covered.
         let bound = Time::first_at(last.saturating_add(Duration::from_micros(1)));
         Some(Write {
             bound: bound.unwrap_or(Time::from_bits(u64::MAX)),
@@ -213,17 +216,22 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         })
     }
 
-    /// When the next bound has to be stored, on the physical clock: [`poll_persist`](Persisted::poll_persist) has nothing
-    /// before, unless a reading shows that the stored bound lies far in the future. A time given
-    /// from such a reading makes the write due at once. After a crash the timeout is when times can
-    /// be given again. `None` while a write is in flight, and once the bound is the last time there is.
+    /// The physical time at which the next write is due.
+    ///
+    /// [`poll_persist`](Persisted::poll_persist) returns nothing before then, unless a reading
+    /// shows that the stored bound is far in the future. A timestamp issued from such a reading
+    /// makes the write due at once. After a crash, this is the time at which timestamps can be
+    /// issued again.
+    ///
+    /// Returns `None` while a write is in flight, and once the bound is the maximum timestamp.
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<WallTime> {
         self.due(self.minted.wall())
     }
 
-    /// When the next write is due. `reading` is newer than the latest write and at most the horizon.
+    /// When the next write is due. `reading` is newer than the latest write and at most the
+    /// horizon.
     #[inline]
     const fn due(&self, reading: WallTime) -> Option<WallTime> {
         if self.is_writing {
@@ -232,7 +240,8 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         let Some(beyond) = self.durable.bits().checked_add(1) else {
             return None;
         };
-        // Both count without `mint_ahead`. The last time is below `beyond`, so it does not wrap.
+        // `renew_at` and `next` are on the scale of timestamps, and `mint_ahead` is subtracted at
+        // the end. The last timestamp is below `beyond`, so incrementing it does not wrap.
         let (reserve, mint_ahead) = (
             self.reserve.as_micros(),
             self.clock.mint_ahead().as_micros(),
@@ -243,8 +252,8 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         let near = reading.as_micros().wrapping_add(mint_ahead);
         let near = near.wrapping_add(Latest::FAR.as_micros());
         let is_far = renew_at > near && renew_at.wrapping_sub(near) > reserve;
-        // Before `next` no time can be given. A bound from then would only make the pause after the
-        // next crash longer, or lie below a time that was given.
+        // No timestamp can be issued before `next`. An earlier write would only lengthen the pause
+        // after the next crash, or store a bound below an issued timestamp.
         let due = if is_far || renew_at < next {
             next
         } else {
@@ -253,7 +262,7 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         Some(WallTime::from_micros(due.saturating_sub(mint_ahead)))
     }
 
-    /// The bound of this ticket is on the medium and survives a crash. A second report changes nothing.
+    /// Reports that the ticket's bound is durable. A second report changes nothing.
     ///
     /// # Errors
     ///
@@ -269,8 +278,10 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         }
     }
 
-    /// The bound of this ticket may or may not be on the medium. It is offered again, or if it
-    /// was to lower the stored bound, replaced within half a reserve. A second report changes nothing.
+    /// Reports that the write failed, so its bound may or may not be in storage.
+    ///
+    /// The write is offered again. If it was meant to lower the stored bound, it is instead
+    /// replaced within half a reserve. A second report changes nothing.
     ///
     /// # Errors
     ///
@@ -282,9 +293,10 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         }
     }
 
-    /// The ticket of the last write was dropped, for example with a future that was cancelled. The
-    /// write counts as [failed](Persisted::handle_persist_failed). If no write is outstanding nothing
-    /// changes, and if the ticket turns up after all, handing it back changes nothing.
+    /// Reports that the ticket of the last write was dropped, for example with a cancelled future.
+    ///
+    /// The write counts as [failed](Persisted::handle_persist_failed). This does nothing if no
+    /// write is outstanding, and if the ticket is returned later after all, it is ignored.
     ///
     /// First make sure that the dropped write can no longer reach storage, where it would replace a
     /// later bound.
@@ -293,17 +305,17 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         self.is_writing = false;
     }
 
-    /// The last time that this clock gave or, after a restart, could have given before.
+    /// The last timestamp issued. After a restart, it is the last one that could have been issued.
     ///
-    /// A process that ends on purpose can store this in place of the bound, once it asks for no more times. Then the next
-    /// start goes on at once.
+    /// On a clean shutdown, stop issuing timestamps and store this in place of the bound. The next
+    /// start then has no pause.
     #[inline]
     #[must_use]
     pub const fn last(&self) -> Time<LOGICAL> {
         self.clock.last()
     }
 
-    /// Ends the outstanding write, if the ticket is that of it, and gives its bound.
+    /// Completes the outstanding write if the ticket belongs to it, and returns its bound.
     const fn finish(&mut self, ticket: &Ticket) -> Result<Option<Time<LOGICAL>>, ForeignTicket> {
         if ticket.start != self.start || ticket.version > self.version {
             return Err(ForeignTicket);
@@ -315,7 +327,8 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         Ok(Some(Time::from_bits(ticket.bound)))
     }
 
-    /// Lets a copy of the clock do something, and keeps it if what it gave is below the bound.
+    /// Runs `mint` on a copy of the clock, and keeps the copy only if it is within the durable
+    /// bound.
     #[inline]
     fn below_the_bound<T, E>(
         &mut self,
@@ -332,11 +345,11 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
     }
 }
 
-/// A bound to be stored. Dropping it without taking the ticket changes nothing: it is offered again.
+/// A bound to store. If it is dropped without taking the ticket, it is offered again.
 ///
-/// Store it so that a torn write is not taken for a sound one, and that no older bound ever replaces it.
-/// A newer bound may be lower. Storage that keeps the largest one is safe, but keeps a wrong one
-/// too; it must report the write of a lower bound as persisted, not as failed.
+/// Storage must detect torn writes, and must never replace a bound with an older one. A newer bound
+/// may be lower. Storage that keeps the largest bound is safe, but cannot recover from a wrong one.
+/// It must report the write of a lower bound as persisted, not as failed.
 #[derive(Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "store it, then call into_ticket"]
@@ -346,14 +359,14 @@ pub struct Write<'a, const LOGICAL: u32 = 12> {
 }
 
 impl<const LOGICAL: u32> Write<'_, LOGICAL> {
-    /// What [`Persisted::restore`] will ask for.
+    /// The value to store, and to pass to [`Persisted::restore`] after a restart.
     #[inline]
     #[must_use]
     pub const fn bound(&self) -> Time<LOGICAL> {
         self.bound
     }
 
-    /// Says that the driver has the bound and will report how the write ended.
+    /// Starts the write. The driver reports its outcome with the returned ticket.
     pub const fn into_ticket(self) -> Ticket {
         self.clock.version = self.clock.version.wrapping_add(1);
         self.clock.is_writing = true;
@@ -370,8 +383,9 @@ impl<const LOGICAL: u32> Write<'_, LOGICAL> {
     }
 }
 
-/// Proof that the driver took a [`Write`]; handing it back says how the write ended. It is a fact, so it may be copied; a
-/// second use changes nothing. It cannot be made by hand:
+/// Identifies a [`Write`] that the driver has started, for reporting its outcome.
+///
+/// A ticket may be copied, and a second use changes nothing. It cannot be constructed directly:
 ///
 /// ```compile_fail,E0451
 /// let ticket = clocks::hybrid::Ticket { start: 1, version: 1, bound: 1 };
@@ -385,7 +399,8 @@ pub struct Ticket {
     bound: u64,
 }
 
-/// The ticket belongs to another clock or an earlier life of this one: a mistake of the driver. Nothing changed.
+/// The ticket is from another clock or an earlier incarnation, which is a bug in the driver.
+/// Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -399,15 +414,16 @@ impl fmt::Display for ForeignTicket {
 
 impl core::error::Error for ForeignTicket {}
 
-/// Why a [`Persisted`] clock gave no time. Nothing changed.
+/// Why a [`Persisted`] clock issued no timestamp. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refused<E> {
-    /// The clock itself refuses.
+    /// The underlying [`Clock`] returned an error.
     Clock(E),
-    /// A crash could give the same time again: it is beyond the durable bound. Store what
-    /// [`poll_persist`](Persisted::poll_persist) offers, or wait for the write that is under way, and ask again.
+    /// The timestamp would exceed the durable bound, so it could be reissued after a crash. Store
+    /// the bound from [`poll_persist`](Persisted::poll_persist), or wait for the write in flight,
+    /// and retry.
     NotDurable,
 }
 

@@ -1,8 +1,7 @@
-//! The rule that mints stamps, as a function of numbers: [`Clock`](super::Clock) and the clock that threads share
-//! follow the same one.
+//! The HLC algorithm as pure functions, shared by [`Clock`](super::Clock) and the atomic clock.
 //!
-//! The tests try every case of small fields. There is no harness for a prover such as Kani, which would need a compiler of its
-//! own.
+//! The tests check it exhaustively for small field widths. There is no harness for a prover such as
+//! Kani, which would need its own compiler.
 
 use core::fmt;
 use core::num::NonZeroU32;
@@ -10,43 +9,43 @@ use core::num::NonZeroU32;
 use super::{RunError, Time};
 use crate::{Duration, WallTime};
 
-/// How far stamps may be ahead of the physical clock of this process. Each limit has a job of its own, and nothing is
-/// ever refused for being old.
+/// How far timestamps may be ahead of the local physical clock. Old timestamps are never rejected.
 ///
-/// That the physical clock itself leapt ahead is not seen here: both limits are measured against it. Ask a
-/// [`Watch`](super::Watch).
+/// Both limits are relative to the physical clock, so they cannot detect that it has jumped ahead
+/// itself. Use a [`Watch`](super::Watch) for that.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Limits {
-    /// How far a stamp of somebody else may be ahead. What is further ahead is refused, so that one wrong clock does not
-    /// carry all others with it.
+    /// How far a remote timestamp may be ahead. Later ones are rejected, so that one wrong clock
+    /// cannot pull all others forward.
     ///
-    /// An honest stamp is ahead by as much as the physical clocks differ. After a burst, after a crash, or when the clock of
-    /// its sender was set back, up to the `mint_ahead` of the sender comes on top. Allow for both, or such stamps are
-    /// refused until time has caught up.
+    /// A correct sender is ahead by up to the clock skew. After a burst, a crash or a step back of
+    /// its clock, it can be ahead by its `mint_ahead` in addition. Allow for both, or its
+    /// timestamps are rejected until physical time has caught up.
     pub accept_ahead: Duration,
-    /// How far the stamps of this clock may be ahead: its reserve for bursts, for a physical clock that is set back, and
-    /// for following peers that are ahead.
+    /// How far this clock's own timestamps may be ahead. This is the headroom for bursts, for a
+    /// physical clock that is set back, and for following peers that are ahead.
     ///
-    /// Stamps between this and `accept_ahead` are welcome but have to wait until they can be followed. More than eight years
-    /// count as eight years.
+    /// A remote timestamp between this limit and `accept_ahead` is valid, but can be observed only
+    /// after a wait. The limit is capped at about eight years.
     pub mint_ahead: Duration,
 }
 
-/// Why no stamp was minted. Nothing changed.
+/// Why no timestamp was issued. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum TickError {
-    /// The stamp would be ahead of the physical clock by more than [`Limits::mint_ahead`]: a burst, a restart after a crash,
-    /// or the physical clock was set back. Try again when it shows `retry_at`.
+    /// The timestamp would be more than [`Limits::mint_ahead`] ahead of the physical clock, after a
+    /// burst, a crash or a step back of that clock. Retry at `retry_at`.
     Exhausted {
-        /// The earliest time at which the same call succeeds, if nothing else is minted or observed before.
+        /// The earliest physical time at which the call succeeds, if the clock does not advance
+        /// before.
         retry_at: WallTime,
     },
-    /// The physical clock, or the last stamp, is at the end of what the layout can say, [`Time::HORIZON`]. The clock is
-    /// set wrongly, or the epoch is too long ago for this number of logical bits.
+    /// The physical clock or the last timestamp has reached [`Time::HORIZON`]. Either the clock is
+    /// wrong, or the epoch is too old for this number of logical bits.
     Horizon,
 }
 
@@ -67,19 +66,20 @@ impl fmt::Display for TickError {
 
 impl core::error::Error for TickError {}
 
-/// Why a stamp of somebody else was not followed. Nothing changed.
+/// Why a remote timestamp was not observed. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ObserveError {
-    /// The stamp is ahead of the physical clock by more than [`Limits::accept_ahead`]: the clock of its sender is fast,
-    /// or this one is slow, or the limit does not allow for what the sender may mint. Drop the message, and have the clocks
-    /// compared.
+    /// The timestamp is more than [`Limits::accept_ahead`] ahead of the physical clock. Either the
+    /// clock skew is too large, or the limit does not allow for the sender's `mint_ahead`. Drop the
+    /// message and check both clocks.
     TooFarAhead {
         /// How far it is ahead.
         ahead: Duration,
     },
-    /// The stamp is welcome, but this clock has none to answer it with. Keep the message until the reason is gone.
+    /// The remote timestamp is valid, but this clock cannot issue a later one now. Keep the message
+    /// and retry when the cause is gone.
     Tick(TickError),
 }
 
@@ -105,10 +105,11 @@ impl fmt::Display for ObserveError {
 
 impl core::error::Error for ObserveError {}
 
-/// The most that [`Limits::mint_ahead`] can be: see [`Rule::tick`].
+/// The cap on [`Limits::mint_ahead`], on which the overflow check in [`Rule::tick`] relies.
 const MINT_AHEAD_MAX: Duration = Duration::from_micros((1 << 48) - 1);
 
-/// [`Limits`], ready to be applied. Whoever keeps the last time asks for the next one.
+/// Capped [`Limits`] with the functions that compute the next timestamp. The caller stores the last
+/// one.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Rule {
@@ -127,10 +128,12 @@ impl Rule {
         self.limits.mint_ahead
     }
 
-    /// The last of `1 + more` consecutive times: all after `last`, none before `now`, and none too far ahead of it.
+    /// The last of `1 + more` consecutive timestamps that are after `last`, not before `now`, and
+    /// within `mint_ahead` of `now`.
     ///
-    /// With `more` zero this is the rule for sending of `[Kulkarni14]`: as physical and logical part are one number, to
-    /// add one is to count on within the microsecond, and the larger number is the one with the larger physical part.
+    /// With `more == 0` this is the send rule of `[Kulkarni14]`. Both parts are packed into one
+    /// integer, so adding one increments the logical counter, and `max` compares the physical parts
+    /// first.
     #[inline]
     pub(crate) fn tick<const LOGICAL: u32>(
         &self,
@@ -142,8 +145,9 @@ impl Rule {
         let next = last.bits().checked_add(1);
         let next = next.and_then(|next| next.max(now << LOGICAL).checked_add(more.into()));
         match next {
-            // Beyond the horizon the shift loses the upper bits of `now`, at most 16 of them. Then the difference is
-            // below zero and wraps to 2^48 or more, which no limit allows: one comparison finds both.
+            // Beyond the horizon, the shift drops up to 16 high bits of `now`. The difference is
+            // then negative and wraps to at least 2^48, which exceeds every limit. So one
+            // comparison checks both the limit and the horizon.
             Some(next)
                 if (next >> LOGICAL).wrapping_sub(now) <= self.limits.mint_ahead.as_micros() =>
             {
@@ -168,7 +172,7 @@ impl Rule {
         Ok(self.tick(last, now, more)?)
     }
 
-    /// The time of receiving a message that was stamped `remote`: after it, and otherwise as [`tick`](Rule::tick).
+    /// The receive rule: as [`tick`](Rule::tick), but also after `remote`.
     #[inline]
     pub(crate) fn observe<const LOGICAL: u32>(
         &self,

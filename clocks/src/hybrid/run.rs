@@ -1,4 +1,4 @@
-//! Many times for the price of one.
+//! A batch of timestamps reserved in one call.
 
 use core::fmt;
 use core::iter::FusedIterator;
@@ -6,21 +6,22 @@ use core::num::NonZeroU32;
 
 use super::{TickError, Time};
 
-/// Consecutive times that a clock gave away at once, the earliest first. Nobody else gets them.
+/// An iterator over consecutive timestamps that were reserved together, in increasing order.
 ///
-/// They are times of the moment of the call. Stamp with them what was known then, such as the entries of a batch, however
-/// long that takes. What depends on a message that was observed later needs a later time: drop the rest of the run.
+/// They reflect what the clock had observed when they were reserved. Use them for events known at
+/// that point, such as the entries of a batch, however long that takes. An event that depends on a
+/// message observed later needs a new timestamp, so drop the rest of the run.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "the times are taken whether they are used or not"]
 pub struct Run<const LOGICAL: u32 = 12> {
-    /// The last one handed out, or what is before the first.
+    /// The predecessor of the next timestamp.
     before: u64,
     left: u32,
 }
 
 impl<const LOGICAL: u32> Run<LOGICAL> {
-    /// The `count` times of which `last` is the last. It is no less than `count`, since no clock gives time zero.
+    /// The `count` timestamps that end at `last`. `last >= count`, because no clock issues zero.
     #[inline]
     pub(crate) const fn ending_at(last: Time<LOGICAL>, count: NonZeroU32) -> Self {
         let left = count.get();
@@ -57,10 +58,10 @@ impl<const LOGICAL: u32> FusedIterator for Run<LOGICAL> {}
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RunError {
-    /// A run of this length reaches further ahead than [`Limits::mint_ahead`](super::Limits::mint_ahead) at any time. Ask
-    /// for less.
+    /// A run of this length always exceeds [`Limits::mint_ahead`](super::Limits::mint_ahead).
+    /// Request a shorter one.
     TooLong,
-    /// The run cannot be had now.
+    /// The run cannot be reserved now.
     Tick(TickError),
 }
 

@@ -3,9 +3,10 @@
 use super::Time;
 use crate::{BufferTooSmall, Canonical, DecodeError};
 
-/// When and where something happened: a total order that respects causes and stays close to physical time.
+/// An HLC timestamp and a process id, in a total order that respects causality and stays close to
+/// physical time.
 ///
-/// `id` must tell apart all processes that stamp: two clocks can show the same time.
+/// `id` must be unique among the processes, because two clocks can issue the same time.
 ///
 /// ```
 /// use clocks::{Canonical, hybrid::{Stamp, Time}};
@@ -19,13 +20,13 @@ use crate::{BufferTooSmall, Canonical, DecodeError};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Stamp<I, const LOGICAL: u32 = 12> {
-    /// What the clock gave. It decides first.
+    /// The HLC timestamp, which is compared first.
     pub time: Time<LOGICAL>,
-    /// Whose clock it was. It decides between equal times, for no better reason than that everybody decides alike.
+    /// The issuing process. It breaks ties, arbitrarily but the same way everywhere.
     pub id: I,
 }
 
-/// The bytes sort as the stamps do if those of `I` sort as it does.
+/// The encoding preserves the order of stamps if the encoding of `I` preserves the order of ids.
 impl<I: Canonical, const LOGICAL: u32> Canonical for Stamp<I, LOGICAL> {
     const LEN_MAX: usize = u64::LEN_MAX + I::LEN_MAX;
 

@@ -31,7 +31,7 @@ pub enum ParseError {
     Malformed,
     /// A number does not fit this layout. Parse with the writer's `LOGICAL`.
     OutOfRange,
-    /// A stamp lacks its `@`, or the id's own parser refused what follows.
+    /// A stamp lacks its `@`, or the id failed to parse.
     Id,
 }
 
@@ -84,7 +84,7 @@ impl<I: FromStr, const LOGICAL: u32> FromStr for Stamp<I, LOGICAL> {
     }
 }
 
-/// Like `str::split_once`, without its pattern searcher, which indexes.
+/// Like `str::split_once`, whose pattern searcher would link in panicking index operations.
 fn split(text: &str, separator: u8) -> Option<(&str, &str)> {
     let at = text.bytes().position(|byte| byte == separator)?;
     Some((text.get(..at)?, text.get(at + 1..)?))
@@ -118,7 +118,7 @@ pub fn serialize<T: fmt::Display, S: serde::Serializer>(
 ///
 /// # Errors
 ///
-/// Anything else is refused, also a number, which may have been rounded.
+/// Rejects anything but a valid string. That includes numbers, which may have been rounded.
 #[cfg(feature = "serde")]
 pub fn deserialize<'de, T: FromStr<Err = ParseError>, D: serde::Deserializer<'de>>(
     deserializer: D,

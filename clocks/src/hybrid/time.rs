@@ -1,12 +1,15 @@
-//! Physical and logical time in one number.
+//! The HLC timestamp: physical time and a logical counter, packed into a `u64`.
 
 use crate::{BufferTooSmall, Canonical, DecodeError, WallTime};
 
-/// A hybrid time: microseconds of [`WallTime`] in the upper bits, and in the lower `LOGICAL` bits a counter that tells
-/// apart what happened within the same microsecond. It sorts as the number that it is, and so do its bytes.
+/// An HLC timestamp: microseconds of [`WallTime`] in the high bits, and a logical counter in the
+/// low `LOGICAL` bits.
 ///
-/// How many bits the counter gets decides how long the time lasts. All who exchange stamps or read stored ones must agree
-/// on it:
+/// The counter orders events within one microsecond. Timestamps sort as integers, and so do their
+/// encodings.
+///
+/// `LOGICAL` trades range for throughput. All processes that exchange or read timestamps must use
+/// the same value:
 ///
 /// | `LOGICAL` | stamps per microsecond | [`HORIZON`](Time::HORIZON), after the epoch |
 /// |---:|---:|---:|
@@ -15,9 +18,9 @@ use crate::{BufferTooSmall, Canonical, DecodeError, WallTime};
 /// | 10 | 1,024 | 570 years |
 /// | 12 | 4,096 | 142 years |
 /// | 14 | 16,384 | 35 years, so not with the epoch of 1970 |
-/// | 16 | 65,536 | 8 years, for groups whose epoch is their founding |
+/// | 16 | 65,536 | 8 years, for groups that use their creation as the epoch |
 ///
-/// Fewer than 1 or more than 16 do not build:
+/// A value outside `1..=16` does not compile:
 ///
 /// ```compile_fail,E0080
 /// let time = clocks::hybrid::Time::<17>::from_bits(0);
@@ -30,8 +33,8 @@ use crate::{BufferTooSmall, Canonical, DecodeError, WallTime};
 /// assert_eq!((time.wall(), time.logical()), (WallTime::from_micros(258), 7));
 /// ```
 ///
-/// The compiler does not guess the 12. Where no signature or field names the type, write it out as here: `<Time>::from_bits`,
-/// `let clock: Clock = Clock::new(limits)`.
+/// Rust does not apply the default of 12 during type inference. Where no signature or field names
+/// the type, write `<Time>::from_bits` or `let clock: Clock = Clock::new(limits)`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
@@ -39,7 +42,8 @@ use crate::{BufferTooSmall, Canonical, DecodeError, WallTime};
 pub struct Time<const LOGICAL: u32 = 12>(u64);
 
 impl<const LOGICAL: u32> Time<LOGICAL> {
-    /// `LOGICAL`, checked: whatever takes a time apart says this, for a time may come in through `serde` as well.
+    /// `LOGICAL` with a compile-time range check. Accessors use it too, because `serde` can create
+    /// a value without calling a constructor.
     const SHIFT: u32 = {
         assert!(LOGICAL >= 1 && LOGICAL <= 16, "1 to 16 logical bits");
         LOGICAL
@@ -47,13 +51,13 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
 
     pub(super) const COUNTER_MAX: u64 = (1 << Self::SHIFT) - 1;
 
-    /// Before every stamp: no clock mints it.
+    /// The minimum timestamp. No clock issues it.
     pub const ZERO: Self = Self::from_bits(0);
 
-    /// The last wall time that there is room for.
+    /// The last wall time that this layout can represent.
     pub const HORIZON: WallTime = Self::from_bits(u64::MAX).wall();
 
-    /// The time that [`bits`](Time::bits) stands for. Every number is one.
+    /// The inverse of [`bits`](Time::bits). Every `u64` is a valid timestamp.
     #[inline]
     #[must_use]
     pub const fn from_bits(bits: u64) -> Self {
@@ -61,8 +65,9 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
         Self(bits)
     }
 
-    /// The first time within the microsecond `wall`, or `None` beyond [`HORIZON`](Time::HORIZON). What is earlier than
-    /// it was stamped by a clock that showed less than `wall`.
+    /// The first timestamp of the microsecond `wall`, or `None` beyond [`HORIZON`](Time::HORIZON).
+    ///
+    /// Every earlier timestamp was issued at a physical time before `wall`.
     #[inline]
     #[must_use]
     pub const fn first_at(wall: WallTime) -> Option<Self> {
@@ -72,7 +77,7 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
         Some(Self(wall.as_micros() << Self::SHIFT))
     }
 
-    /// The time with this counter within `wall`, or the last one there if the counter is too large.
+    /// The timestamp with these parts, with the counter capped at its maximum.
     pub(super) const fn saturating_at(wall: WallTime, counter: u64) -> Option<Self> {
         match Self::first_at(wall) {
             Some(first) if counter <= Self::COUNTER_MAX => Some(Self(first.0 | counter)),
@@ -81,14 +86,14 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
         }
     }
 
-    /// The whole time as one number, in the same order.
+    /// The packed integer, which has the same order.
     #[inline]
     #[must_use]
     pub const fn bits(self) -> u64 {
         self.0
     }
 
-    /// The physical part: never earlier than the clock that minted it, and `l` in `[Kulkarni14]`.
+    /// The physical part, `l` in `[Kulkarni14]`. It is never behind the issuer's physical clock.
     #[inline]
     #[must_use]
     pub const fn wall(self) -> WallTime {

@@ -1,4 +1,4 @@
-//! Whether the physical clock of this process was set.
+//! Detection of steps of the local physical clock.
 
 use core::fmt;
 
@@ -6,12 +6,14 @@ use crate::{Duration, Instant, Latest, WallTime};
 
 /// Detects clock jumps by comparing the wall clock with a monotonic clock.
 ///
-/// All limits of a [`Clock`](super::Clock) are measured against its own physical clock. If that one leaps into the next
-/// year, the clock mints stamps of the next year without a word, and only the others notice. So ask before minting, and
-/// before writing the bound of a [`Persisted`](super::Persisted) clock, which a crash makes final.
+/// The limits of a [`Clock`](super::Clock) are relative to its own physical clock. If that jumps a
+/// year ahead, the clock issues timestamps a year ahead without an error, and only its peers
+/// notice. So check each reading before issuing a timestamp, and before writing the bound of a
+/// [`Persisted`](super::Persisted) clock, which a crash makes permanent.
 ///
-/// The instants must go on while the machine sleeps, or every sleep looks like a leap ahead. That the physical clock was
-/// wrong from the start cannot be seen here: where it may be, wait until somebody has set it.
+/// The monotonic clock must keep running during sleep, or every sleep looks like a jump ahead. A
+/// physical clock that was wrong from the start is not detected. If that is possible, wait until it
+/// has been set.
 ///
 /// ```
 /// use clocks::{Duration, Instant, WallTime, hybrid::{Jump, Watch}};
@@ -24,7 +26,7 @@ use crate::{Duration, Instant, Latest, WallTime};
 /// let leap = Duration::from_secs(3_600);
 /// let leapt = wall.saturating_add(later).saturating_add(leap);
 /// assert_eq!(watch.check(now, leapt), Err(Jump::Ahead(leap)));
-/// // Set right again, the clock may be used again.
+/// // Once the wall clock is corrected, the check passes again.
 /// assert_eq!(watch.check(now, wall.saturating_add(later)), Ok(()));
 /// ```
 #[doc(alias = "clock jump")]
@@ -37,10 +39,10 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// A watch that starts from two readings of the same moment, of which the second is believed.
+    /// Starts from two readings taken at the same moment, and trusts `wall`.
     ///
-    /// `tolerance` is what the clocks may drift apart between two calls of [`check`](Watch::check), including the small
-    /// corrections of whoever keeps the physical clock right.
+    /// `tolerance` is how far the clocks may diverge between two calls of [`check`](Watch::check),
+    /// including small corrections by time synchronisation.
     #[inline]
     #[must_use]
     pub const fn new(tolerance: Duration, now: Instant, wall: WallTime) -> Self {
@@ -51,13 +53,14 @@ impl Watch {
         }
     }
 
-    /// Whether both clocks went on by the same amount since they last did. A `now` below the last one seen counts as
-    /// the last one seen.
+    /// Checks that both clocks have advanced equally since the last successful check.
+    ///
+    /// A `now` below the last one seen counts as the last one seen.
     ///
     /// # Errors
     ///
-    /// [`Jump`]: the physical clock was set. Nothing changed, so that the answer stays the same until the clock is set right
-    /// or [`trust`](Watch::trust) accepts it.
+    /// [`Jump`] if the physical clock was stepped. Nothing changed, so the error repeats until the
+    /// clock is corrected or [`trust`](Watch::trust) accepts it.
     #[inline]
     pub fn check(&mut self, now: Instant, wall: WallTime) -> Result<(), Jump> {
         let expected = self.wall.saturating_add(now.saturating_since(self.now));
@@ -73,10 +76,11 @@ impl Watch {
         Ok(())
     }
 
-    /// Believes the physical clock as it is now: somebody who knows the time has set it.
+    /// Accepts the current wall time as correct, for example after it was set from a reliable
+    /// source.
     ///
-    /// A `now` that is more than [`Latest::FAR`] below the last one seen is believed too, because
-    /// then the monotonic clock was wrong or has started again.
+    /// A `now` that is more than [`Latest::FAR`] below the last one seen is accepted too, because
+    /// then the monotonic clock was wrong or has restarted.
     #[inline]
     pub fn trust(&mut self, now: Instant, wall: WallTime) {
         if now > self.now || self.now.saturating_since(now) > Latest::FAR {
@@ -86,15 +90,16 @@ impl Watch {
     }
 }
 
-/// The physical clock was set, by this much.
+/// The direction and size of a step of the physical clock.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Jump {
-    /// Mint nothing until it is clear which time was wrong: others would refuse the stamps, or be carried along.
+    /// A step forward. Issue no timestamps until you know which time is right, because peers would
+    /// either reject them or be pulled forward.
     Ahead(Duration),
-    /// Harmless to hybrid stamps, which go on counting; how long they can is up to
-    /// [`Limits::mint_ahead`](super::Limits::mint_ahead).
+    /// A step back. HLC timestamps keep increasing, for as long as
+    /// [`Limits::mint_ahead`](super::Limits::mint_ahead) allows.
     Back(Duration),
 }
 

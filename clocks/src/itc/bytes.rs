@@ -1,9 +1,9 @@
-//! Trees as bits.
+//! The bit-level encoding of trees.
 //!
-//! Each leaf is a one for each node that it opens, a zero, and what it holds: one bit in an id; in events the difference
-//! to the leaf before, as a natural number in groups of four bits, the lowest first, each behind a bit that says whether
-//! another follows. A tree ends with its last right half, so nothing has to say how long it is. The last byte is filled up
-//! with zeros.
+//! Each leaf is a 1 bit for each inner node that it opens, a 0 bit, and its value. In an id the
+//! value is one bit. In an event tree it is the zigzag-encoded difference from the previous leaf,
+//! as a varint: groups of four bits, least significant first, each after a continuation bit. A tree
+//! ends with its last right child, so it needs no length. The last byte is padded with zeros.
 
 use core::mem;
 
@@ -12,10 +12,10 @@ use super::{Events, Stamp};
 use crate::{BufferTooSmall, Canonical, DecodeError};
 
 const GROUP_BITS: u32 = 4;
-/// Whether another group follows.
+/// The continuation bit.
 const MORE: u8 = 1 << GROUP_BITS;
 
-/// What a leaf holds.
+/// The value of a leaf.
 trait Value: Copy + Default + PartialEq {
     const BITS_MAX: usize;
 
@@ -35,13 +35,13 @@ impl Value for bool {
     }
 }
 
-/// Members that hear of each other have counters that lie close together, however high they are.
+/// Counters are delta-encoded, because members that communicate have similar counters.
 impl Value for u64 {
     /// 16 groups of 5 bits.
     const BITS_MAX: usize = 80;
 
     fn put(self, before: Self, bits: &mut Writer<'_>) -> Result<(), BufferTooSmall> {
-        // Modulo 2^64 any two counters have one difference. 0, -1, 1, -2, 2, ... become 0, 1, 2, 3, 4, ...
+        // Zigzag-encode the wrapping difference: 0, -1, 1, -2, 2, ... become 0, 1, 2, 3, 4, ...
         let difference = self.wrapping_sub(before);
         let mut number = (difference << 1) ^ 0_u64.wrapping_sub(difference >> 63);
         loop {
@@ -62,7 +62,7 @@ impl Value for u64 {
             let digit = u64::from(group & (MORE - 1));
             number |= digit.checked_shl(shift).ok_or(DecodeError::NotCanonical)?;
             if group & MORE == 0 {
-                // A highest group of zeros could have been left out.
+                // A leading zero group is an overlong encoding.
                 if digit == 0 && shift > 0 {
                     return Err(DecodeError::NotCanonical);
                 }
@@ -75,7 +75,7 @@ impl Value for u64 {
 }
 
 impl<V: Value, const LEAVES: usize> Canonical for Tree<V, LEAVES> {
-    /// A tree has one inner node less than it has leaves.
+    /// A tree has one inner node fewer than it has leaves.
     const LEN_MAX: usize = (LEAVES * (2 + V::BITS_MAX) - 1).div_ceil(8);
 
     fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
@@ -108,7 +108,7 @@ impl<V: Value, const LEAVES: usize> Canonical for Tree<V, LEAVES> {
     }
 }
 
-/// Compact: two bytes for a member that knows of nobody else, and usually one or two more for each leaf.
+/// Two bytes for a member that has heard from no other, and usually one or two more per leaf.
 impl<const LEAVES: usize> Canonical for Events<LEAVES> {
     const LEN_MAX: usize = Tree::<u64, LEAVES>::LEN_MAX;
 
@@ -138,10 +138,10 @@ impl<const LEAVES: usize> Canonical for Stamp<LEAVES> {
     }
 }
 
-/// Fills bytes from their highest bit on.
+/// Writes bits, starting at the most significant bit of each byte.
 struct Writer<'a> {
     left: &'a mut [u8],
-    /// The last bits, fewer than eight of which are not written yet.
+    /// The latest bits. The low `held_count` of them, fewer than eight, are not written yet.
     held: u16,
     held_count: u32,
 }
@@ -155,7 +155,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Writes the lowest `count` bits, at most eight; the others are zero.
+    /// Writes the low `count` bits of `bits`, at most eight. Its other bits must be zero.
     #[inline]
     fn put(&mut self, bits: u8, count: u32) -> Result<(), BufferTooSmall> {
         self.held = (self.held << count) | u16::from(bits);
@@ -179,7 +179,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Takes bits as [`Writer`] writes them.
+/// Reads the bits that a [`Writer`] wrote.
 struct Reader<'a> {
     left: &'a [u8],
     held: u16,
@@ -209,7 +209,7 @@ impl<'a> Reader<'a> {
         Ok(bits & !(u8::MAX << count))
     }
 
-    /// What follows the last byte, the rest of which has to be zero.
+    /// Checks that the padding is zero, and returns the remaining bytes.
     fn finish(mut self) -> Result<&'a [u8], DecodeError> {
         match self.take(self.held_count)? {
             0 => Ok(self.left),

@@ -1,27 +1,27 @@
-//! What can be refused. Nothing has changed then, bit for bit.
+//! The errors of interval tree clocks. A failed operation leaves the stamp unchanged.
 
 use core::fmt;
 
 use super::Stamp;
 
-/// The result needs more leaves than the stamp has room for.
+/// The result needs more than `LEAVES` leaves. Nothing changed.
 ///
-/// Nobody's fault, and nothing changed. Trees get smaller when neighbours join; [the module](super) says who that is and
-/// how many leaves a group needs.
+/// Trees shrink when adjacent ids are joined. [The module](super) explains how to choose members
+/// for that, and how many leaves a group needs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Full;
 
-/// Why an event was not counted. Nothing changed.
+/// Why an event was not recorded. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum EventError {
     /// As [`Full`].
     Full,
-    /// The counter is at its end, which no honest member reaches: somebody sent a forged or damaged stamp. Leave, and
-    /// come back with a new stamp.
+    /// A counter has reached `u64::MAX`, which happens only after receiving a forged or corrupt
+    /// stamp. Leave the group and rejoin with a new stamp.
     Exhausted,
 }
 
@@ -32,22 +32,24 @@ pub enum EventError {
 pub enum JoinError {
     /// As [`Full`].
     Full,
-    /// Both own the same part, or the other side knows of events in a part of this stamp that this stamp has not counted.
+    /// The ids overlap, or the other side has events within this stamp's id that this stamp did not
+    /// record.
     ///
-    /// Two members use copies of one stamp, this one has been joined already, it comes from an old backup, or it was
-    /// taken back too early. If it is in use twice, one of the two members needs a new stamp.
+    /// Either two members use copies of one stamp, or this stamp was already joined, was restored
+    /// from an old backup, or was reclaimed too early. If it is in use twice, one of the two
+    /// members needs a new stamp.
     Overlap,
 }
 
-/// A stamp that was not taken over, and why not. Nothing changed.
+/// The error of [`Stamp::take_over`], with the stamp that was passed in. Nothing changed.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub struct NotTaken<const LEAVES: usize> {
-    /// The stamp, which is still good.
+    /// The stamp, which is still valid.
     pub stamp: Stamp<LEAVES>,
-    /// What is wrong.
+    /// Why it was not taken over.
     pub error: JoinError,
 }
 

@@ -1,4 +1,5 @@
-//! How a stamp counts an event: by making its tree simpler if that is possible, by counting on if not.
+//! The paper's `event` operation: `fill` simplifies the event tree if it can, and otherwise `grow`
+//! increments a counter.
 
 use core::cmp::Reverse;
 
@@ -6,12 +7,12 @@ use super::EventError;
 use super::tree::Tree;
 use super::walk::{Depths, Stack, overlay};
 
-/// How far events have been counted within one leaf of the id.
+/// The minimum and maximum event counter within one leaf of the id.
 #[derive(Clone, Copy)]
 struct Piece {
     lowest: u64,
     highest: u64,
-    /// The last leaf of the events that lies in it or over it.
+    /// The last leaf of the event tree that overlaps this leaf of the id.
     leaf: usize,
 }
 
@@ -23,19 +24,19 @@ impl Piece {
     };
 }
 
-/// A subtree of the id whose leaves have all been seen, on the way from left to right.
+/// A subtree of the id that the left-to-right pass has completed.
 #[derive(Clone, Copy, Default)]
 struct Part {
-    /// In how many of the nodes above it, from the nearest one on, it lies on the left.
+    /// The number of consecutive ancestors, from its parent up, in whose left half it lies.
     opens: u8,
-    /// Which leaf it is, if it is one that the id owns.
+    /// Its leaf index, if it is a single leaf that the id owns.
     owned: Option<u8>,
-    /// The lowest value that is not the id's own.
+    /// The lowest counter in the parts of it that the id does not own.
     lowest: u64,
 }
 
 impl<const LEAVES: usize> Tree<u64, LEAVES> {
-    /// Counts an event of `id`.
+    /// Records an event for `id`.
     pub(super) fn event(&mut self, id: &Tree<bool, LEAVES>) -> Result<(), EventError> {
         if let Some(counted) = self.count(id)? {
             *self = self.merge(&counted, Ord::max)?;
@@ -43,7 +44,8 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
         Ok(())
     }
 
-    /// How far what `id` owns is to be raised, and zeros for the rest; `None` if one counter was enough and is raised.
+    /// The new counters for the parts that `id` owns, with zeros elsewhere. Returns `None` if it
+    /// was enough to increment one existing leaf in place.
     fn count(&mut self, id: &Tree<bool, LEAVES>) -> Result<Option<Self>, EventError> {
         let mut pieces = [Piece::UNSEEN; LEAVES];
         self.survey(id, &mut pieces);
@@ -69,7 +71,7 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
         Ok(Some(counted))
     }
 
-    /// Finds out what has been counted in each leaf of the id.
+    /// Computes the range of counters within each leaf of the id.
     fn survey(&self, id: &Tree<bool, LEAVES>, pieces: &mut [Piece; LEAVES]) {
         let places = id.opens().iter().copied().zip(0_usize..);
         let leaves = self.leaves().zip(0_usize..);
@@ -83,8 +85,8 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
         }
     }
 
-    /// The paper's choice of where to `grow`: the owned piece that costs the fewest new leaves, then the highest one in the
-    /// tree, then the one farthest to the right. The first number is how many new leaves.
+    /// Chooses the owned leaf to `grow`, as in the paper: the one that adds the fewest leaves, then
+    /// the shallowest, then the rightmost. Returns the number of new leaves and the leaf's index.
     fn cheapest(&self, id: &Tree<bool, LEAVES>, pieces: &[Piece; LEAVES]) -> (u8, usize) {
         let mut leaf_depths = [0; LEAVES];
         let mut depths = Depths::<LEAVES>::new();
@@ -103,11 +105,12 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
     }
 }
 
-/// The paper's `fill`: how far what the id owns can be raised at no cost.
+/// The paper's `fill`: raises the counters that the id owns as far as possible without adding
+/// leaves.
 ///
-/// Where the id owns one half of a node, that half can become a single leaf: as high as its highest value, and at least as
-/// high as the lowest value in the other half. What the id owns in that other half does not count for this, because it
-/// is itself raised to the lowest of the rest.
+/// If the id owns one child of a node, that child becomes a single leaf. Its value is the greater
+/// of its own maximum and its sibling's minimum. Owned parts of the sibling are left out of that
+/// minimum, because they are raised to the minimum of the rest themselves.
 fn fill<const LEAVES: usize>(id: &Tree<bool, LEAVES>, pieces: &mut [Piece; LEAVES]) {
     let mut waiting = Stack::<Part, LEAVES>::new();
     for ((opens, owned), place) in id.leaves().zip(0..=u8::MAX) {
@@ -121,7 +124,7 @@ fn fill<const LEAVES: usize>(id: &Tree<bool, LEAVES>, pieces: &mut [Piece; LEAVE
         while part.opens == 0
             && let Some(left) = waiting.pop()
         {
-            // Never both halves: they would be one leaf.
+            // At most one child is owned, because two owned children would be a single leaf.
             for (half, other) in [(left, part), (part, left)] {
                 let place = half.owned.map(usize::from);
                 if let Some(piece) = place.and_then(|place| pieces.get_mut(place)) {

@@ -1,14 +1,14 @@
-//! What a stamp knows.
+//! The event tree of a stamp.
 
 use super::Full;
 use super::tree::Tree;
 use super::walk::overlay;
 use crate::Causality;
 
-/// The events that somebody knows of: what a message, or a version of some data, carries. The paper calls it an
-/// anonymous stamp.
+/// A causal history without an id, to attach to a message or a version of some data.
 ///
-/// A number for each part of the interval from 0 to 1: how far those have counted who owned that part.
+/// The paper calls it an anonymous stamp. It has a counter for each part of the interval from 0 to
+/// 1, which the owners of that part have raised.
 ///
 /// ```
 /// use clocks::{Causality, itc::{Events, Stamp}};
@@ -29,14 +29,13 @@ use crate::Causality;
 pub struct Events<const LEAVES: usize>(pub(super) Tree<u64, LEAVES>);
 
 impl<const LEAVES: usize> Events<LEAVES> {
-    /// None at all.
+    /// An empty history.
     #[must_use]
     pub fn new() -> Self {
         Self(Tree::uniform(0))
     }
 
-    /// Whether all of these events are known to `other`, the reverse, both, or neither. At most two steps for each
-    /// leaf.
+    /// Compares two histories, in at most two steps per leaf.
     #[inline]
     #[must_use]
     pub fn causality(&self, other: &Self) -> Causality {
@@ -51,7 +50,7 @@ impl<const LEAVES: usize> Events<LEAVES> {
         Causality::from_news(left_news, right_news)
     }
 
-    /// Adds what `other` knows.
+    /// Merges the events of `other` into this history.
     ///
     /// # Errors
     ///
@@ -62,7 +61,7 @@ impl<const LEAVES: usize> Events<LEAVES> {
         Ok(())
     }
 
-    /// How many leaves are in use, out of `LEAVES`.
+    /// The number of leaves in use, at most `LEAVES`.
     #[inline]
     #[must_use]
     pub fn leaves(&self) -> usize {

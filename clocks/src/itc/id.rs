@@ -1,24 +1,24 @@
-//! Who may count where: the id of a stamp is a tree of `true` where the stamp owns the interval.
+//! The id tree, whose leaves are `true` for the parts of the interval that the stamp owns.
 
 use super::tree::Tree;
 use super::walk::{Depths, overlay};
 use super::{Full, JoinError};
 
 impl<const LEAVES: usize> Tree<bool, LEAVES> {
-    /// Whether nothing is owned.
+    /// Whether the id owns no part of the interval.
     pub(super) fn is_nobody(&self) -> bool {
         self.values() == [false]
     }
 
-    /// How many nodes lie above the deepest leaf.
+    /// The depth of the deepest leaf.
     pub(super) fn depth(&self) -> usize {
         let mut depths = Depths::<LEAVES>::new();
         let deepest = self.opens().iter().map(|opens| depths.next(*opens)).max();
         usize::from(deepest.unwrap_or_default())
     }
 
-    /// Two ids that together own what this one does: one piece in halves, several pieces at the node that has some of
-    /// them on either side.
+    /// Splits the id into two disjoint ids. A single owned leaf is halved. Several owned leaves are
+    /// divided at their lowest common ancestor.
     pub(super) fn split(&self) -> Result<(Self, Self), Full> {
         let owned = || {
             self.values()
@@ -46,10 +46,11 @@ impl<const LEAVES: usize> Tree<bool, LEAVES> {
         Ok((left, right))
     }
 
-    /// Where, after the leaf `first` and up to the leaf `last`, the right half of the highest node begins.
+    /// The first leaf of the right child of the lowest common ancestor of the leaves `first` and
+    /// `last`.
     ///
-    /// The higher a right half begins, the fewer parts are still to come. Right halves within it can leave as few, but
-    /// they begin later.
+    /// The shallower a right child is, the fewer subtrees are pending where it starts. Right
+    /// children nested in it can have the same count, but they start later.
     fn highest_right_half(&self, first: usize, last: usize) -> usize {
         let mut parts = 1_usize;
         let mut highest = (usize::MAX, first);
@@ -62,7 +63,7 @@ impl<const LEAVES: usize> Tree<bool, LEAVES> {
         highest.1
     }
 
-    /// The id that owns what either does, if nothing is owned by both.
+    /// The union of two ids, which must be disjoint.
     pub(super) fn sum(&self, other: &Self) -> Result<Self, JoinError> {
         if overlay(self.leaves(), other.leaves()).any(|(_, (left, right))| left && right) {
             return Err(JoinError::Overlap);

@@ -1,4 +1,5 @@
-//! Trees as sequences of leaves, each a pair: how many nodes it opens, and what it holds.
+//! `serde` support. A tree is a sequence of leaves, each a pair of the number of inner nodes that
+//! it opens and its value.
 
 use core::fmt;
 use core::marker::PhantomData;

@@ -1,8 +1,9 @@
-//! A function over the interval from 0 to 1 that is constant in pieces: the tree under both halves of a stamp.
+//! The binary tree behind ids and events: a piecewise constant function on the interval from 0 to
+//! 1.
 //!
-//! Leaves alone need no recursion and no inner nodes to walk through, and each tree has one form. Price: their
-//! numbers are absolute, so a path of small differences takes as much memory as one of large ones; the bytes
-//! are compact again.
+//! Storing only the leaves avoids recursion and inner nodes, and gives each tree one
+//! representation. The cost is that values are absolute, so small differences take as much memory
+//! as large ones. The encoding stores differences and is compact.
 
 use core::{fmt, hash};
 
@@ -10,12 +11,14 @@ use super::Full;
 use super::walk::{Depths, overlay};
 use crate::DecodeError;
 
-/// A binary tree, written down as its leaves from left to right.
+/// A binary tree, stored as its leaves from left to right.
 ///
-/// Each leaf says how many inner nodes stand between it and the leaf before it in preorder, and that is all there is to
-/// know of them: `((a, b), c)` is `2 a, 0 b, 0 c`, and `(a, (b, c))` is `1 a, 1 b, 0 c`.
+/// A leaf *opens* the inner nodes that lie between the previous leaf and itself in preorder. These
+/// counts determine the shape: `((a, b), c)` is `2 a, 0 b, 0 c`, and `(a, (b, c))` is
+/// `1 a, 1 b, 0 c`.
 ///
-/// Always in normal form: no node has two equal leaves, which would be one leaf. So equal functions are equal trees.
+/// The tree is always in normal form, in which no node has two equal leaves as children. So equal
+/// functions have equal trees.
 #[derive(Clone)]
 pub(super) struct Tree<V, const LEAVES: usize> {
     opens: [u8; LEAVES],
@@ -24,7 +27,7 @@ pub(super) struct Tree<V, const LEAVES: usize> {
 }
 
 impl<V: Copy + Default + PartialEq, const LEAVES: usize> Tree<V, LEAVES> {
-    /// Without a leaf, which is no tree yet: to be followed by [`Tree::push`].
+    /// A tree without leaves, which is valid only once [`Tree::push`] has completed it.
     #[inline]
     pub(super) fn empty() -> Self {
         const {
@@ -40,7 +43,7 @@ impl<V: Copy + Default + PartialEq, const LEAVES: usize> Tree<V, LEAVES> {
         }
     }
 
-    /// The same value everywhere.
+    /// A tree with a single leaf.
     pub(super) fn uniform(value: V) -> Self {
         Self {
             values: [value; LEAVES],
@@ -59,13 +62,14 @@ impl<V: Copy + Default + PartialEq, const LEAVES: usize> Tree<V, LEAVES> {
         self.values.get(..self.len).unwrap_or_default()
     }
 
-    /// Whoever makes neighbours equal must write the tree anew.
+    /// A change that makes sibling leaves equal breaks the normal form, and needs a rebuild of the
+    /// tree.
     #[inline]
     pub(super) fn values_mut(&mut self) -> &mut [V] {
         self.values.get_mut(..self.len).unwrap_or_default()
     }
 
-    /// The leaves from left to right, each behind the number of inner nodes before it.
+    /// The leaves from left to right, as the number of nodes opened and the value.
     #[inline]
     pub(super) fn leaves(&self) -> impl Iterator<Item = (u8, V)> {
         let values = self.values().iter().copied();
@@ -79,10 +83,10 @@ impl<V: Copy + Default + PartialEq, const LEAVES: usize> Tree<V, LEAVES> {
         Ok(())
     }
 
-    /// What `value` makes of the values of both trees, at each point.
+    /// Combines two trees pointwise with `value`.
     ///
-    /// Leaves that prove equal are joined only when the last of them has come, so there is room for those of both trees
-    /// meanwhile: it is the result that has to fit.
+    /// Equal leaves collapse only when the last of them is pushed, so the scratch space holds the
+    /// leaves of both trees. Only the result has to fit in `LEAVES`.
     #[inline]
     pub(super) fn merge(&self, other: &Self, value: impl Fn(V, V) -> V) -> Result<Self, Full> {
         let mut opens = [[0; LEAVES]; 2];
@@ -100,7 +104,7 @@ impl<V: Copy + Default + PartialEq, const LEAVES: usize> Tree<V, LEAVES> {
     }
 }
 
-/// Writes a leaf behind the first `len` so that the normal form holds, and returns how many there are then.
+/// Appends a leaf to the first `len` leaves, keeps the normal form, and returns the new length.
 #[inline]
 fn push<V: Copy + PartialEq>(
     opens: &mut [u8],
@@ -109,8 +113,8 @@ fn push<V: Copy + PartialEq>(
     mut opened: u8,
     value: V,
 ) -> Result<usize, Full> {
-    // A leaf that opens no node is the right half of one. If the leaf before it opened a node, it is the left half of
-    // the same. Two equal halves are one leaf, which may be the right half of the next node.
+    // A leaf that opens no node is a right child. If the previous leaf opened a node, it is the
+    // left sibling. Equal siblings collapse into one leaf, which may be a right child in turn.
     while opened == 0
         && let Some(last) = len.checked_sub(1)
         && values.get(last) == Some(&value)
@@ -139,7 +143,7 @@ impl<V: Copy + Default + Eq + hash::Hash, const LEAVES: usize> hash::Hash for Tr
     }
 }
 
-/// Nested pairs of what the leaves hold: `((1, 0), 0)`.
+/// Formats as nested pairs of leaf values: `((1, 0), 0)`.
 impl<V, const LEAVES: usize> fmt::Debug for Tree<V, LEAVES>
 where
     V: Copy + Default + PartialEq + fmt::Debug,
@@ -173,10 +177,10 @@ where
     }
 }
 
-/// A tree of leaves that a stranger wrote.
+/// Builds a tree from untrusted input, and validates each leaf.
 pub(super) struct Incoming<V, const LEAVES: usize> {
     tree: Tree<V, LEAVES>,
-    /// How many parts are still to come.
+    /// The number of subtrees still to be read.
     parts: usize,
 }
 
@@ -192,7 +196,8 @@ impl<V: Copy + Default + PartialEq, const LEAVES: usize> Incoming<V, LEAVES> {
         self.parts == 0
     }
 
-    /// Adds a leaf, if the tree can go on like this and be in normal form.
+    /// Appends a leaf. Fails if the tree is complete, would not fit, or would not be in normal
+    /// form.
     pub(super) fn push(&mut self, opens: u8, value: V) -> Result<(), DecodeError> {
         let parts = self.parts.checked_sub(1).ok_or(DecodeError::TooLong)?;
         let parts = parts.saturating_add(usize::from(opens));

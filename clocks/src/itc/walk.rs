@@ -1,11 +1,11 @@
-//! Ways through trees that need neither recursion nor the inner nodes.
+//! Iterative traversals of trees that are stored as leaves.
 
 use core::cmp::Ordering;
 
-/// Two trees at once: the leaves of the coarsest tree that is as fine as both, each with what both hold there.
+/// Zips two trees: yields the leaves of their coarsest common refinement, each with both values.
 ///
-/// Wherever one has a leaf and the other a subtree, the leaf is repeated for each leaf of the subtree. Linear in the
-/// leaves of both.
+/// Where one tree has a leaf and the other a subtree, the leaf is repeated for each leaf of the
+/// subtree. This takes time linear in the number of leaves.
 #[inline]
 pub(super) fn overlay<A: Copy, B: Copy>(
     lefts: impl Iterator<Item = (u8, A)>,
@@ -24,7 +24,7 @@ struct Overlay<L, R, A, B> {
     wider: Wider<A, B>,
 }
 
-/// The leaf that lies over a subtree of the other tree, and how many parts of that subtree are still to come.
+/// The leaf that spans a subtree of the other tree, and the number of subtrees pending within it.
 enum Wider<A, B> {
     Neither,
     Left(A, u8),
@@ -72,16 +72,16 @@ where
     }
 }
 
-/// How many parts are still to come after a leaf that opened so many nodes: the leaf was one, and each node has a right
-/// half. Never more than there are leaves left, so that it fits.
+/// The number of pending subtrees after a leaf. The leaf completes one, and each node that it opens
+/// adds a right child. This never exceeds the number of remaining leaves, so it fits in a `u8`.
 #[inline]
 fn parts_after(parts: u8, opens: u8) -> u8 {
     parts.saturating_sub(1).saturating_add(opens)
 }
 
-/// Finds the depths of leaves that come from left to right.
+/// Computes the depth of each leaf in a left-to-right pass.
 pub(super) struct Depths<const LEAVES: usize> {
-    /// Where the right halves begin that are still to come.
+    /// The depths of the pending right children.
     waiting: Stack<u8, LEAVES>,
     here: u8,
 }
@@ -95,13 +95,14 @@ impl<const LEAVES: usize> Depths<LEAVES> {
         }
     }
 
-    /// Where the next part begins: a right half, or the root before the first leaf and after the last.
+    /// The depth at which the next subtree starts. It is zero before the first leaf and after the
+    /// last.
     #[inline]
     pub(super) fn here(&self) -> u8 {
         self.here
     }
 
-    /// The depth of the next leaf, which opens so many nodes.
+    /// The depth of the next leaf, which opens `opens` nodes.
     #[inline]
     pub(super) fn next(&mut self, opens: u8) -> u8 {
         for _ in 0..opens {
@@ -114,7 +115,8 @@ impl<const LEAVES: usize> Depths<LEAVES> {
     }
 }
 
-/// What a recursion would keep between its calls. A tree has fewer right halves than leaves, so there is always room.
+/// An explicit stack in place of recursion. A tree has fewer right children than leaves, so it
+/// never overflows.
 pub(super) struct Stack<T, const LEAVES: usize> {
     items: [T; LEAVES],
     len: usize,

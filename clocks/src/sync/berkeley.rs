@@ -1,37 +1,33 @@
 //! The Berkeley algorithm: a group without a reference clock agrees on a fault-tolerant average.
 //!
-//! # The problem
+//! Some groups have no time server, and only need their members to agree with each other. A plain
+//! average of their clocks would be skewed by a single clock that reads 1970.
 //!
-//! A group has no server that knows the time, and does not need one: it is enough that its members agree. The plain
-//! average of all clocks would follow the one that says 1970.
-//!
-//! # The idea
-//!
-//! A coordinator asks each member how far its clock is from the coordinator's own, and averages only those that are
-//! close to each other: the largest set in which no two differ by more than `gamma` `[Gusella89]`. Then it tells each
-//! member by how much to change its clock. It does not tell the time, which would be old on arrival; a difference does
-//! not age. A member gives the difference to its [`Discipline`](super::discipline::Discipline), which runs faster or
-//! slower for a while, and never back.
+//! A coordinator measures each member's offset from its own clock, and averages the largest set of
+//! clocks in which no two differ by more than `gamma` `[Gusella89]`. It then sends each member an
+//! adjustment. Unlike an absolute time, an adjustment is not affected by message delay. The member
+//! passes it to its [`Discipline`](super::discipline::Discipline), which slews the clock and never
+//! steps it back.
 //!
 //! # Bounds
 //!
-//! Room for `N` clocks, the coordinator's included. An answer takes `N` steps, the average `N²`, and both only run once
-//! in a round.
+//! A round holds `N` clocks, including the coordinator's. Recording a response takes `N` steps, and
+//! the average takes `N²`, once per round.
 //!
-//! It does not elect the coordinator. The members agree with each other, and drift away from the rest of the world
-//! together.
+//! This module does not elect the coordinator. The members agree with each other, but drift from
+//! true time together.
 //!
 //! # Deviations
 //!
-//! The set must be more than half of all clocks that answered. Otherwise two halves of a group that disagree would
-//! take turns in winning, and there is no reason to follow either.
+//! The set must contain a majority of the clocks that responded. Otherwise two halves of a group
+//! that disagree could win in turn, with no reason to prefer either.
 
 use core::cmp::Reverse;
 use core::fmt;
 
 use crate::{Duration, Offset};
 
-/// One round of questions, held by the coordinator. For the next round begin a new one.
+/// One round of measurements by the coordinator. Create a new one for each round.
 ///
 /// ```
 /// use clocks::sync::berkeley::Round;
@@ -44,7 +40,7 @@ use crate::{Duration, Offset};
 /// round.handle_answer('c', Offset::from_micros(-6_000))?;
 /// round.handle_answer('d', Offset::from_micros(3_600_000_000))?;
 ///
-/// // The clock of `d` is an hour ahead. It does not count, but it is told as well.
+/// // The clock of `d` is an hour ahead. It is not averaged, but it gets an adjustment too.
 /// assert_eq!(round.average()?, Offset::from_micros(-1_000));
 /// let mut adjustments = round.adjustments()?;
 /// assert_eq!(adjustments.next(), Some(('a', Offset::from_micros(-1_000))));
@@ -52,7 +48,7 @@ use crate::{Duration, Offset};
 /// assert_eq!(adjustments.next(), Some(('c', Offset::from_micros(5_000))));
 /// assert_eq!(adjustments.next(), Some(('d', Offset::from_micros(-3_600_001_000))));
 ///
-/// // `b`, whose clock began somehow, hears of it and slows down.
+/// // `b`, whose clock is already running, receives its adjustment and slows down.
 /// let mut clock = Discipline::new(Config::default());
 /// # let own = Offset::from_micros(5_003_000);
 /// # clock.steer(Estimate { at: Instant::ZERO, offset: own, error: gamma });
@@ -68,15 +64,15 @@ use crate::{Duration, Offset};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Round<I, const N: usize> {
     gamma: Duration,
-    /// Who is how far ahead of the coordinator; then places that are free.
+    /// Each member's offset from the coordinator, followed by the free slots.
     clocks: [Option<(I, Offset)>; N],
 }
 
 impl<I: Copy + Ord, const N: usize> Round<I, N> {
-    /// A round in which nobody has answered yet. The coordinator's own clock takes part like the others.
+    /// Starts a round. The coordinator's own clock takes part like any other.
     ///
-    /// `gamma` is how far two good clocks can be from each other: twice what they drift between two rounds, and the
-    /// errors of two readings.
+    /// `gamma` is the maximum difference between two correct clocks: twice their drift between
+    /// rounds, plus the errors of two measurements.
     #[must_use]
     pub fn new(coordinator: I, gamma: Duration) -> Self {
         const {
@@ -92,15 +88,15 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
         Self { gamma, clocks }
     }
 
-    /// The clock of `member` is `ahead` of the coordinator's, or behind if that is negative. A second answer replaces
-    /// the first.
+    /// Records that the clock of `member` is `ahead` of the coordinator's, or behind if that is
+    /// negative. A second response replaces the first.
     ///
-    /// To find out, ask the member as a time server, with a [`cristian::Exchange`](super::cristian::Exchange): `ahead` is
-    /// the offset of its estimate, less the offset of the wall time that the coordinator shows.
+    /// To measure it, query the member with a [`cristian::Exchange`](super::cristian::Exchange).
+    /// `ahead` is the offset of that estimate minus the offset of the coordinator's own wall time.
     ///
     /// # Errors
     ///
-    /// [`Full`]: there are `N` others already. Nothing changed.
+    /// [`Full`] if the round already has `N` other clocks. Nothing changed.
     pub fn handle_answer(&mut self, member: I, ahead: Offset) -> Result<(), Full> {
         let place = self
             .clocks
@@ -111,18 +107,19 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
         Ok(())
     }
 
-    /// How far ahead of the coordinator the group is: the average of the largest set of clocks within `gamma`, of the
-    /// narrowest one if there are several, rounded down.
+    /// The group's offset from the coordinator, rounded down.
+    ///
+    /// It is the average of the largest set of clocks within `gamma`. Ties go to the narrowest set.
     ///
     /// # Errors
     ///
-    /// [`Disagreement`]: the clocks stay as they are until the next round.
+    /// [`Disagreement`]: leave the clocks unchanged until the next round.
     pub fn average(&self) -> Result<Offset, Disagreement> {
         let answered = self.offsets().count();
         if answered < 2 {
             return Err(Disagreement::NobodyAnswered);
         }
-        // Every set has a clock that is furthest behind, so it is enough to try each as that one.
+        // Every set has an earliest clock, so it is enough to try each clock as the earliest.
         let sets = self.offsets().map(|first| {
             let width = self.within_gamma(first).max();
             (self.within_gamma(first).count(), Reverse(width), first)
@@ -130,7 +127,7 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
         let Some((count, _, first)) = sets.max().filter(|(count, ..)| *count > answered / 2) else {
             return Err(Disagreement::NoMajority);
         };
-        // Divided before it is added up, so that no sum overflows.
+        // Divide before summing, so that the sum cannot overflow.
         let count = u64::try_from(count).unwrap_or(u64::MAX);
         let (whole, rest) = self
             .within_gamma(first)
@@ -142,7 +139,7 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
         Ok(Offset::from_micros(average))
     }
 
-    /// By how much each clock that answered, and the coordinator's, must be changed.
+    /// The adjustment for the coordinator and for each member that responded.
     ///
     /// # Errors
     ///
@@ -157,8 +154,7 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
         self.clocks.iter().flatten().map(|(_, offset)| *offset)
     }
 
-    /// How far ahead of `first` the clocks are that are ahead of it by `gamma` at most, in microseconds; itself
-    /// included.
+    /// The distances from `first`, in microseconds, of the clocks in `first..=first + gamma`.
     fn within_gamma(&self, first: Offset) -> impl Iterator<Item = u64> {
         self.offsets()
             .filter(move |offset| *offset >= first)
@@ -167,7 +163,7 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
     }
 }
 
-/// More members answered than the [`Round`] has room for. Make `N` the size of the group.
+/// More members responded than the [`Round`] can hold. Set `N` to the size of the group.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -183,15 +179,15 @@ impl fmt::Display for Full {
 
 impl core::error::Error for Full {}
 
-/// Why there is no average to follow.
+/// Why a round has no average.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Disagreement {
-    /// The coordinator is alone. Wait for answers, or look after the network.
+    /// No member has responded. Wait for responses, or check the network.
     NobodyAnswered,
-    /// No more than half of the clocks lie within `gamma` of each other. Make it larger if rounds are far apart;
-    /// otherwise the clocks are broken, or nobody has set them yet.
+    /// No majority of the clocks is within `gamma`. Increase it if rounds are far apart. Otherwise
+    /// the clocks are faulty or have never been set.
     NoMajority,
 }
 

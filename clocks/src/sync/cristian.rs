@@ -1,29 +1,23 @@
 //! Cristian's algorithm: an offset and an error bound from one request to a time server.
 //!
-//! # The problem
+//! The server reads its clock at some point between the client's request and the arrival of the
+//! response `[Cristian89]`, and at least the minimum one-way delay away from both. So the estimate
+//! is the midpoint, and the error is half the round trip minus that minimum delay. One short round
+//! trip is more accurate than the average of many, so query several times and keep the best result
+//! ([`Estimate::better`]).
 //!
-//! A server tells the time, but its answer is old when it arrives, and how old nobody measured.
+//! The error covers any asymmetry of the delays, because it relies only on the minimum delay that a
+//! [`Path`] declares. A faulty server is not detected, so query several.
 //!
-//! # The idea
-//!
-//! The client knows when it asked and when the answer came. The server read its clock in between `[Cristian89]`: most
-//! likely half-way, and certainly not sooner after the question, or later before the answer, than a message needs. So
-//! the answer is the middle, and the error is half of the round trip less the shortest way. A round trip that happened
-//! to be short tells more than the average of many: ask several times and keep the best ([`Estimate::better`]).
-//!
-//! # Bounds
-//!
-//! A value of four words; no division.
-//!
-//! The error covers any asymmetry of the delays, because it counts on nothing but the shortest of them; what is assumed
-//! about those is declared in a [`Path`]. A server that lies is not noticed: ask several.
+//! An exchange takes four words, and the computation has no division.
 
 use super::path::{self, Path, TooFast};
 use crate::bounded::{Drift, Interval};
 use crate::{Estimate, Instant};
 
-/// A question and its answer. Which answer belongs to which question is for the caller to ensure, with a number that
-/// nobody can guess in both.
+/// The timestamps of one request and its response.
+///
+/// The caller must match responses to requests, with an unguessable nonce.
 ///
 /// ```
 /// use clocks::bounded::Drift;
@@ -37,7 +31,7 @@ use crate::{Estimate, Instant};
 /// };
 /// let estimate = exchange.estimate(Path::default(), Drift::from_ppb(50_000))?;
 /// assert_eq!(estimate.offset, Offset::from_micros(9_000_000 - 3_000));
-/// // Half of the round trip, and 2 for clocks that are read in whole microseconds.
+/// // Half the round trip, plus 2 µs because clocks are read in whole microseconds.
 /// assert_eq!(estimate.error, Duration::from_micros(2_002));
 /// # Ok::<(), clocks::sync::TooFast>(())
 /// ```
@@ -45,26 +39,26 @@ use crate::{Estimate, Instant};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Exchange {
-    /// The local clock just before the question left.
+    /// The local time just before the request was sent.
     pub sent: Instant,
-    /// What the server answered: an exact time, or what it knows itself if it is synchronised to others.
+    /// The server's time: an exact value, or its uncertainty interval if it is synchronised itself.
     pub server: Interval,
-    /// The local clock just after the answer came.
+    /// The local time just after the response arrived.
     pub received: Instant,
 }
 
 impl Exchange {
-    /// What the exchange says about the time at [`sent`](Exchange::sent).
+    /// The estimate for the instant [`sent`](Exchange::sent).
     ///
     /// # Errors
     ///
-    /// [`TooFast`]: it cannot have happened like this.
+    /// [`TooFast`] if the timestamps are impossible for this path.
     pub fn estimate(self, path: Path, drift: Drift) -> Result<Estimate, TooFast> {
         let shortest = i128::from(path.one_way_min().as_micros());
         let [sent, received] = [self.sent, self.received].map(|at| i128::from(at.as_micros()));
         let [earliest, latest] =
             [self.server.earliest(), self.server.latest()].map(|time| i128::from(time.as_micros()));
-        // A clock that shows `x` is anywhere from `x` up to, but not including, `x + 1`.
+        // A reading of `x` stands for a time in `x..x + 1`.
         let offset_min = earliest - (received + 1) + shortest;
         let offset_max = latest + 1 - sent - shortest;
         path::estimate((self.sent, self.received), (offset_min, offset_max), drift)

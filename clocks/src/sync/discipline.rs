@@ -1,75 +1,80 @@
 //! Clock discipline: slews a clock towards the estimated time, and never steps it back.
 //!
-//! # The problem
+//! Logs and file systems need a single time, but each new estimate differs a little from the time
+//! reported so far. Applying it directly could report 12:00:01 and then 12:00:00, which gives
+//! negative durations and misordered events.
 //!
-//! People, logs and file systems want one number, and each new estimate of the time disagrees a little with what was
-//! shown before. Whoever simply believes it shows 12:00:01 and then 12:00:00; intervals become negative, and what
-//! happened later sorts first.
+//! The discipline keeps two times. The *model* is the best estimate of true time and of the
+//! oscillator's frequency error. A proportional-integral controller corrects both from each
+//! estimate. The *displayed* time, which callers see, follows the model by slewing at a bounded
+//! rate. The model does not depend on the displayed time, so a long slew does not distort the
+//! frequency.
 //!
-//! # The idea
-//!
-//! Two things are kept apart. A *model* is the best guess: where the truth is, and by how much the oscillator is fast
-//! or slow. Each estimate corrects it by a part of the difference (the proportional gain) and its frequency by another
-//! (the integral gain). The *displayed* time follows the model, but it only ever runs faster or slower, within a
-//! declared rate. Because the model does not wait for the display, a long correction does not confuse the frequency.
-//!
-//! A display that is behind by more than a declared threshold jumps forward. One that is ahead never jumps: it runs
-//! slow until the truth has caught up. With 500 ppm that takes 2,000 times as long as it was ahead, for an hour 83
-//! days; [`Discipline::remaining`] says how much is left, and whoever prefers the jump starts a new [`Discipline`].
+//! If the displayed time is behind by more than a threshold, it steps forward. If it is ahead, it
+//! never steps, and runs slow until true time catches up. At 500 ppm that takes 2,000 times the
+//! error, or 83 days for an hour. [`Discipline::remaining`] reports what is left. To step back
+//! instead, create a new [`Discipline`].
 //!
 //! # Gains and stability
 //!
-//! With `r` the time since the last estimate in time constants, at most 1, the gains are `r` and `r² / 4`. The error
-//! then follows `z² - (2 - r - r²/4) z + (1 - r)`, whose roots are real, not negative and below one for every `r`: it
-//! dies out and does not oscillate, whether estimates come each second or once a day. A longer time constant averages
-//! more of their noise and takes longer to learn the frequency. So it is short at first, an eighth of the time since
-//! the start, until that reaches the declared one.
+//! Let `r` be the time since the last estimate divided by the time constant, capped at 1. The
+//! proportional gain is `r` and the integral gain is `r² / 4`. The error then has the
+//! characteristic polynomial `z² - (2 - r - r²/4) z + (1 - r)`, whose roots are real, non-negative
+//! and below 1 for every `r`. So it decays without oscillating, whether estimates arrive every
+//! second or once a day. A longer time constant averages out more noise but learns the frequency
+//! more slowly. It therefore starts as an eighth of the time since the first estimate, and grows to
+//! the configured value.
 //!
 //! # Bounds
 //!
-//! A few words. [`Discipline::now`] multiplies and does not divide; [`Discipline::steer`] divides twice.
-//! All integers, so that a simulation behaves as the device does.
+//! The state is a few words. [`Discipline::now`] has no division, and [`Discipline::steer`] has
+//! two. All arithmetic is on integers, so a simulation gives the same results as the device.
 
 use core::cmp::Ordering;
 
 use crate::{Duration, Estimate, Instant, Latest, Offset, Reading, WallTime};
 
-/// A little less than a quarter of the speed of time, as a [`Rate`]: the most that either may be, so that the display
-/// still runs when both act against it.
+/// The cap on the slew rate and on the frequency correction, just under 1/4. The displayed time
+/// still advances when both slow it down.
 const RATE_MAX: Rate = (1 << 30) - 1;
 
 const BILLION: u32 = 1_000_000_000;
 
-/// The frequency is kept this many bits finer than it is applied, or small corrections would be lost.
+/// The extra fractional bits of the stored frequency, without which small corrections would be
+/// lost.
 const FINER: u32 = 32;
 
-/// A time in microseconds, in parts of 2^32 of one. 2^64 microseconds take 96 bits, so that nothing gets near the end.
+/// A fixed-point time in units of 2^-32 µs. 2^64 µs take 96 bits, so it cannot overflow.
 type Position = u128;
 
-/// A speed, in parts of 2^32 of that of the local clock; below one half in size.
+/// A rate relative to the local clock, in units of 2^-32. Its magnitude is below 1/2.
 type Rate = i64;
 
-/// How a [`Discipline`] behaves. Every value is safe; the default suits a crystal and a network.
+/// The settings of a [`Discipline`]. All values are safe, and the defaults suit a crystal that is
+/// synchronised over a network.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Config {
-    /// How fast or slow the oscillator can be; the frequency correction does not go beyond. At most a fifth.
+    /// The oscillator's maximum drift, which limits the frequency correction. It is capped at 20 %.
     pub drift_max_ppb: u32,
-    /// How much faster or slower than the model the displayed time may run while it catches up. At most a quarter; with
-    /// zero it only ever jumps.
+    /// The maximum slew rate, relative to the model. It is capped at 25 %. With zero, the displayed
+    /// time is corrected only by steps.
     pub slew_max_ppb: u32,
-    /// A displayed time that is behind by more than this jumps forward. [`Duration::MAX`]: never.
+    /// The displayed time steps forward if it is behind by more than this. [`Duration::MAX`]
+    /// disables steps.
     ///
-    /// An estimate that is off by more, in either direction, and by more than the oscillator can have drifted since the
-    /// last one, moves the model at once and teaches nothing about the frequency.
+    /// An estimate that differs from the model, in either direction, by more than this plus the
+    /// possible drift since the last estimate resets the model's time and leaves its frequency
+    /// unchanged.
     pub step_min: Duration,
-    /// How long it takes to believe a new estimate: best several times what usually lies between two of them.
+    /// The controller's time constant. It should be several times the usual interval between
+    /// estimates.
     pub time_constant: Duration,
 }
 
 impl Default for Config {
-    /// 100 ppm of drift, 500 ppm of slewing, a jump beyond 128 ms, a time constant of 256 s.
+    /// 100 ppm of drift, 500 ppm of slew, a step threshold of 128 ms and a time constant of 256 s.
     fn default() -> Self {
         Self {
             drift_max_ppb: 100_000,
@@ -80,7 +85,7 @@ impl Default for Config {
     }
 }
 
-/// Shows a time that is steered by estimates.
+/// A wall clock that follows estimates and never goes back.
 ///
 /// ```
 /// use clocks::sync::discipline::{Config, Discipline, Steered};
@@ -95,7 +100,7 @@ impl Default for Config {
 /// assert_eq!(discipline.now(Instant::ZERO), None);
 /// assert_eq!(discipline.steer(found(0, 5_000_000)), Steered::Started);
 ///
-/// // 64 seconds later the clock turns out to be 10 ms ahead. It is not set back; it runs slower for a while.
+/// // After 64 s the clock is found to be 10 ms ahead. It slews instead of stepping back.
 /// let now = Instant::from_micros(64_000_000);
 /// let before = discipline.now(now);
 /// assert_eq!(discipline.steer(found(64_000_000, 4_990_000)), Steered::Slewing);
@@ -114,31 +119,33 @@ pub struct Discipline {
     running: Option<Running>,
 }
 
-/// Both times at one local instant, and how they go on from there.
+/// The state after the first estimate: the model and the displayed time at one local instant.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Running {
-    /// The latest local instant anybody showed.
+    /// The latest local instant seen.
     local: Latest,
-    /// The local clock was corrected: a display that is ahead stands still instead of running slow.
+    /// Set when the local clock is corrected. A displayed time that is ahead then stops instead of
+    /// slewing.
     waits: bool,
-    /// When the first estimate held, and when the last one did.
+    /// The instants of the first estimate and of the last one.
     started: Instant,
     estimated: Instant,
     model: Position,
     shown: Position,
-    /// What is added to the speed of the local clock, 2^[`FINER`] times as fine as a [`Rate`].
+    /// The frequency correction, as a [`Rate`] with [`EXTRA_BITS`] more fractional bits.
     frequency: i64,
-    /// How far the display was from the last estimate before it learnt of it; `None` if that started it.
+    /// The distance of the displayed time from the last estimate before that was applied, or `None`
+    /// for the first estimate.
     difference: Option<Duration>,
 }
 
-/// What an estimate did to the displayed time.
+/// The effect of an estimate on the displayed time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Steered {
-    /// It was the first: from now on there is a time to show.
+    /// This was the first estimate, and the clock now has a time.
     Started,
     /// The displayed time runs faster or slower until it has caught up.
     Slewing,
@@ -149,11 +156,12 @@ pub enum Steered {
 }
 
 impl Discipline {
-    /// One that has no time to show yet.
+    /// Creates a clock that has no time until its first estimate.
     #[must_use]
     pub const fn new(config: Config) -> Self {
         Self {
-            // A clock that is slow by p counts 1 - p while 1 passes, so it lacks p / (1 - p) of what it counts.
+            // A clock that is slow by p counts 1 - p per unit of true time, so it needs a
+            // correction of p / (1 - p).
             drift_max: rate(
                 config.drift_max_ppb,
                 BILLION.saturating_sub(config.drift_max_ppb),
@@ -165,8 +173,9 @@ impl Discipline {
         }
     }
 
-    /// Takes an estimate and corrects the course. Of several that were made together give it only the best: its error
-    /// makes no difference here.
+    /// Applies an estimate.
+    ///
+    /// The estimate's error is ignored, so pass only the best of several that were made together.
     pub fn steer(&mut self, estimate: Estimate) -> Steered {
         let Some(running) = &mut self.running else {
             let start = position(estimate.offset.wall(estimate.at));
@@ -185,17 +194,18 @@ impl Discipline {
         if estimate.at <= running.estimated {
             return Steered::Outdated;
         }
-        // An estimate may be old, so its instant says nothing about a correction of the clock.
+        // An estimate may be old, so do not let its instant look like a correction of the local
+        // clock.
         running.run_to(estimate.at.max(running.local.now()), self.slew);
         let step_min = length(self.step_min);
-        // The estimate is a little old, and only the later of the two moments can still be changed.
+        // The past cannot be changed, so extrapolate the estimate to the latest local instant.
         let lag = running.local.now().saturating_since(estimate.at);
         let found = position(estimate.offset.wall(estimate.at));
         let found = advance(found, lag, running.rate());
 
         let difference = wall(found.abs_diff(running.shown)).as_micros();
         running.difference = Some(Duration::from_micros(difference));
-        // The oscillator and its correction may both be wrong by the most, in opposite directions.
+        // In the worst case, the drift and the frequency correction are both maximal and add up.
         let elapsed = estimate.at.saturating_since(running.estimated).as_micros();
         let drifted = u128::from(elapsed) * u128::from(2 * self.drift_max.unsigned_abs());
         if found.abs_diff(running.model) > drifted + step_min {
@@ -215,14 +225,15 @@ impl Discipline {
         Steered::Stepped(jump)
     }
 
-    /// The time to show when the local clock shows `local`: never less than what was shown before, whatever `local` is.
-    /// `None` before the first estimate.
+    /// The displayed time at the local instant `local`, or `None` before the first estimate.
     ///
-    /// If the local clock runs back the display stands still until it has come forward again, or
-    /// until [`Latest`] finds that it was corrected. Then the display runs on, and estimates count
-    /// again. A time that was shown cannot be taken back: after a `local` far in the future the
-    /// display waits until the truth has caught up. [`remaining`](Self::remaining) says how long
-    /// after the next estimate, and a caller that prefers a jump back starts a new `Discipline`.
+    /// The result never decreases. If the local clock goes back, the displayed time stops until the
+    /// clock has caught up or [`Latest`] detects a correction. Then it advances again, and
+    /// estimates are accepted again.
+    ///
+    /// After a `local` far in the future, the displayed time stops until true time has caught up.
+    /// After the next estimate, [`remaining`](Self::remaining) reports how long that will take. To
+    /// step back instead, create a new `Discipline`.
     #[inline]
     pub fn now(&mut self, local: Instant) -> Option<WallTime> {
         let running = self.running.as_mut()?;
@@ -230,8 +241,8 @@ impl Discipline {
         Some(wall(running.shown))
     }
 
-    /// By how much the displayed time was behind the model (positive) or ahead of it (negative) when it was last asked
-    /// for.
+    /// The correction that was still to be slewed when the time was last read. It is positive if
+    /// the displayed time is behind the model.
     #[must_use]
     pub fn remaining(&self) -> Offset {
         self.running.as_ref().map_or(Offset::default(), |running| {
@@ -240,7 +251,7 @@ impl Discipline {
         })
     }
 
-    /// By how much the local clock is corrected all the time, in parts per billion: positive if it is slow.
+    /// The frequency correction in parts per billion. It is positive if the local clock is slow.
     #[must_use]
     pub fn frequency_ppb(&self) -> i32 {
         let frequency = self.running.as_ref().map_or(0, |running| running.frequency);
@@ -249,11 +260,12 @@ impl Discipline {
         i32::try_from(ppb).unwrap_or(0)
     }
 
-    /// Whether the displayed time was within `tolerance` of the last estimate when that was made. Not before the second
-    /// estimate: the first one sets the time, and nothing confirms it.
+    /// Whether the displayed time was within `tolerance` of the last estimate when that was
+    /// applied.
     ///
-    /// Choose the tolerance above the usual error of the estimates. For what is certain, and not only likely, ask a
-    /// [`bounded::Clock`](crate::bounded::Clock) that is fed the same estimates.
+    /// It is false until a second estimate has confirmed the first. Choose a tolerance above the
+    /// usual error of the estimates. This is a heuristic: for a guaranteed bound, pass the same
+    /// estimates to a [`bounded::Clock`](crate::bounded::Clock).
     #[must_use]
     pub fn is_settled(&self, tolerance: Duration) -> bool {
         let difference = self.running.as_ref().and_then(|running| running.difference);
@@ -262,9 +274,10 @@ impl Discipline {
 }
 
 impl Running {
-    /// Lets both times pass until the local clock shows `local`. One that runs back stands still here.
+    /// Advances the model and the displayed time to `local`. If the local clock went back, they
+    /// stay.
     ///
-    /// In how many steps makes no difference, because nothing is rounded.
+    /// Nothing is rounded, so the result does not depend on how often this is called.
     #[inline]
     fn run_to(&mut self, local: Instant, slew: Rate) {
         let elapsed = local.saturating_since(self.local.now());
@@ -274,7 +287,8 @@ impl Running {
         }
         let rate = self.rate();
         let model = advance(self.model, elapsed, rate);
-        // It ends where the two meet. Both sides of the comparison only grow with time, so what is shown does too.
+        // Slewing ends when the two times meet. Both operands of `min` and `max` only grow with
+        // time, so the displayed time is monotonic.
         self.shown = match self.shown.cmp(&self.model) {
             Ordering::Equal => model,
             Ordering::Less => advance(self.shown, elapsed, rate + slew).min(model),
@@ -284,12 +298,12 @@ impl Running {
         self.model = model;
     }
 
-    /// Corrects the model by a part of its difference to what was found, and its frequency by another.
+    /// One step of the controller: corrects the model's time and frequency towards `found`.
     fn learn(&mut self, found: Position, elapsed: u64, constant: Duration, drift_max: Rate) {
         let age = self.estimated.saturating_since(self.started).as_micros();
         let age = age.saturating_add(elapsed);
         let constant = constant.as_micros().min(age / 8).max(1);
-        // `r` in the documentation of the module, in parts of 2^32: as many bits as both sides have room for.
+        // `r` from the module documentation, in units of 2^-32, with as much precision as fits.
         let bits = constant.leading_zeros().min(32);
         let share = (elapsed.min(constant) << bits).checked_div(constant >> (32 - bits));
         let share = share.map_or(0, |share| share.min(1 << 32));
@@ -303,13 +317,14 @@ impl Running {
             self.model.saturating_add(part)
         };
 
-        // The difference over the time in which it arose, which is at least the time constant.
+        // The error divided by the time over which it arose, or by the time constant if that is
+        // longer.
         let slope = u64::try_from(difference).unwrap_or(u64::MAX) / elapsed.max(constant);
         let slope = slope.min(RATE_MAX.unsigned_abs());
         let correction = (slope * share / 4).cast_signed();
         let correction = if ahead { -correction } else { correction };
         let frequency_max = drift_max << FINER;
-        // Not `clamp`, which would bring a panic into every program, for a maximum below zero.
+        // `clamp` would link in a panic for the case of a negative maximum.
         let frequency = self.frequency + correction;
         self.frequency = frequency.max(-frequency_max).min(frequency_max);
     }
@@ -320,10 +335,10 @@ impl Running {
     }
 }
 
-/// Where a time is after the local clock has counted `elapsed`.
+/// The time `from`, advanced by `elapsed` of local time with the correction `rate`.
 fn advance(from: Position, elapsed: Duration, rate: Rate) -> Position {
     let elapsed = elapsed.as_micros();
-    // The rate is below one half in size. So neither product overflows, and time passes in any case.
+    // The rate's magnitude is below 1/2, so neither product overflows and time always advances.
     let size = rate.unsigned_abs();
     let [high, low] = [elapsed >> 32, elapsed & 0xffff_ffff].map(|half| u128::from(half * size));
     let gained = (high << 32) + low;
@@ -350,7 +365,7 @@ fn wall(position: Position) -> WallTime {
     WallTime::from_micros(u64::try_from(position >> 32).unwrap_or(u64::MAX))
 }
 
-/// So many parts of `whole`, rounded down, and at most [`RATE_MAX`].
+/// `parts / whole` as a rate, rounded down and capped at [`RATE_MAX`].
 const fn rate(parts: u32, whole: u32) -> Rate {
     match ((parts as u64) << 32).checked_div(whole as u64) {
         Some(rate) if rate < RATE_MAX.unsigned_abs() => rate.cast_signed(),

@@ -1,41 +1,36 @@
 //! The Network Time Protocol (NTP): packets, client exchanges and the clock filter.
 //!
-//! # The problem
+//! The client reads its clock when it sends a request (T1) and receives the response (T4). The
+//! server reads its own when it receives (T2) and responds (T3) [Mills10 §8]. No packet arrives
+//! before it is sent, so the offset is between T3 - T4 and T2 - T1. The midpoint is the estimate.
+//! Half the width, which is half the network delay, bounds the error *for any asymmetry of the
+//! path*.
 //!
-//! A packet that says what time it is says so too late, by a delay that nobody knows. And whoever can send a packet can
-//! claim to be the server.
+//! - A request carries a nonce ([`Nonces`]) in place of the client's time, which stays private. A
+//!   response without that nonce is forged or stale.
+//! - [`Exchange`] validates a response, and returns a [`Sample`] or the reason for rejecting it.
+//! - [`Filter`] keeps a server's last eight samples and selects the one with the smallest current
+//!   error [Mills10 §10]. One sample with a short delay is more accurate than the mean of many.
 //!
-//! # The idea
-//!
-//! The client reads its clock when it asks (T1) and when the answer comes (T4), the server when it hears (T2) and when
-//! it answers (T3) [Mills10 §8]. The server cannot hear before the client asks, nor the client before the server
-//! answers: so the offset lies between T3 - T4 and T2 - T1. Their middle is the estimate and half their distance, which
-//! is half the delay of the network, bounds its error *however unlike the two ways are*. Three parts follow from this:
-//!
-//! - A question carries a number that only its receiver learns ([`Nonces`]), in the place of the client's time, which is
-//!   nobody's business. An answer without it is forged or old.
-//! - [`Exchange`] judges an answer: whose fault it is if it is of no use, or the [`Sample`] that it is.
-//! - [`Filter`] keeps the latest eight samples of a server. The one with the least error now is the server's word
-//!   [Mills10 §10]: little delay says more than a mean over much.
-//!
-//! Which of several servers to believe is the affair of [`select`](crate::sync::select); all of it together is the
-//! [`Synchroniser`](crate::sync::synchroniser::Synchroniser).
+//! [`select`](crate::sync::select) chooses among servers, and
+//! [`Synchroniser`](crate::sync::synchroniser::Synchroniser) combines all of this into a client.
 //!
 //! # Bounds
 //!
-//! 48 bytes for a packet, 264 for a filter (a test says so); constant time. Reading is total: any bytes are a packet or
-//! an error.
+//! A packet takes 48 bytes and a filter 264. All operations take constant time, and any input
+//! decodes to a packet or an error.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! No authentication: who sits on the way can forge answers, who sits elsewhere cannot. No symmetric or broadcast modes,
-//! no extension fields. Leap seconds are not announced: wall time follows the servers through them at their next answers.
+//! There is no authentication, so an on-path attacker can forge responses, although an off-path one
+//! cannot. Symmetric mode, broadcast mode and extension fields are not supported. Leap seconds are
+//! not announced: the time follows the servers at their next responses.
 //!
 //! # Deviations
 //!
-//! From [Mills10 §8]: an answer by which the server held the packet for longer than the whole exchange took is refused.
-//! There the negative delay is raised to the clock's precision, as here within the precision, and a wrong offset
-//! then passes for an exact one.
+//! A response is rejected if the server claims to have held the request for longer than the round
+//! trip, beyond the clocks' precision. [Mills10 §8] raises any negative delay to the clock's
+//! precision, which makes a wrong offset look exact.
 
 mod exchange;
 mod filter;

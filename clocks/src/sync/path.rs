@@ -1,26 +1,27 @@
-//! What a message between two clocks can have cost.
+//! Bounds on network delay, and the estimate that follows from a two-way exchange.
 
 use crate::bounded::Drift;
 use crate::{Duration, Estimate, Instant, Offset};
 
-/// What is known about the way between two clocks before anything is measured. The default, nothing, is always safe.
+/// What is known in advance about the network path between two clocks. The default assumes nothing
+/// and is always safe.
 ///
-/// Two messages, one each way, tell how long both took together. They do not tell how that divides: if the way there
-/// takes longer than the way back, the clock is wrong by half of the difference, and no number of exchanges shows it.
-/// So whoever claims to know the delay must also say how unequal the two ways can be, and that is added to the error.
+/// An exchange measures the round trip, but not how it divides between the directions. If one is
+/// slower, the offset is wrong by half the difference, and no number of exchanges reveals it. So a
+/// minimum delay must come with a bound on the asymmetry, which is added to the error.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Path {
-    /// Half of the shortest round trip that is possible: time in the air, in cables, at a known bit rate. Not the
-    /// shortest one that was seen.
+    /// Half the shortest physically possible round trip, from propagation and transmission time. Do
+    /// not use the shortest observed one.
     pub delay_min: Duration,
-    /// By how much the shortest way there and the shortest way back can differ, whichever is the longer.
+    /// The maximum difference between the minimum delays of the two directions.
     pub asymmetry_max: Duration,
 }
 
 impl Path {
-    /// No message takes less than this, whichever way it goes.
+    /// The minimum delay of a message in either direction.
     #[must_use]
     pub const fn one_way_min(self) -> Duration {
         let asymmetry = Duration::from_micros(self.asymmetry_max.as_micros().div_ceil(2));
@@ -28,10 +29,10 @@ impl Path {
     }
 }
 
-/// The two messages together took less time than the [`Path`] allows.
+/// The round trip was shorter than the [`Path`] allows.
 ///
-/// The answer belongs to another question, the local clock ran back between them, or the path is declared longer than
-/// it is. Nothing follows from such an exchange; ask again.
+/// The response belongs to another request, the local clock went back, or the declared minimum
+/// delay is too large. Discard the exchange and retry.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -47,9 +48,9 @@ impl core::fmt::Display for TooFast {
 
 impl core::error::Error for TooFast {}
 
-/// What follows from two messages, one each way, sent or received here at `first` and then at `last`: the one says that
-/// wall time is not less than `offset_min` microseconds ahead of the local clock, the other that it is not more than
-/// `offset_max`.
+/// The estimate from one message in each direction, which bound the offset to
+/// `offset_min..=offset_max` microseconds. `first` and `last` are the local instants at which they
+/// were sent or received.
 pub(super) fn estimate(
     (first, last): (Instant, Instant),
     (offset_min, offset_max): (i128, i128),
@@ -58,8 +59,8 @@ pub(super) fn estimate(
     if last < first {
         return Err(TooFast);
     }
-    // Each was true at its own moment. Two microseconds more, because readings are rounded down: the last one, and the
-    // one that the estimate will be used with.
+    // The two bounds held at different moments, so allow for drift in between. Add 2 µs for two
+    // readings that are rounded down: `last`, and the one that the estimate will be used with.
     let apart = last.saturating_since(first);
     let growth = drift.growth(apart.saturating_add(Duration::from_micros(2)));
 
@@ -70,7 +71,7 @@ pub(super) fn estimate(
 
     let middle = offset_min.saturating_add(width >> 1);
     let offset = middle.clamp(i128::from(i64::MIN), i128::from(i64::MAX));
-    // Clocks that are further apart than an offset can say are badly known, but not wrongly.
+    // If the offset had to be clamped to `i64`, widen the error so that the estimate stays correct.
     let error = error.saturating_add(middle.abs_diff(offset));
     Ok(Estimate {
         at: first,

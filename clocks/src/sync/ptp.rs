@@ -1,35 +1,31 @@
 //! The Precision Time Protocol (PTP, IEEE 1588): the arithmetic of the delay request exchange.
 //!
-//! # The problem
+//! PTP synchronises the machines of one network to well below a millisecond by removing the effect
+//! of queues in the sender and in the switches.
 //!
-//! Machines on one network want to agree to well below a millisecond. What stands in the way are queues: in the sender
-//! before the message leaves, and in every switch between.
+//! The network hardware timestamps each message as it leaves and arrives. In two-step mode, the
+//! exact departure time follows in a second message `[IEEE1588]`. Switches add their residence time
+//! to the message's *correction field*, which leaves only the propagation delay. The master's
+//! message and the slave's each give a difference between the clocks, with that delay in opposite
+//! directions.
 //!
-//! # The idea
+//! This module has only the arithmetic. Packets, ports and master selection are up to the driver.
+//! Cables, fibres and transceivers have asymmetric delays, which no protocol can measure, so
+//! declare their bounds in a [`Path`].
 //!
-//! The network hardware notes when a message really leaves and arrives, and the exact time of departure follows in a
-//! second message, the "two steps" `[IEEE1588]`. Switches add how long they held a message to its *correction field*.
-//! What is left is the delay of the cables. The master's message and the slave's give two differences between the
-//! clocks, with the delay in one direction in the one and in the other direction in the other.
-//!
-//! # Bounds
-//!
-//! A value of six words; four divisions by a constant.
-//!
-//! It is only the arithmetic: packets, ports and the choice of a master are the driver's. Cables, optical fibres and
-//! the circuits at their ends are longer one way than the other, which PTP sees as little as any protocol; what is
-//! known of that is declared in a [`Path`].
+//! An exchange takes six words, and an estimate needs four divisions by a constant.
 
 use super::path::{self, Path, TooFast};
 use crate::bounded::Drift;
 use crate::{Estimate, Instant};
 
-/// The four times of one exchange, in nanoseconds, and what the switches between added.
+/// The four timestamps of one exchange, in nanoseconds, and the correction fields.
 ///
-/// The master's count from the epoch of PTP and ours from that of the local clock. They may lie up to 292 years apart.
+/// The master's timestamps count from the PTP epoch, and the local ones from the local clock's
+/// origin. They may be up to 292 years apart.
 ///
-/// PTP counts atomic time (TAI), which is 37 seconds ahead of UTC since 2017, and so does the estimate. The master's
-/// `Announce` says by how much.
+/// PTP uses atomic time (TAI), and so does the estimate. TAI has been 37 seconds ahead of UTC since
+/// 2017, and the master's `Announce` message has the current difference.
 ///
 /// ```
 /// use clocks::sync::ptp::Exchange;
@@ -49,56 +45,57 @@ use crate::{Estimate, Instant};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Exchange {
-    /// When the master's `Sync` left, by its clock, as its `Follow_Up` says: "t1".
+    /// t1: when the master sent `Sync`, by its clock, as reported in `Follow_Up`.
     pub sync_sent_nanos: u64,
-    /// When it arrived here, by ours: "t2".
+    /// t2: when `Sync` arrived, by the local clock.
     pub sync_received_nanos: u64,
-    /// The correction fields of `Sync` and `Follow_Up` together, as they are written: parts of 2^16 of a nanosecond.
+    /// The sum of the correction fields of `Sync` and `Follow_Up`, in their wire unit of 2^-16 ns.
     pub sync_correction: i64,
-    /// When our `Delay_Req` left, by our clock: "t3".
+    /// t3: when `Delay_Req` was sent, by the local clock.
     pub request_sent_nanos: u64,
-    /// When it arrived at the master, by its clock, as its `Delay_Resp` says: "t4".
+    /// t4: when the master received `Delay_Req`, by its clock, as reported in `Delay_Resp`.
     pub request_received_nanos: u64,
     /// The correction field of `Delay_Resp`.
     pub request_correction: i64,
 }
 
 impl Exchange {
-    /// By how much the master is ahead of us, if both ways take equally long: for a clock that is finer than an
-    /// [`Estimate`].
+    /// How far the master is ahead, assuming a symmetric path. Use it for a clock with a finer
+    /// resolution than an [`Estimate`].
     #[must_use]
     pub const fn offset_nanos(self) -> i64 {
         let (min, max) = self.bounds();
         max.midpoint(min)
     }
 
-    /// How long a message takes, in the mean of both ways; negative only if the times cannot be right.
+    /// The mean path delay. It is negative only if the timestamps are inconsistent.
     #[must_use]
     pub const fn delay_nanos(self) -> i64 {
         let (min, max) = self.bounds();
         max.saturating_sub(min) / 2
     }
 
-    /// What the exchange says about the time when its first message was here.
+    /// The estimate for the earlier of the two local timestamps.
     ///
     /// # Errors
     ///
-    /// [`TooFast`]: it cannot have happened like this.
+    /// [`TooFast`] if the timestamps are impossible for this path.
     pub fn estimate(self, path: Path, drift: Drift) -> Result<Estimate, TooFast> {
         let (received, sent) = (self.sync_received_nanos, self.request_sent_nanos);
         let first = Instant::from_micros(received.min(sent) / 1_000);
         let last = Instant::from_micros(received.max(sent) / 1_000);
         let shortest = i128::from(path.one_way_min().as_micros());
         let (min, max) = self.bounds();
-        // Outward to whole microseconds, and one more for the nanoseconds that readings and corrections lost.
+        // Round outwards to microseconds, and add one more for the truncation of readings and
+        // corrections.
         let offset_min = i128::from(min.div_euclid(1_000) - 1) + shortest;
         let offset_max = i128::from(max.div_euclid(1_000) + 2) - shortest;
         path::estimate((first, last), (offset_min, offset_max), drift)
     }
 
-    /// The least and the most that the master can be ahead, if a message takes no time at all.
+    /// The minimum and maximum offset of the master, assuming a minimum delay of zero.
     const fn bounds(self) -> (i64, i64) {
-        // Differences of the whole circle: right wherever the origins lie.
+        // Wrapping subtraction gives the right difference for any two origins.
         let sync = self.sync_sent_nanos.wrapping_sub(self.sync_received_nanos);
         let request = self
             .request_received_nanos

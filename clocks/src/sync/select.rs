@@ -1,39 +1,39 @@
 //! Time source selection: Marzullo's algorithm, and NTP's intersection and clustering, which
 //! discard falsetickers (called liars here).
 //!
-//! # The problem
+//! A server can respond promptly and still be wrong by years. It would skew an average, and it may
+//! also report the smallest error.
 //!
-//! A server can be wrong by years and answer promptly. An average over all servers follows it, and so does whoever
-//! believes the one with the smallest error.
+//! Each server reports an interval for the true offset. The intervals of correct servers all
+//! contain it and so overlap, and a falseticker can go unnoticed only by being nearly right.
 //!
-//! # The idea
+//! - [`marzullo`] finds where the most intervals overlap `[Marzullo85]`.
+//! - [`enclose`] finds where the true offset can be, given a maximum number of falsetickers
+//!   `[Marzullo85]`.
+//! - [`intersection`] finds an overlap of a majority that also contains most of the midpoints
+//!   [Mills10 §11.2.1]. A midpoint is a server's best estimate, so a small overlap at the edges of
+//!   many intervals is unlikely to hold the true offset.
 //!
-//! Each server says an interval in which the truth lies. Those of honest servers all contain it, so they overlap; a
-//! liar can only hide by saying almost the truth. Three questions are asked about the intervals:
-//!
-//! - [`marzullo`]: where do most of them overlap? `[Marzullo85]`
-//! - [`enclose`]: where can the truth be, if at most so many lie? `[Marzullo85]`
-//! - [`intersection`]: where do most of them overlap, with the middles of most of them inside? [Mills10 §11.2.1] The
-//!   middle is a server's best guess, and a tiny corner that many intervals touch is no place for the truth.
-//!
-//! [`select`] answers the question that a client has: of those whose middles are inside it drops the ones that lie
-//! farthest from the others, as long as that helps [Mills10 §11.2.2], and takes the mean of the rest, each
-//! weighted by the inverse of its error [Mills10 §11.2.3].
+//! [`select`] is what a client uses. It takes the sources whose midpoints are in the intersection,
+//! and drops outliers while that reduces the spread [Mills10 §11.2.2]. It then averages the rest,
+//! weighted by the inverse of their errors [Mills10 §11.2.3].
 //!
 //! # Bounds
 //!
-//! No memory beside the arguments; [`select`] copies its intervals once. For n sources [`marzullo`] and [`enclose`] take
-//! n² steps; [`intersection`] takes as many for each liar that it has to assume, at most n³ / 2. With a handful of
-//! sources that is less than sorting them.
+//! The only extra memory is one copy of the intervals in [`select`]. For n sources, [`marzullo`]
+//! and [`enclose`] take n² steps. [`intersection`] takes n² for each falseticker that it has to
+//! assume, and at most n³ / 2. For a few sources, that is cheaper than sorting.
 //!
 //! # Deviations
 //!
-//! From [Mills10 §11.2.3], where the error of the mean is that of one server: three servers that agree do not
-//! prove that all three are honest. A liar can overlap the others and yet cut the truth off. So the error here
-//! reaches to the ends of [`enclose`], which holds the truth whatever the assumed number of liars say.
+//! [Mills10 §11.2.3] gives the mean the error of a single server. But agreement among three servers
+//! does not prove that all are correct: a falseticker can overlap the others and still exclude the
+//! true offset. So here the error extends to both ends of [`enclose`], which contains the true
+//! offset whatever the assumed number of falsetickers report.
 //!
-//! From [Mills10 §11.2.1]: intervals that only touch do overlap. And where most of the middles lie outside every overlap,
-//! as those of honest servers can when the ways there and back differ much, [`select`] takes the overlap without them.
+//! Unlike in [Mills10 §11.2.1], intervals that only touch count as overlapping. And if most
+//! midpoints are outside every overlap, which can happen to correct servers on very asymmetric
+//! paths, [`select`] uses the overlap regardless of the midpoints.
 
 mod cluster;
 mod interval;

@@ -1,41 +1,41 @@
 //! A sans-IO NTP client that polls several servers and estimates the time with an error bound.
 //!
-//! # The problem
+//! A single response is not reliable: the packet may have been queued, the server may be wrong, and
+//! the local clock drifts until the next one. The client schedules requests, chooses which servers
+//! to trust, and maintains an error bound.
 //!
-//! One answer of one server is not the time: the packet may have queued, the server may lie, and a crystal wanders off
-//! before the next answer. Somebody has to ask often enough, not too often, believe the right ones, and know at every
-//! moment how wrong the result can be.
+//! It sends each server an initial burst of eight requests. It then polls at the interval over
+//! which the clock can drift by as much as a sample's error, because polling faster gains nothing.
+//! Samples pass through each server's [filter](crate::sync::ntp::Filter) and then through
+//! [selection](crate::sync::select::select), which assumes that fewer than half of the polled
+//! servers are wrong. The result is an [`Estimate`] whose error bound covers the true time.
 //!
-//! # The idea
+//! A server may not be ready when the client starts. Until its first valid response, the retry
+//! delay starts at 2 s and doubles after every eighth request, up to the minimum interval. The
+//! burst begins with that first response.
 //!
-//! Each server is asked eight times in a row and then at an interval that follows from the errors themselves: asking more
-//! often than the clock wanders as far as an answer is inexact finds out nothing. What the servers say goes through
-//! their [filters](crate::sync::ntp::Filter) and is [selected](crate::sync::select::select) under the assumption that
-//! fewer than half of the servers that are asked lie. The result is an [`Estimate`] whose error holds the truth.
+//! A sample that contradicts a server's earlier samples replaces them, because the server's clock
+//! was stepped, for example by a leap second. The client cannot know of such a step until a
+//! majority of the servers have responded after it.
 //!
-//! A server may not be ready when the client starts. Until it first tells the time, the pause between questions doubles only after
-//! every eighth, from 2 s up to the shortest interval. The eight in a row begin with that first answer.
-//!
-//! An answer that cannot be true together with the earlier ones of its server takes their place: the clock there was set, as
-//! by a leap second. Until most servers have answered after that, nobody here can know of it.
-//!
-//! It knows servers as numbers from 0; their addresses, and the socket, belong to the driver.
+//! Servers are identified by index. The driver owns their addresses and the socket.
 //!
 //! # Bounds
 //!
-//! At most 32 servers; 1,520 bytes for four (a test says so) and 326 for each further one. A call that brings no news is
-//! one comparison; a sample or a due question costs one selection, at most n³ steps for n servers and 64 for each
-//! filter.
+//! There are at most 32 servers. The client takes 1,520 bytes for four, and 326 for each further
+//! one. A call with nothing to do costs one comparison. A sample or a due request costs one
+//! selection, which takes at most n³ steps for n servers, plus 64 for each filter.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! It steers no clock: that is what [`discipline`](crate::sync::discipline) makes of the estimates. It does not look for
-//! servers, and does not come back to one that refused to be asked until [`start`](Synchroniser::start) says so.
+//! It does not steer a clock; pass its estimates to a [`discipline`](crate::sync::discipline) for
+//! that. It does not discover servers. After a server denies access, it is not polled again until
+//! [`start`](Synchroniser::start) is called.
 //!
 //! # Deviations
 //!
-//! From [Mills10 §13]: there the interval grows while the steered clock keeps still. Here the local clock is never
-//! steered, and what is known about it is a bound of its drift, which gives the interval without trial.
+//! In [Mills10 §13] the poll interval grows while the disciplined clock is stable. Here the local
+//! clock is never steered, and the interval is computed directly from its drift bound.
 
 mod event;
 mod server;
@@ -50,18 +50,20 @@ pub use event::Event;
 use event::News;
 use server::Server;
 
-/// How a [`Synchroniser`] asks, and what it takes for granted.
+/// The poll intervals and the assumptions of a [`Synchroniser`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Config {
-    /// About the local clock and the network.
+    /// The assumptions about the local clock and the network.
     pub assumptions: Assumptions,
-    /// The shortest interval between two questions to a server after the first eight, which are 2 s apart or this if it
-    /// is less. A server that is not ready at the start is asked sooner for some minutes. By default 64 s, as public servers
-    /// expect it; at least a millisecond, whatever is said here.
+    /// The minimum poll interval. The default is 64 s, as public servers expect. Values below 1 ms
+    /// count as 1 ms.
+    ///
+    /// The eight requests of the initial burst are 2 s apart, or this interval if it is shorter. A
+    /// server that is not ready at the start is also polled faster for a few minutes.
     pub interval_min: Duration,
-    /// The longest interval. By default 1,024 s; never less than the shortest.
+    /// The maximum poll interval. The default is 1,024 s. It is raised to the minimum if necessary.
     pub interval_max: Duration,
 }
 
@@ -75,7 +77,7 @@ impl Default for Config {
     }
 }
 
-/// The next question to a server: its timer.
+/// The key of the timer for a server's next request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Question<const SERVERS: usize>(usize);
 
@@ -91,19 +93,19 @@ impl<const SERVERS: usize> TimerKey for Question<SERVERS> {
     }
 }
 
-/// A question for the driver to send.
+/// A request for the driver to send.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Transmit {
-    /// To which server.
+    /// The index of the server.
     pub server: usize,
     /// The datagram.
     #[cfg_attr(feature = "serde", serde(with = "crate::array"))]
     pub packet: [u8; Packet::LEN],
 }
 
-/// What is known of a server.
+/// The state of one server.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -111,13 +113,13 @@ pub struct Status {
     /// The server's status in the latest selection.
     #[doc(alias = "status")]
     pub standing: Standing,
-    /// What its answers say, `None` before the first.
+    /// The output of its clock filter, or `None` before the first sample.
     pub measure: Option<Measure>,
-    /// How often it is asked after the first eight questions, or up to a sixteenth less often.
+    /// Its poll interval after the initial burst. The actual interval is up to 1/16 longer.
     pub interval: Duration,
 }
 
-/// No server has this number: they are counted from 0 and the type says how many there are.
+/// The server index is not below `SERVERS`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -133,12 +135,13 @@ impl core::error::Error for NoSuchServer {}
 
 /// An NTP client that polls up to `SERVERS` servers and estimates the time.
 ///
-/// - *Something happened*: [`handle_packet`](Self::handle_packet), [`handle_timeout`](Self::handle_timeout),
+/// - Inputs: [`handle_packet`](Self::handle_packet), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_unreachable`](Self::handle_unreachable).
-/// - *The application wants*: [`start`](Self::start), [`stop`](Self::stop).
-/// - *The machine wants*, once: [`poll_transmit`](Self::poll_transmit), [`poll_estimate`](Self::poll_estimate),
-///   [`poll_event`](Self::poll_event); and until it is met [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`estimate`](Self::estimate), [`status`](Self::status).
+/// - Commands: [`start`](Self::start), [`stop`](Self::stop).
+/// - Outputs, each returned once: [`poll_transmit`](Self::poll_transmit),
+///   [`poll_estimate`](Self::poll_estimate), [`poll_event`](Self::poll_event).
+/// - The next deadline: [`poll_timeout`](Self::poll_timeout).
+/// - Queries: [`estimate`](Self::estimate), [`status`](Self::status).
 ///
 /// A `now` before the latest one counts as the latest. When [`Latest`] finds that the local clock
 /// was corrected, as after a reading far in the future, the client starts again with every server.
@@ -155,7 +158,7 @@ impl core::error::Error for NoSuchServer {}
 /// let estimate = loop {
 ///     synchroniser.handle_timeout(now);
 ///     while let Some(transmit) = synchroniser.poll_transmit(now) {
-///         // Here a socket would send it, and an honest server with a bare wire to it answer a millisecond later.
+///         // In place of a socket, simulate a correct server that responds after 1 ms.
 ///         let question = Packet::from_bytes(&transmit.packet)?;
 ///         now = now.saturating_add(Duration::from_millis(1));
 ///         let wall = Timestamp::at(WallTime::from_micros(1_800_000_000_000_000 + now.as_micros()));
@@ -184,25 +187,27 @@ impl core::error::Error for NoSuchServer {}
 pub struct Synchroniser<const SERVERS: usize> {
     config: Config,
     nonces: Nonces,
-    /// By how many 1,024ths its intervals are longer than those it says: up to a sixteenth, so that clients that were
-    /// switched on together do not ask together for ever. One number for all servers, and always the same, so that
-    /// they are asked at the same times: answers of unlike age are compared with the clock's drift on top.
+    /// The fraction by which poll intervals are lengthened, in units of 1/1,024 and below 1/16. It
+    /// keeps clients that started together from polling in lockstep. It is constant and the same
+    /// for all servers, so that they are polled together: comparing samples of different ages adds
+    /// drift to the error.
     stretch: u64,
-    /// The latest time at which something happened.
+    /// The time of the latest state change.
     latest: Latest,
     servers: [Option<Server>; SERVERS],
     standings: [Standing; SERVERS],
     timers: TimerTable<Question<SERVERS>, SERVERS>,
-    /// A bit for each server that is owed a question.
+    /// A bitmap of the servers with a request due.
     due: u32,
     estimate: Option<Estimate>,
-    /// The estimate that was polled last. If it is no longer to be believed its error is as large as can be.
+    /// The estimate that `poll_estimate` returned last. Its error is set to the maximum once it is
+    /// no longer trusted.
     polled: Option<Estimate>,
     news: News<SERVERS>,
 }
 
 impl<const SERVERS: usize> Synchroniser<SERVERS> {
-    /// A client that asks nobody yet. `seed` marks the questions: see [`Nonces::new`].
+    /// Creates a client without servers. `seed` is the key for request nonces; see [`Nonces::new`].
     #[must_use]
     pub fn new(config: Config, seed: [u64; 2]) -> Self {
         let mut nonces = Nonces::new(seed);
@@ -221,9 +226,11 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         }
     }
 
-    /// Begins to ask a server, at once and eight times in a row. For one that is asked already, begins anew and forgets
-    /// what it said. Call it when the number stands for another address, after a long time without a network, and for
-    /// every server after the local clock was disturbed, as by a sleep in which it stood still.
+    /// Starts polling a server, with an immediate burst of eight requests.
+    ///
+    /// If the server is already being polled, its samples are discarded. Call this when the index
+    /// gets a new address, and after a long network outage. Call it for every server after a
+    /// disruption of the local clock, such as a sleep that stopped it.
     ///
     /// # Errors
     ///
@@ -237,8 +244,11 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         Ok(())
     }
 
-    /// Asks a server no more and forgets what it said. Those that are left must agree without it: stop a server that is
-    /// gone for good, since it counts among the honest ones that are missing.
+    /// Stops polling a server and discards its samples. The remaining servers must agree without
+    /// it.
+    ///
+    /// Stop a server that is gone for good, because until then it counts towards the size of the
+    /// majority that must agree.
     pub fn stop(&mut self, now: Instant, server: usize) {
         if let Some(slot) = self.servers.get_mut(server) {
             *slot = None;
@@ -248,7 +258,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         }
     }
 
-    /// Notes which questions are due. Early and late calls do no harm.
+    /// Schedules the requests that are due. Early and late calls are harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
         let now = self.check_clock(now);
         if self.timers.next().is_none_or(|next| now < next) {
@@ -266,15 +276,18 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
             self.due |= bit(index);
             self.set_timer(index, now, wait);
         }
-        // What the others said is older now, perhaps too old.
+        // The samples have aged, and some may no longer be usable.
         self.reselect(now);
     }
 
-    /// Takes in a datagram that came from a server. Read the clock when it arrives: what lies between counts as delay.
+    /// Handles a datagram from a server.
+    ///
+    /// Read `now` as soon as it arrives, because any time in between counts as network delay.
     ///
     /// # Errors
     ///
-    /// [`Refusal`], except for a kiss of death, which is obeyed and becomes an [`Event::Kiss`]. Nothing changed.
+    /// [`Refusal`]; nothing changed. A kiss-o'-death packet is not an error: the client obeys it
+    /// and reports an [`Event::Kiss`].
     pub fn handle_packet(
         &mut self,
         now: Instant,
@@ -301,8 +314,8 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         Ok(())
     }
 
-    /// Takes note that a server cannot be reached: its name has no address, a question could not be sent, or the network
-    /// said so. It is asked again, less and less often.
+    /// Reports that a server is unreachable, for example after a failed name lookup, a failed send
+    /// or a network error. The client keeps polling it, with backoff.
     pub fn handle_unreachable(&mut self, now: Instant, server: usize) {
         self.advance(now);
         if let Some(Some(slot)) = self.servers.get_mut(server) {
@@ -311,14 +324,17 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         }
     }
 
-    /// The next question to send, with `now` read just before. One that gets lost is followed by the next one in time.
+    /// The next request to send. Read `now` just before this call.
+    ///
+    /// A lost request is not retransmitted; the next poll replaces it.
     pub fn poll_transmit(&mut self, now: Instant) -> Option<Transmit> {
         self.check_clock(now);
         while self.due != 0 {
             let server = usize::try_from(self.due.trailing_zeros()).unwrap_or(0);
             self.due &= self.due - 1;
             if let Some(Some(slot)) = self.servers.get_mut(server) {
-                // As it is, even if it is before the latest time seen: an early question only adds to the delay.
+                // Use `now` even if it is before the latest time seen. An early send time only
+                // overstates the delay.
                 let question = slot.ask(now, self.nonces.draw());
                 return Some(Transmit {
                     server,
@@ -329,13 +345,15 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         None
     }
 
-    /// The estimate, whenever it is news: more exact than the one polled last has become since, or contradicting it. Each
-    /// one holds later than the one before, unless the local clock was corrected in between.
+    /// Returns a new estimate if it improves on the last one returned, or contradicts it.
     ///
-    /// The next one is news whatever its error if nothing is left to compare it with: after the servers were
-    /// [started](Self::start) anew, and after a contradiction, which says that one of the two was wrong. A
-    /// [`bounded::Clock`](crate::bounded::Clock) that [expired](crate::bounded::Unknown::Expired) although nothing of that happened
-    /// takes [`estimate`](Self::estimate).
+    /// The comparison allows for the drift since the last estimate. Each estimate refers to a later
+    /// instant than the previous one, unless the local clock was corrected in between.
+    ///
+    /// After the servers were [restarted](Self::start), and after a contradiction, the last
+    /// estimate is no longer trusted, so the next one is returned whatever its error. If a
+    /// [`bounded::Clock`](crate::bounded::Clock) [expires](crate::bounded::Unknown::Expired) in any
+    /// other case, synchronise it from [`estimate`](Self::estimate).
     pub fn poll_estimate(&mut self) -> Option<Estimate> {
         let estimate = self.estimate?;
         let mut polled = estimate;
@@ -354,12 +372,13 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         Some(estimate)
     }
 
-    /// The next thing that somebody may want to know. What is over before it was asked for is not told.
+    /// The next event. A condition that has ended before this call is not reported.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.news.next(self.estimate.is_some())
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) wants to be called, `None` if nobody is asked.
+    /// When to call [`handle_timeout`](Self::handle_timeout), or `None` if no server is being
+    /// polled.
     #[inline]
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
@@ -367,15 +386,15 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         self.timers.next().into_iter().chain(recheck).min()
     }
 
-    /// The latest estimate, `None` while no majority of the servers that are asked is known to agree, or only with an
-    /// error above [`Assumptions::error_max`].
+    /// The latest estimate, or `None` unless a majority of the polled servers agree with an error
+    /// of at most [`Assumptions::error_max`].
     #[inline]
     #[must_use]
     pub fn estimate(&self) -> Option<Estimate> {
         self.estimate
     }
 
-    /// What is known of a server, `None` if it is not asked.
+    /// The state of a server, or `None` if it is not being polled.
     #[must_use]
     pub fn status(&self, server: usize) -> Option<Status> {
         let slot = self.servers.get(server)?.as_ref()?;
@@ -386,7 +405,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         })
     }
 
-    /// What the server said no longer counts.
+    /// Drops the server's pending request and events, and selects again without its samples.
     fn forget(&mut self, now: Instant, server: usize) {
         self.due &= !bit(server);
         self.news.forget(server);
@@ -427,7 +446,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         now.max(self.latest.now())
     }
 
-    /// At the end of all time there is no next question.
+    /// Sets a server's poll timer, or clears it if the deadline overflows.
     fn set_timer(&mut self, server: usize, now: Instant, wait: Duration) {
         match now.checked_add(wait) {
             Some(deadline) => self.timers.set(Question(server), deadline),
@@ -448,7 +467,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         self.news.kiss(server, kiss);
     }
 
-    /// Makes the estimate anew from what all servers have said up to now.
+    /// Recomputes the estimate from the filters of all servers.
     fn reselect(&mut self, now: Instant) {
         let assumptions = self.config.assumptions;
         let measures: [Option<Measure>; SERVERS] = array::from_fn(|server| {
@@ -456,7 +475,8 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
             let measure = slot.measure(now, assumptions.drift)?;
             (measure.dispersion <= assumptions.error_max).then_some(measure)
         });
-        // They speak of the moment of the latest sample: knowledge about now would only be less exact.
+        // Compare the sources at the time of the latest sample. Extrapolating to `now` would only
+        // add error.
         let times = measures.iter().flatten();
         let at = times.map(|measure| measure.sample.estimate.at).max();
         let at = at.unwrap_or(now);
@@ -481,7 +501,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     }
 }
 
-/// The bit of a server; none beyond the last that there can be.
+/// The bitmap mask of a server, or zero if the index is out of range.
 const fn bit(server: usize) -> u32 {
     if server < 32 { 1 << server } else { 0 }
 }

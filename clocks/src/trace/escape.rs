@@ -1,8 +1,8 @@
-//! Words of others inside formats that have a grammar.
+//! Escaping and truncation of user-supplied text.
 
 use core::fmt::{self, Display, Write};
 
-/// Hands what is written to a function, letter by letter.
+/// A writer that passes each character to a closure.
 pub(super) struct Letters<F>(pub(super) F);
 
 impl<F: FnMut(char) -> fmt::Result> Write for Letters<F> {
@@ -11,15 +11,15 @@ impl<F: FnMut(char) -> fmt::Result> Write for Letters<F> {
     }
 }
 
-/// Whether a letter would end a line, or is none.
+/// Whether `letter` is a control character or a line or paragraph separator.
 pub(super) fn is_break(letter: char) -> bool {
     letter.is_control() || matches!(letter, '\u{2028}' | '\u{2029}')
 }
 
-/// How many letters that are.
+/// The number of characters in the formatted value.
 pub(super) fn len(words: impl Display) -> usize {
     let mut len = 0;
-    // Counting does not fail; words that fail to write themselves are as long as they got.
+    // Counting cannot fail. If the value's `Display` fails, the count so far is used.
     let _ = write!(
         Letters(|_| {
             len += 1;
@@ -30,7 +30,7 @@ pub(super) fn len(words: impl Display) -> usize {
     len
 }
 
-/// The words on one line, and at most `len_max` letters of them.
+/// The text on one line, truncated to `len_max` characters.
 pub(super) fn short(words: impl Display, len_max: usize) -> impl Display {
     fmt::from_fn(move |f| {
         let is_long = len(&words) > len_max;
@@ -55,7 +55,7 @@ pub(super) fn short(words: impl Display, len_max: usize) -> impl Display {
     })
 }
 
-/// The words as text or attribute of XML.
+/// The text, escaped for XML content or an attribute.
 pub(super) fn xml(words: impl Display) -> impl Display {
     fmt::from_fn(move |f| {
         write!(
@@ -65,7 +65,7 @@ pub(super) fn xml(words: impl Display) -> impl Display {
                 '>' => f.write_str("&gt;"),
                 '"' => f.write_str("&quot;"),
                 '\'' => f.write_str("&apos;"),
-                // There is no way to write these.
+                // XML cannot represent these.
                 '\u{fffe}' | '\u{ffff}' => f.write_char(char::REPLACEMENT_CHARACTER),
                 _ if is_break(letter) => f.write_char(' '),
                 _ => f.write_char(letter),

@@ -1,15 +1,15 @@
-//! Recorded events as something to look at.
+//! A view of recorded events, for rendering and analysis.
 
 use core::fmt;
 
 use super::{Event, Kind, shiviz_entry, svg, text};
 use crate::Causality;
 
-/// Events of `N` processes that have names, each after all that it depends on.
+/// The events of `N` named processes, in an order that respects causality.
 ///
-/// [`Recorder::events`](super::Recorder::events) is in that order if the recorder saw all processes;
-/// [`arrange`](super::arrange) makes it from the events of several recorders. An event is called by its place among
-/// them, from 0.
+/// [`Recorder::events`](super::Recorder::events) has that order if one recorder saw all processes.
+/// For the events of several recorders, use [`arrange`](super::arrange). Events are identified by
+/// their index.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct History<'a, W, const N: usize> {
@@ -18,13 +18,13 @@ pub struct History<'a, W, const N: usize> {
 }
 
 impl<'a, W, const N: usize> History<'a, W, N> {
-    /// Of these processes, whose names must differ, and these events.
+    /// Creates a history. The process names must be distinct.
     #[must_use]
     pub const fn new(names: [&'a str; N], events: &'a [Event<W, N>]) -> Self {
         Self { names, events }
     }
 
-    /// Every pair of events of which neither can have influenced the other, the earlier one first.
+    /// All pairs of concurrent events, with the lower index first.
     pub fn concurrent(&self) -> impl Iterator<Item = (usize, usize)> + use<'a, W, N> {
         let events = self.events;
         events.iter().enumerate().flat_map(move |(second, b)| {
@@ -35,7 +35,8 @@ impl<'a, W, const N: usize> History<'a, W, N> {
         })
     }
 
-    /// Where the message left that arrives in event `arrival`; `None` if none does or that was forgotten.
+    /// The send event for the receive event `arrival`, or `None` if it is no receive or the send
+    /// was dropped from the recorder.
     pub(super) fn sent(&self, arrival: usize) -> Option<usize> {
         let event = self.events.get(arrival)?;
         if !matches!(event.kind, Kind::Receive { .. }) {
@@ -45,7 +46,7 @@ impl<'a, W, const N: usize> History<'a, W, N> {
         earlier.iter().rposition(|cause| cause.is_cause_of(event))
     }
 
-    /// Whether somebody receives what event `sent` sends.
+    /// Whether any process receives the message of the event `sent`.
     pub(super) fn arrives(&self, sent: usize) -> bool {
         let (Some(cause), Some(later)) = (self.events.get(sent), self.events.get(sent..)) else {
             return false;
@@ -55,25 +56,27 @@ impl<'a, W, const N: usize> History<'a, W, N> {
 }
 
 impl<W: fmt::Display, const N: usize> History<'_, W, N> {
-    /// A diagram for the terminal: a column for each process, time downwards, an arrow where a message arrives, with the
-    /// number of the event that sent it at its other end.
+    /// A space-time diagram for the terminal, with a column for each process and time running down.
     ///
-    /// At most 100 columns wide, so the more processes there are the fewer letters of the words are shown. A hollow mark is
-    /// a message that did not arrive.
+    /// Each receive has an arrow, with the number of the send event at its tail. A hollow mark is a
+    /// message that was not received. The diagram is at most 100 columns wide, so labels get
+    /// shorter as processes are added.
     #[must_use]
     pub fn text(&self) -> impl fmt::Display {
         fmt::from_fn(|f| text::draw(self, f))
     }
 
-    /// A diagram as SVG: a lane for each process, time downwards, an arrow for each message. If an event is `chosen`, its
-    /// past, its future and what is concurrent with it are told apart. Where a message does not arrive, or nobody knows any
-    /// more where it came from, a dashed line says so.
+    /// A space-time diagram as SVG, with a lane for each process and an arrow for each message.
+    ///
+    /// Time runs down. If an event is `chosen`, its past, its future and the events concurrent with
+    /// it are marked differently. A dashed line is a message whose send or receive event is
+    /// missing.
     #[must_use]
     pub fn svg(&self, chosen: Option<usize>) -> impl fmt::Display {
         fmt::from_fn(move |f| svg::draw(self, chosen, f))
     }
 
-    /// A log that ShiViz reads with its own pattern, `(?<event>.*)\n(?<host>\S*) (?<clock>{.*})`.
+    /// A log that matches ShiViz's default pattern, `(?<event>.*)\n(?<host>\S*) (?<clock>{.*})`.
     #[must_use]
     pub fn shiviz(&self) -> impl fmt::Display {
         fmt::from_fn(|f| {

@@ -1,33 +1,34 @@
-//! Where everything of a picture stands, in pixels, so that words do not stand on arrows if that can be helped.
+//! The layout of an SVG diagram, in pixels. It keeps labels off arrows where possible.
 
 use core::fmt::Display;
 
 use super::escape::len;
 use super::{History, Kind};
 
-/// From one event to the next.
+/// The vertical distance between events.
 pub(super) const ROW: i64 = 34;
-/// Above the lanes: what the colours mean, and names.
+/// The top margin, which holds the legend and the process names.
 pub(super) const TOP: i64 = 70;
-/// Left of the lanes.
+/// The left margin.
 pub(super) const SIDE: i64 = 44;
-/// The least width: that of the legend.
+/// The minimum width, which the legend needs.
 const WIDTH_MIN: i64 = 900;
-/// A letter, about: more than a usual font needs.
+/// The width of a character, overestimated for common fonts.
 pub(super) const LETTER: i64 = 7;
-/// The most letters of a label.
+/// The maximum length of a label, in characters.
 const LETTERS_MAX: usize = 24;
 
-/// A message on its way.
+/// The arrow of a message.
 pub(super) struct Arrow {
-    /// The event that sent it; `None` if one of the two ends is not known.
+    /// The send event, or `None` if either end of the message is missing.
     pub(super) cause: Option<usize>,
     pub(super) from: (i64, i64),
     pub(super) to: (i64, i64),
 }
 
 impl Arrow {
-    /// So much of its height lies where these words are.
+    /// The height of the part of the arrow that crosses a label of `letters` characters at
+    /// `(x, y)`.
     fn covers(&self, (x, y): (i64, i64), letters: i64) -> i64 {
         let ((from_x, from_y), (to_x, to_y)) = (self.from, self.to);
         let (top, bottom) = ((y - 11).max(from_y), (y + 3).min(to_y));
@@ -41,11 +42,11 @@ impl Arrow {
     }
 }
 
-/// The measures of a picture.
+/// The dimensions of a diagram.
 pub(super) struct Places {
-    /// The most letters of a label.
+    /// The maximum length of a label in this diagram, in characters.
     pub(super) letters: usize,
-    /// From lane to lane.
+    /// The distance between lanes.
     pub(super) gap: i64,
     pub(super) width: i64,
     pub(super) height: i64,
@@ -74,7 +75,7 @@ impl Places {
         TOP + ROW / 2 + steps(place, ROW)
     }
 
-    /// The message that arrives in an event, or leaves in it and does not arrive.
+    /// The arrow of a receive event, or of a send event whose message is never received.
     pub(super) fn arrow<W, const N: usize>(
         &self,
         history: &History<'_, W, N>,
@@ -93,7 +94,7 @@ impl Places {
             Kind::Send if !history.arrives(place) => (None, (x, y), (x + 34, y + 16)),
             Kind::Receive { .. } | Kind::Send | Kind::Local => return None,
         };
-        // It ends at the border of the mark.
+        // Shorten the arrow so that it ends at the edge of the event's mark.
         let (right, down) = (to.0 - from.0, to.1 - from.1);
         let len = (right * right + down * down).checked_isqrt().unwrap_or(0);
         let end = |to: i64, way: i64| to - (way * 7).checked_div(len).unwrap_or(0);
@@ -104,7 +105,8 @@ impl Places {
         })
     }
 
-    /// Where the words of an event stand: beside it, or above or below that where fewer arrows are.
+    /// The position of an event's label: beside the event, or slightly higher or lower to avoid
+    /// arrows.
     pub(super) fn label<W, const N: usize>(
         &self,
         history: &History<'_, W, N>,
@@ -117,7 +119,7 @@ impl Places {
             self.y(place),
         );
         let mut best = [(0, y + 4), (0, y - 5), (0, y + 15)];
-        // What arrived earlier ends above.
+        // The arrows of earlier events end above this label.
         let near = place.saturating_sub(1)..history.events.len();
         for arrow in near.filter_map(|place| self.arrow(history, place)) {
             for (covered, y) in &mut best {
@@ -129,7 +131,7 @@ impl Places {
     }
 }
 
-/// So many steps. Beyond a million everything stands in one place: nobody looks there, and no sum overflows.
+/// `count * step`, with `count` capped at a million so that coordinates cannot overflow.
 fn steps(count: usize, step: i64) -> i64 {
     i64::try_from(count.min(1_000_000)).map_or(0, |count| count * step)
 }

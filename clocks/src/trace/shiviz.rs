@@ -1,16 +1,17 @@
-//! A log for ShiViz: two lines for each event, its words, then its process and the vector clock as JSON.
+//! The ShiViz log format. Each event is two lines: its label, then its process and its vector clock
+//! as JSON.
 //!
-//! The pattern takes whatever looks like it, also among the words: the line `set {x}` would be a process `set` and its
-//! clock. A second space before the brace keeps it from that.
+//! ShiViz's pattern also matches inside labels: it would read `set {x}` as the process `set` and
+//! its clock. A second space before the brace prevents that.
 
 use core::fmt::{self, Display, Write};
 
 use super::escape::{Letters, is_break};
 
-/// One event for ShiViz, for whoever writes each as it happens instead of keeping it.
+/// One ShiViz log entry, for logging events as they happen without a recorder.
 ///
-/// `clock` names every process that the event knows of and how many events of it, its own process included. What has
-/// a meaning in the format is escaped; blanks in names become `_`.
+/// `clock` lists each process that the event knows of, including its own, with its counter.
+/// Characters that are special in the format are escaped, and whitespace in names becomes `_`.
 ///
 /// ```
 /// use clocks::trace::shiviz_entry;

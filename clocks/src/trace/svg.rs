@@ -1,8 +1,8 @@
-//! A diagram as SVG: whole numbers only, so that the same events give the same bytes everywhere.
+//! The SVG renderer. It uses only integers, so its output is the same on every target.
 //!
-//! With a chosen event each lane has three parts: a process forgets nothing, so what can have influenced the event is
-//! the beginning of a lane, and what it can have influenced is the end. The colours are those of Okabe and Ito, which
-//! people with any colour sight can tell apart; marks have a shape of their own as well.
+//! With a chosen event, each lane has three parts. A vector clock only grows, so the event's past
+//! is a prefix of the lane and its future is a suffix. The colours are from the colour-blind-safe
+//! palette of Okabe and Ito, and the marks also differ in shape.
 
 use core::fmt::{self, Display};
 
@@ -11,7 +11,7 @@ use super::place::{Arrow, LETTER, Places, ROW, SIDE, TOP};
 use super::{Event, History, Kind};
 use crate::Causality;
 
-/// How an event is related to the chosen one: a strong colour, and a light one for what is behind it.
+/// The foreground and background colours for an event's relation to the chosen one.
 const fn colours(relation: Option<Causality>) -> (&'static str, &'static str) {
     match relation {
         Some(Causality::Before) => ("#005f96", "#d3e7f5"),
@@ -21,7 +21,6 @@ const fn colours(relation: Option<Causality>) -> (&'static str, &'static str) {
     }
 }
 
-/// What the colours mean.
 const LEGEND: [(Causality, &str); 4] = [
     (Causality::Equal, "this event"),
     (Causality::Before, "its past: may have caused it"),
@@ -168,7 +167,7 @@ impl<W: Display, const N: usize> Sheet<'_, W, N> {
         if arrow.cause.is_none() {
             f.write_str(" stroke-dasharray=\"4 3\"")?;
         }
-        // What is lost arrives nowhere.
+        // A lost message has no arrowhead.
         if event.kind != Kind::Send {
             write!(f, " marker-end=\"url(#{relation:?})\"")?;
         }

@@ -1,15 +1,15 @@
-//! A diagram for the terminal: a line for each event.
+//! The text renderer, which prints one line per event.
 
 use core::fmt::{self, Display, Write};
 
 use super::escape::{Letters, len, short};
 use super::{Event, History, Kind};
 
-/// The columns of a terminal.
+/// The width of the diagram, in columns.
 const WIDTH: usize = 100;
-/// Columns before the first lane: the number of an event.
+/// The columns before the first lane, which hold the event's index.
 const MARGIN: usize = 5;
-/// The most columns from one lane to the next.
+/// The maximum distance between lanes, in columns.
 const GAP_MAX: usize = 32;
 
 pub(super) fn draw<W: Display, const N: usize>(
@@ -36,7 +36,7 @@ pub(super) fn draw<W: Display, const N: usize>(
     Ok(())
 }
 
-/// A line in the making. What does not fit is left out.
+/// A buffer for one line. Text that does not fit is cut off.
 struct Line {
     letters: [char; WIDTH],
     gap: usize,
@@ -85,7 +85,7 @@ impl Line {
             });
             self.arrow(self.lane(from), at, &source)?;
             if from > event.process {
-                // The number stands in the same gap only if the message comes from next door.
+                // The send event's number shares this gap only if the sender is in the next lane.
                 let is_next = from == event.process + 1;
                 let taken = 5 + if is_next { len(&source) } else { 0 };
                 words = (at + 3, self.gap.saturating_sub(taken));
@@ -96,7 +96,7 @@ impl Line {
         self.put(at - 1, format_args!(" {} ", short(&event.what, len_max)))
     }
 
-    /// From one lane to another, with the number of the event it comes from at its beginning.
+    /// Draws an arrow between two columns, with the send event's number at its tail.
     fn arrow(&mut self, from: usize, to: usize, source: impl Display) -> fmt::Result {
         for at in from.min(to)..from.max(to) {
             if let Some(place) = self.letters.get_mut(at) {

@@ -1,21 +1,22 @@
-//! Causality for more processes than one can count: certain where events are unrelated, a guess where they seem
-//! related.
+//! Bloom clocks: probabilistic causality in a fixed size, for any number of processes.
 
 use core::fmt;
 
 use crate::{BufferTooSmall, Canonical, Causality, DecodeError, Jitter};
 
-/// A clock of `M` counters for any number of processes, `[Ramabaja19]`, and the stamp of an event: both are the same.
+/// A Bloom clock of `M` counters `[Ramabaja19]`. A copy of the clock is an event's timestamp.
 ///
-/// Each event raises `K` counters that its number chooses, as in a counting Bloom filter. What happened before is in
-/// the stamp of what came later, so a stamp that is larger somewhere is certainly not from before. But one that is
-/// smaller everywhere may be so by accident: the answer is a [`Guess`] that says how likely that is.
+/// Each event hashes to `K` counters and increments them, as in a counting Bloom filter. A
+/// timestamp includes all events before it, so one that has any greater counter is definitely not
+/// earlier. One that has no greater counter may be a false positive, so the result is a [`Guess`]
+/// with a bound on that probability.
 ///
-/// **Never drop or overwrite data because of a guess.** It is good for choosing whom to ask first, for finding
-/// suspicious places in a trace, or as a first question before the exact one.
+/// **Never drop or overwrite data because of a guess.** Use it to choose which peer to ask first,
+/// to find suspicious parts of a trace, or as a filter before an exact check.
 ///
-/// It tells apart what lies close together: once much more than `M / K` events lie between two stamps, everything looks
-/// related and the doubt is complete. `4 * M` bytes, in memory and on the wire; everything is linear in `M`.
+/// It only distinguishes events that are close together. With many more than `M / K` events between
+/// two timestamps, all pairs look ordered and the bound reaches 100 %. A clock takes `4 * M` bytes
+/// in memory and on the wire, and all operations are linear in `M`.
 ///
 /// ```
 /// use clocks::{Causality, vector::Bloom};
@@ -32,8 +33,9 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError, Jitter};
 ///
 /// # Deviations
 ///
-/// The paper estimates the doubt from the sums of all counters, which makes every pair of old stamps look doubtful.
-/// Here it is an upper bound that rests on how many counters differ.
+/// The paper estimates the false positive rate from the sums of all counters, which makes it high
+/// for every pair of old timestamps. Here it is an upper bound based on the number of counters that
+/// differ.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
@@ -43,21 +45,23 @@ pub struct Bloom<const M: usize, const K: usize> {
     counters: [u32; M],
 }
 
-/// What two stamps of a [`Bloom`] clock look like. Not a reason to drop data.
+/// The probable relation of two [`Bloom`] timestamps. Never drop data because of it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Guess {
-    /// [`Causality::Concurrent`] is certain, all else may be concurrent as well.
+    /// [`Causality::Concurrent`] is certain. Any other result may be a false positive.
     pub causality: Causality,
-    /// How often, in a million, two concurrent events look as related as these or more: an upper bound, zero if the
-    /// answer is certain. Whoever believes only guesses with less doubt than some limit takes no more concurrent pairs
-    /// than that for related.
+    /// An upper bound, in parts per million, on the probability that two concurrent events look at
+    /// least this strongly ordered. It is zero if the result is certain. If you accept only guesses
+    /// below some limit, at most that fraction of concurrent pairs is mistaken for ordered.
     pub doubt_ppm: u32,
 }
 
-/// A counter of a [`Bloom`] clock is at its end, after some `2^32 * M / K` events of all processes, or somebody claimed
-/// so. Nothing changed. All have to start with new clocks.
+/// A counter of a [`Bloom`] clock would overflow. Nothing changed.
+///
+/// This happens after about `2^32 * M / K` events in the whole system, or through a forged message.
+/// All processes need new clocks.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -72,15 +76,17 @@ impl fmt::Display for Exhausted {
 impl core::error::Error for Exhausted {}
 
 impl<const M: usize, const K: usize> Bloom<M, K> {
-    /// Before any event.
+    /// Creates a clock that has seen no events.
     #[inline]
     #[must_use]
     pub const fn new() -> Self {
         Self { counters: [0; M] }
     }
 
-    /// Counts an event. No two events of the whole system may have the same number: take the number of the process for
-    /// the high bits and a counter for the low ones.
+    /// Records an event.
+    ///
+    /// `event` must be unique in the whole system. For example, put the process number in its high
+    /// bits and a counter in its low bits.
     ///
     /// # Errors
     ///
@@ -95,8 +101,8 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
         Ok(())
     }
 
-    /// Counts the arrival of a message, which is an event with a number of its own, and takes over what the message
-    /// knows.
+    /// Merges a message's timestamp and records the receive event, which needs its own unique
+    /// `event`.
     ///
     /// # Errors
     ///
@@ -108,8 +114,10 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
         self.tick(event)
     }
 
-    /// Takes over what `other` knows, without counting an event. The result is no stamp: count an event before comparing
-    /// it, or the doubt of a [`Guess`] is too low.
+    /// Merges `other` without recording an event.
+    ///
+    /// The result is not a timestamp. Record an event before comparing it, or the [`Guess`]
+    /// understates the false positive rate.
     #[inline]
     pub fn merge(&mut self, other: &Self) {
         for (own, theirs) in self.counters.iter_mut().zip(&other.counters) {
@@ -117,7 +125,7 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
         }
     }
 
-    /// How the events of these two stamps seem to be related.
+    /// The probable relation between the events of these two timestamps.
     #[must_use]
     pub fn guess(&self, other: &Self) -> Guess {
         let (mut more, mut less) = (0_u64, 0_u64);
@@ -136,8 +144,9 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
         }
     }
 
-    /// The chance that an event hides: that all its `K` counters are among those by which the other stamp exceeds what
-    /// came before the event. These are the ones that still differ, and at most `K` that the event has made equal.
+    /// The probability of a false positive: that all `K` counters of an event are among those in
+    /// which the other timestamp exceeds the event's past. Those are the `differ` counters that
+    /// still differ, plus at most `K` that the event has made equal.
     fn doubt_ppm(differ: u64) -> u32 {
         let all = M.max(1) as u64;
         let exceeded = differ.saturating_add(K as u64).min(all);
@@ -145,7 +154,7 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
         u32::try_from(chance).unwrap_or(1_000_000)
     }
 
-    /// Which counters an event raises; one may be chosen twice.
+    /// The indexes of the counters that an event increments. They may repeat.
     fn places(event: u64) -> impl Iterator<Item = usize> {
         let mut draws = Jitter::new(event);
         (0..K).filter_map(move |_| usize::try_from(draws.below(M as u64)).ok())

@@ -1,41 +1,38 @@
 //! Differential vector clocks (Singhal-Kshemkalyani), which send only the counters that changed.
 //!
-//! # The problem
+//! A vector clock of 64 processes adds 512 bytes to every message, although few counters usually
+//! change between two messages on a link.
 //!
-//! A vector clock of 64 processes puts 512 bytes on every message, although most processes talk to few others and
-//! little changes between two messages.
+//! On a FIFO link the receiver has the previous message, so the next one needs only the counters
+//! that have changed since `[Singhal92]`. The sender tracks that with two arrays of its own event
+//! numbers: when each counter was last updated, and when it last sent to each peer.
 //!
-//! # The idea
-//!
-//! Whoever gets the messages of a link in order has what the last one said, so the next one need only say what has
-//! changed since `[Singhal92]`. Two arrays are enough to know it: at which own event each counter was last updated, and
-//! at which own event the last message left for each peer.
-//!
-//! All rests on the order of the link, so it is checked rather than believed: a [`Delta`] says after which message it
-//! follows. Where one is missing, the next is refused, and [`Clock::resynchronise`] makes the sender say everything
-//! again.
+//! The FIFO order is checked, not assumed. Each [`Delta`] names the message that it follows. After
+//! a gap the receiver rejects the next delta, and [`Clock::resynchronise`] makes the sender send
+//! its full vector.
 //!
 //! # Bounds
 //!
-//! `32 * N` bytes and a place. On the wire a delta has 8 bytes, a bit for each place, and 8 bytes for each counter that
-//! changed: 24 instead of 512 bytes among 64 processes if only the sender has done something, 528 if all have. Every
-//! operation is one pass over `N`.
+//! A clock takes `32 * N` bytes plus an index. A delta takes 8 bytes, one bit per process, and 8
+//! bytes per changed counter. With 64 processes, that is 24 bytes instead of 512 if only the
+//! sender's counter changed, and 528 if all did. Every operation makes one pass over `N` counters.
 //!
 //! # Deviations
 //!
-//! The paper numbers nothing and assumes the order; here the number of the sending event, which travels anyway, tells
-//! one message from another. The receiver's own counter is left out, because nobody knows it better, except in a
-//! message that says everything: there it shows a receiver that it has forgotten its clock.
+//! The paper assumes FIFO order and does not number messages. Here the sender's own counter, which
+//! is sent anyway, identifies the message. The receiver's counter is omitted, because the receiver
+//! knows it best. Only a full vector includes it, so that a receiver can detect that it has lost
+//! its clock.
 
 use core::fmt;
 
 use super::{Dense, ObserveError, TickError};
 use crate::{BufferTooSmall, Canonical, DecodeError};
 
-/// The vector clock of one process, and what its peers have heard of it.
+/// The vector clock of one process, with a record of what it has sent to each peer.
 ///
-/// Links must keep the order of their messages and should not lose any; each direction counts for itself. What arrives
-/// in another order is refused and is no event.
+/// Each direction of a link must be FIFO and should not lose messages. A message that arrives out
+/// of order is rejected and does not count as an event.
 ///
 /// ```
 /// use clocks::vector::{Dense, delta::Clock};
@@ -52,31 +49,33 @@ use crate::{BufferTooSmall, Canonical, DecodeError};
 pub struct Clock<const N: usize> {
     place: usize,
     clock: Dense<N>,
-    /// At which own event each counter was last updated.
+    /// For each counter, the local event at which it was last updated.
     updated: [u64; N],
-    /// At which own event the last message left for each peer; zero if it has none to build on.
+    /// For each peer, the local event of the last send, or zero if it needs a full vector.
     sent: [u64; N],
-    /// At which event of each peer the last message that arrived from there had left.
+    /// For each peer, its send event of the last message received from it.
     received: [u64; N],
 }
 
-/// What a message says about the clock of its sender: the counters that its receiver does not know yet.
+/// The counters of the sender's clock that the receiver may not have yet.
 ///
-/// It is not the stamp of the message. Its receiver knows exactly what happened before its own event, but cannot
-/// compare the departure with others; where that matters, send a [`Dense`].
+/// A delta is not the message's timestamp. It gives the receive event an exact timestamp, but the
+/// send event cannot be compared with others. If you need that, send a [`Dense`].
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Delta<const N: usize> {
-    /// The event of the sender that sent the message before this one; zero if this one builds on none.
+    /// The send event of the previous message on this link, or zero if this is a full vector.
     since: u64,
-    /// Zero where nothing is new.
+    /// The changed counters, with zeros for the others.
     news: Dense<N>,
 }
 
 impl<const N: usize> Clock<N> {
-    /// The clock of the process at `place`, with what it knew when it stopped, or nothing if it is new. The first
-    /// message to each peer says everything. `None` if there is no such place.
+    /// Creates the clock of the process with index `place`, or returns `None` if `place >= N`.
+    ///
+    /// `clock` is the persisted vector after a restart, and all zeros for a new process. The first
+    /// message to each peer carries the full vector.
     #[must_use]
     pub fn new(place: usize, clock: Dense<N>) -> Option<Self> {
         (place < N).then_some(Self {
@@ -88,14 +87,14 @@ impl<const N: usize> Clock<N> {
         })
     }
 
-    /// The plain vector clock: the stamp of the last event.
+    /// The full vector clock, which is the timestamp of the last event.
     #[inline]
     #[must_use]
     pub const fn clock(&self) -> &Dense<N> {
         &self.clock
     }
 
-    /// Counts an event that concerns nobody else.
+    /// Records a local event.
     ///
     /// # Errors
     ///
@@ -105,11 +104,12 @@ impl<const N: usize> Clock<N> {
         self.clock.tick(self.place)
     }
 
-    /// Counts the departure of a message and gives what is to travel with it. Call it in the order of the link.
+    /// Records a send event, and returns the delta to attach to the message. Send the messages in
+    /// the order of these calls.
     ///
     /// # Errors
     ///
-    /// [`TickError`], [`TickError::NoPlace`] being about `to`; nothing changed.
+    /// [`TickError`], with [`TickError::NoPlace`] if `to >= N`. Nothing changed.
     pub fn send(&mut self, to: usize) -> Result<Delta<N>, TickError> {
         let sent = self.sent.get_mut(to).ok_or(TickError::NoPlace)?;
         self.clock.tick(self.place)?;
@@ -128,7 +128,7 @@ impl<const N: usize> Clock<N> {
         Ok(Delta { since, news })
     }
 
-    /// Counts the arrival of a message and takes over what it says.
+    /// Applies a message's delta and records the receive event.
     ///
     /// # Errors
     ///
@@ -156,8 +156,9 @@ impl<const N: usize> Clock<N> {
         Ok(())
     }
 
-    /// Lets the next message to a peer say everything, because the peer refused one with [`ReceiveError::Missing`], or
-    /// because the link was made anew. Nothing happens if there is no such peer.
+    /// Makes the next message to `peer` carry the full vector. An unknown peer is ignored.
+    ///
+    /// Call it after the peer has reported [`ReceiveError::Missing`], and after a reconnection.
     #[inline]
     pub fn resynchronise(&mut self, peer: usize) {
         if let Some(sent) = self.sent.get_mut(peer) {
@@ -176,13 +177,13 @@ pub enum ReceiveError {
     NoPlace,
     /// As [`ObserveError::Exhausted`].
     Exhausted,
-    /// As [`ObserveError::Forgotten`]. Begin anew with the clock that was kept.
+    /// As [`ObserveError::Forgotten`]. Create the clock again from the persisted vector.
     Forgotten,
-    /// A message that the same sender sent before this one has not arrived. If it is late, receive it first and then
-    /// this one; if it is lost, let the sender call [`Clock::resynchronise`].
+    /// An earlier message from this sender has not arrived. If it is delayed, receive it first and
+    /// then this one. If it is lost, have the sender call [`Clock::resynchronise`].
     Missing,
-    /// This message has arrived before, or one that was sent after it has. Drop it. If nothing else comes from a sender
-    /// any more, it has restarted without its clock.
+    /// This message or a later one has already been received. Drop it. If all messages from a
+    /// sender fail like this, it has restarted without its clock.
     Repeated,
 }
 
@@ -214,8 +215,8 @@ impl fmt::Display for ReceiveError {
 
 impl core::error::Error for ReceiveError {}
 
-/// The event it builds on; then for every eight places a byte that says which of them are news, the lowest bit for the
-/// first, and their counters.
+/// The previous send event. Then, for each group of eight processes, a bitmap byte (least
+/// significant bit first) and the changed counters.
 impl<const N: usize> Canonical for Delta<N> {
     const LEN_MAX: usize = u64::LEN_MAX + N.div_ceil(8) + Dense::<N>::LEN_MAX;
 

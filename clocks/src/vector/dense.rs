@@ -1,22 +1,21 @@
-//! A counter for each place in an array.
+//! The vector clock as an array of counters.
 
 use core::cmp::Ordering;
 
 use super::{ObserveError, TickError};
 use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 
-/// How many counters are compared before asking whether the answer is known. Asking more often costs more than it
-/// saves.
+/// The number of counters compared between checks for an early exit. More frequent checks cost more
+/// than they save.
 const CHUNK: usize = 8;
 
-/// A vector clock for processes that are numbered from 0 to `N - 1`, and the stamp of an event: both are the same
-/// vector.
+/// A vector clock for processes numbered `0..N`. A copy of the clock is an event's timestamp.
 ///
-/// A process calls [`tick`](Dense::tick) for each event of its own, sends a copy with each message, and calls
-/// [`observe`](Dense::observe) with what arrives. `N` is part of what is written, so all must agree on it; unused
-/// places stay zero.
+/// A process calls [`tick`](Dense::tick) for each local event, sends a copy with each message, and
+/// calls [`observe`](Dense::observe) for each message received. The encoding depends on `N`, so all
+/// processes must agree on it. Unused slots stay zero.
 ///
-/// `8 * N` bytes, in memory and on the wire. Everything is linear in `N`.
+/// It takes `8 * N` bytes in memory and on the wire, and all operations are linear in `N`.
 ///
 /// ```
 /// use clocks::{Causality, vector::Dense};
@@ -41,35 +40,35 @@ pub struct Dense<const N: usize> {
 }
 
 impl<const N: usize> Dense<N> {
-    /// Before any event.
+    /// Creates a clock that has seen no events.
     #[inline]
     #[must_use]
     pub const fn new() -> Self {
         Self { counters: [0; N] }
     }
 
-    /// With these counters, such as a process wrote down before it restarted.
+    /// Creates a clock from its counters, for example those persisted before a restart.
     #[inline]
     #[must_use]
     pub const fn from_counters(counters: [u64; N]) -> Self {
         Self { counters }
     }
 
-    /// All counters, by place.
+    /// The counters, by process index.
     #[inline]
     #[must_use]
     pub const fn counters(&self) -> &[u64; N] {
         &self.counters
     }
 
-    /// How many events of `place` are known here; `None` if there is no such place.
+    /// The counter of the process with index `place`, or `None` if `place >= N`.
     #[inline]
     #[must_use]
     pub fn get(&self, place: usize) -> Option<u64> {
         self.counters.get(place).copied()
     }
 
-    /// Counts an event of `place`: something happens there, or a message leaves it.
+    /// Records a local or send event of the process with index `place`.
     ///
     /// # Errors
     ///
@@ -81,7 +80,8 @@ impl<const N: usize> Dense<N> {
         Ok(())
     }
 
-    /// Counts the arrival of a message at `place`, which is an event as well, and takes over what the message knows.
+    /// Merges a message's timestamp, and records the receive event of the process with index
+    /// `place`.
     ///
     /// # Errors
     ///
@@ -106,16 +106,17 @@ impl<const N: usize> Dense<N> {
         known.checked_add(1).ok_or(ObserveError::Exhausted)
     }
 
-    /// Takes over what `other` knows, without counting an event. The order of merges does not matter, nor do repeats.
+    /// Takes the pointwise maximum with `other`, without recording an event. Merging is commutative
+    /// and idempotent.
     #[inline]
     pub fn merge(&mut self, other: &Self) {
-        // Without a branch, because what is news to whom cannot be predicted.
+        // This is branch-free, because which side is greater is unpredictable.
         for (own, theirs) in self.counters.iter_mut().zip(&other.counters) {
             *own = (*own).max(*theirs);
         }
     }
 
-    /// How the events of these two stamps are related.
+    /// The happens-before relation between the events of these two timestamps.
     #[inline]
     #[must_use]
     pub fn causality(&self, other: &Self) -> Causality {
@@ -133,7 +134,7 @@ impl<const N: usize> Dense<N> {
     }
 }
 
-/// Notes whether either side has a larger counter, without a branch.
+/// Sets `left` or `right` if that side has a greater counter, without branching.
 #[inline]
 fn news(own: &[u64], theirs: &[u64], left: &mut bool, right: &mut bool) {
     for (own, theirs) in own.iter().zip(theirs) {
@@ -148,7 +149,7 @@ impl<const N: usize> Default for Dense<N> {
     }
 }
 
-/// [`Dense::causality`] as an order in part: `None` for concurrent events.
+/// The partial order of [`Dense::causality`]: `None` for concurrent events.
 impl<const N: usize> PartialOrd for Dense<N> {
     #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
@@ -156,7 +157,8 @@ impl<const N: usize> PartialOrd for Dense<N> {
     }
 }
 
-/// The counters by place, 8 bytes each. Bytes do not sort as causality does: no order of bytes can.
+/// The counters in index order, 8 bytes each. The byte order does not reflect causality, which is
+/// only a partial order.
 impl<const N: usize> Canonical for Dense<N> {
     const LEN_MAX: usize = N * u64::LEN_MAX;
 

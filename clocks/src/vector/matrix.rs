@@ -1,23 +1,24 @@
-//! A vector for each process: what I know of what it knows.
+//! Matrix clocks, which hold the latest known vector clock of every process.
 
 use super::{Dense, ObserveError, TickError};
 use crate::{BufferTooSmall, Canonical, DecodeError};
 
-/// The clock of one of `N` processes that also knows how much the others know, so that it can tell what everybody has
-/// seen.
+/// A matrix clock, with which one of `N` processes can tell which events all of them have seen.
 ///
-/// A replicated log may drop an entry once no one will ask for it again. The vector of a process says what *it* has
-/// seen. Here it keeps the latest vector that it has heard of for everybody, at first or second hand `[Wuu84]`, and
-/// what is in all of them is [`stable`](Matrix::stable).
+/// A replicated log can drop an entry once every process has it. A vector clock shows only what its
+/// own process has seen. A matrix clock also keeps the latest vector that it has learnt of for
+/// every other process, directly or indirectly `[Wuu84]`. Events that are in all of them are
+/// [`stable`](Matrix::stable).
 ///
-/// A process that stays silent holds everything back for all; only a group without it goes on. So does a place that
-/// nobody has: `N` is the size of the group, not the largest that it may have. Keep the matrix together with what it
-/// counts: a process that comes back with an older one lacks what others have dropped because it had seen it.
+/// A silent process stops events from becoming stable until the group continues without it. So does
+/// an unused slot, so `N` must be the exact size of the group. Persist the matrix together with the
+/// data: a process that restarts from an older state lacks entries that the others have dropped
+/// because it had seen them.
 ///
-/// **The memory is that of `N` vectors**: `8 * N * N` bytes, 512 for 8 processes and 32 KiB for 64, and a place. So is
-/// a message with all of it. Where that is too much, send only [`clock`](Matrix::clock) and call
-/// [`observe_vector`](Matrix::observe_vector): then what others know is learnt only from themselves, and entries are
-/// kept a little longer.
+/// **A matrix takes `8 * N * N` bytes** plus an index, in memory and in a message: 512 bytes for 8
+/// processes and 32 KiB for 64. If that is too much for a message, send only
+/// [`clock`](Matrix::clock) and call [`observe_vector`](Matrix::observe_vector). Each process's
+/// vector is then learnt only from that process, so entries are kept a little longer.
 ///
 /// ```
 /// use clocks::vector::Matrix;
@@ -36,14 +37,14 @@ use crate::{BufferTooSmall, Canonical, DecodeError};
 #[cfg_attr(feature = "serde", serde(try_from = "Parts<N>"))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Matrix<const N: usize> {
-    /// Whose clock it is: below `N`.
+    /// The index of the owning process, below `N`.
     place: u16,
     #[cfg_attr(feature = "serde", serde(with = "crate::array"))]
     rows: [Dense<N>; N],
 }
 
 impl<const N: usize> Matrix<N> {
-    /// The clock of the process at `place` before any event; `None` if there is no such place.
+    /// Creates the clock of the process with index `place`, or returns `None` if `place >= N`.
     #[must_use]
     pub fn new(place: usize) -> Option<Self> {
         let rows = [const { Dense::new() }; N];
@@ -51,33 +52,33 @@ impl<const N: usize> Matrix<N> {
         (usize::from(place) < N).then_some(Self { place, rows })
     }
 
-    /// The plain vector clock of this process: the stamp of its last event.
+    /// This process's own vector clock, which is the timestamp of its last event.
     #[inline]
     #[must_use]
     pub fn clock(&self) -> &Dense<N> {
-        // There always is a row for `place`.
+        // The row always exists, because `place < N`.
         self.row(usize::from(self.place))
             .unwrap_or(const { &Dense::new() })
     }
 
-    /// What `process` knows, as far as this one has heard; `None` if there is no such process.
+    /// The latest known vector clock of `process`, or `None` if `process >= N`.
     #[inline]
     #[must_use]
     pub fn row(&self, process: usize) -> Option<&Dense<N>> {
         self.rows.get(process)
     }
 
-    /// How many events of `process` everybody has seen, this one included; `None` if there is no such process.
+    /// The number of events of `process` that all processes have seen, or `None` if `process >= N`.
     ///
-    /// Whoever has seen an event has seen all that happened before it. So what was kept for those who might not know of
-    /// these events can go. It never sinks.
+    /// A process that has seen an event has also seen its causal past, so data that was kept only
+    /// to pass on these events can be dropped. The value never decreases.
     #[must_use]
     pub fn stable(&self, process: usize) -> Option<u64> {
         let column = self.rows.iter().map(|row| row.get(process));
         column.min().flatten()
     }
 
-    /// Counts an event of this process: something happens, or a message leaves.
+    /// Records a local or send event.
     ///
     /// # Errors
     ///
@@ -89,8 +90,8 @@ impl<const N: usize> Matrix<N> {
         own.tick(place)
     }
 
-    /// Counts the arrival of a message that carries the whole matrix of its sender, and takes over what it knows, also
-    /// of third parties. One pass over `N * N` counters.
+    /// Merges the sender's whole matrix, including its rows for other processes, and records the
+    /// receive event. It makes one pass over `N * N` counters.
     ///
     /// # Errors
     ///
@@ -99,7 +100,7 @@ impl<const N: usize> Matrix<N> {
         self.observe_vector(usize::from(message.place), message.clock())?;
         let rows = self.rows.iter_mut().zip(&message.rows).enumerate();
         for (process, (own, theirs)) in rows {
-            // Nobody knows better than this process what it knows.
+            // This process's own row is authoritative.
             if process != usize::from(self.place) {
                 own.merge(theirs);
             }
@@ -107,11 +108,11 @@ impl<const N: usize> Matrix<N> {
         Ok(())
     }
 
-    /// Counts the arrival of a message that carries only the vector of its sender.
+    /// Merges a message that carries only the sender's vector, and records the receive event.
     ///
     /// # Errors
     ///
-    /// [`ObserveError`], [`ObserveError::NoPlace`] being about `from`; nothing changed.
+    /// [`ObserveError`], with [`ObserveError::NoPlace`] if `from >= N`. Nothing changed.
     pub fn observe_vector(&mut self, from: usize, message: &Dense<N>) -> Result<(), ObserveError> {
         if from >= N {
             return Err(ObserveError::NoPlace);
@@ -126,7 +127,7 @@ impl<const N: usize> Matrix<N> {
     }
 }
 
-/// Whose it is in 2 bytes, then the rows by process.
+/// The owner's index in 2 bytes, then the rows in index order.
 impl<const N: usize> Canonical for Matrix<N> {
     const LEN_MAX: usize = u16::LEN_MAX + N * Dense::<N>::LEN_MAX;
 
@@ -145,7 +146,7 @@ impl<const N: usize> Canonical for Matrix<N> {
     }
 }
 
-/// A matrix before it is known that its place exists.
+/// A deserialized matrix whose index has not been validated.
 #[cfg(feature = "serde")]
 #[derive(serde::Deserialize)]
 #[serde(rename = "Matrix")]

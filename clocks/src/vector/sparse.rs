@@ -1,4 +1,4 @@
-//! A counter for each identifier that has been heard of.
+//! The vector clock as a map from process id to counter.
 
 use core::cmp::Ordering;
 
@@ -6,13 +6,15 @@ use super::{Full, ObserveError, TickError};
 use crate::counters::Counters;
 use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 
-/// A vector clock for up to `N` processes that are known by identifiers, and the stamp of an event: both are the same.
+/// A vector clock for up to `N` processes with arbitrary ids. A copy of the clock is an event's
+/// timestamp.
 ///
-/// A process takes room from its first event on, and keeps it: to forget one would make related events look concurrent.
-/// Clocks of different processes need not have met the same ones; who is missing has had no events.
+/// A process gets an entry with its first event. Entries are never removed, because that would make
+/// ordered events look concurrent. Two clocks need not have the same entries, and a missing one
+/// counts as zero.
 ///
-/// `N` entries of an identifier and 8 bytes, and a length. On the wire only those that are used. Looking up a counter
-/// is a binary search, everything else is linear.
+/// It takes `N` entries of an id and 8 bytes, plus a length. Only the entries in use are encoded.
+/// Lookup is a binary search, and all other operations are linear.
 ///
 /// ```
 /// use clocks::{Causality, vector::Sparse};
@@ -38,7 +40,7 @@ pub struct Sparse<I, const N: usize> {
 }
 
 impl<I, const N: usize> Sparse<I, N> {
-    /// Before any event.
+    /// Creates a clock that has seen no events.
     #[inline]
     #[must_use]
     pub const fn new() -> Self {
@@ -49,20 +51,20 @@ impl<I, const N: usize> Sparse<I, N> {
 }
 
 impl<I: Copy + Ord, const N: usize> Sparse<I, N> {
-    /// How many events of `process` are known here.
+    /// The counter of `process`, which is 0 if it has no entry.
     #[inline]
     #[must_use]
     pub fn get(&self, process: I) -> u64 {
         self.counters.get(process)
     }
 
-    /// The processes that have had events, in their order, and how many of each are known.
+    /// The processes and their non-zero counters, in order of id.
     #[inline]
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (I, u64)> + ExactSizeIterator + '_ {
         self.counters.iter()
     }
 
-    /// Counts an event of `process`: something happens there, or a message leaves it.
+    /// Records a local or send event of `process`.
     ///
     /// # Errors
     ///
@@ -76,7 +78,7 @@ impl<I: Copy + Ord, const N: usize> Sparse<I, N> {
             .map_err(|Full| TickError::NoPlace)
     }
 
-    /// Counts the arrival of a message at `process`, which is an event as well, and takes over what the message knows.
+    /// Merges a message's timestamp, and records the receive event of `process`.
     ///
     /// # Errors
     ///
@@ -88,7 +90,7 @@ impl<I: Copy + Ord, const N: usize> Sparse<I, N> {
             return Err(ObserveError::Forgotten);
         }
         let next = known.checked_add(1).ok_or(ObserveError::Exhausted)?;
-        // The first event of the receiver needs a place beside those that the message brings.
+        // The receiver's first event needs a slot in addition to those of the message.
         if known == 0 && self.counters.len_merged(&message.counters) >= N {
             return Err(ObserveError::NoPlace);
         }
@@ -98,17 +100,18 @@ impl<I: Copy + Ord, const N: usize> Sparse<I, N> {
             .map_err(|Full| ObserveError::NoPlace)
     }
 
-    /// Takes over what `other` knows, without counting an event. The order of merges does not matter, nor do repeats.
+    /// Takes the pointwise maximum with `other`, without recording an event. Merging is commutative
+    /// and idempotent.
     ///
     /// # Errors
     ///
-    /// [`Full`]: the two know more than `N` processes between them. Nothing changed.
+    /// [`Full`] if the result would have more than `N` processes. Nothing changed.
     #[inline]
     pub fn merge(&mut self, other: &Self) -> Result<(), Full> {
         self.counters.merge(&other.counters)
     }
 
-    /// How the events of these two stamps are related.
+    /// The happens-before relation between the events of these two timestamps.
     #[inline]
     #[must_use]
     pub fn causality(&self, other: &Self) -> Causality {
@@ -122,7 +125,7 @@ impl<I, const N: usize> Default for Sparse<I, N> {
     }
 }
 
-/// [`Sparse::causality`] as an order in part: `None` for concurrent events.
+/// The partial order of [`Sparse::causality`]: `None` for concurrent events.
 impl<I: Copy + Ord, const N: usize> PartialOrd for Sparse<I, N> {
     #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
@@ -130,7 +133,7 @@ impl<I: Copy + Ord, const N: usize> PartialOrd for Sparse<I, N> {
     }
 }
 
-/// The number of processes in 2 bytes, then each in order: identifier and counter.
+/// The number of entries in 2 bytes, then each id and its counter, in order of id.
 impl<I: Canonical + Copy + Ord, const N: usize> Canonical for Sparse<I, N> {
     const LEN_MAX: usize = Counters::<I, N>::LEN_MAX;
 

@@ -1,20 +1,20 @@
-//! Synchronisation that notices a replica which has lost its state or shares its id.
+//! Synchronisation that detects a replica which has lost its state or shares its id.
 //!
-//! A replica that was wiped or restored from a backup counts changes that it has counted before. Two
-//! values then have one dot, and [`Siblings::sync`] takes them for the same. The replica cannot know
-//! that by itself, but a peer's set may show it.
+//! A replica that was wiped or restored from a backup reuses counters. Two values then have the
+//! same dot, and [`Siblings::sync`] treats them as one. The replica cannot detect that by itself,
+//! but a peer's set may show it.
 
 use core::fmt;
 
 use super::{Dot, Full, Siblings};
 
 impl<I: Copy + Ord, V: Clone + PartialEq, const N: usize, const S: usize> Siblings<I, V, N, S> {
-    /// As [`sync`](Siblings::sync) for replica `id`, which owns this set, but refuses if the two sets
-    /// show that a dot was or would be used twice.
+    /// As [`sync`](Siblings::sync) for replica `id`, which owns this set, but refuses if the two
+    /// sets show that a dot was or would be used twice.
     ///
-    /// This is a safety net, and a replica that has lost state must still take a new
-    /// [`Incarnation`](super::Incarnation): a reused dot leaves no trace once one of its values is
-    /// replaced and the replica has counted as far as before.
+    /// This is only a safety net. A replica that has lost state must still take a new
+    /// [`Incarnation`](super::Incarnation), because a reused dot leaves no trace once one of its
+    /// values is replaced and the counter has caught up.
     ///
     /// ```
     /// use clocks::version::{Siblings, SyncError, VersionVector};
@@ -52,20 +52,20 @@ impl<I: Copy + Ord, V: Clone + PartialEq, const N: usize, const S: usize> Siblin
     }
 }
 
-/// Why [`Siblings::sync_checked`] refused. Nothing changed.
+/// Why [`Siblings::sync_checked`] failed. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum SyncError<I> {
-    /// The two sets know more than `N` replicas between them; see [`Siblings::sync`].
+    /// The result would have more than `N` replicas; see [`Siblings::sync`].
     Full,
     /// The two sets have different values under this dot. Its replica has lost state or shares its
     /// id, and needs a new one. Read both sets, and write one value with their merged contexts.
     DotReused(Dot<I>),
-    /// The other set knows changes of this replica that this set does not: this replica has lost
-    /// state or shares its id. Take a new id, and write the values of the old one again under it,
-    /// because the other set may count them as replaced.
+    /// The other set has updates from this replica that this set lacks, so this replica has lost
+    /// state or shares its id. Take a new id and write the old id's values again under it, because
+    /// the other set may consider them replaced.
     RolledBack,
 }
 

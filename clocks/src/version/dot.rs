@@ -1,25 +1,27 @@
-//! The name of one change.
+//! The identifiers of updates and of replica incarnations.
 
 use core::num::NonZeroU64;
 
 use crate::{BufferTooSmall, Canonical, DecodeError};
 
-/// One change: the replica that made it, and its number among the changes of that replica, from 1.
+/// The identifier of an update: the replica that made it and that replica's counter, which starts
+/// at 1.
 ///
-/// The order is by replica, then by number. It is total and says nothing about causes.
+/// Dots are ordered by replica, then by counter. That order is total and unrelated to causality.
 ///
-/// An identifier and 8 bytes, in memory and on the wire; an `Option` takes no more.
+/// A dot takes an id and 8 bytes, in memory and on the wire. An `Option<Dot>` has the same size.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Dot<I> {
-    /// The replica that made the change.
+    /// The replica that made the update.
     pub id: I,
-    /// The number of the change.
+    /// The update's sequence number at that replica.
     pub counter: NonZeroU64,
 }
 
-/// The identifier, then the counter: bytes sort as dots do if those of the identifier do.
+/// The id, then the counter. The encoding preserves the order of dots if that of `I` preserves the
+/// order of ids.
 impl<I: Canonical> Canonical for Dot<I> {
     const LEN_MAX: usize = I::LEN_MAX + u64::LEN_MAX;
 
@@ -37,10 +39,10 @@ impl<I: Canonical> Canonical for Dot<I> {
     }
 }
 
-/// An identifier for a replica that may lose its memory or leave and come back: a name and how often it began anew.
+/// A replica id with an epoch, for replicas that may lose their state or rejoin.
 ///
-/// A replica that counts from 1 again needs an epoch that it never had. Keep the epoch where it survives what the
-/// counters do not, let an authority hand it out, or draw it at random.
+/// A replica that counts from 1 again needs an epoch that it has never used. Keep the epoch in
+/// storage that outlives the counters, get it from an authority, or draw it at random.
 ///
 /// ```
 /// use clocks::version::{Incarnation, VersionVector};
@@ -58,9 +60,9 @@ impl<I: Canonical> Canonical for Dot<I> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Incarnation<I> {
-    /// Who it is.
+    /// The replica's permanent id.
     pub id: I,
-    /// Which of its lives.
+    /// Distinguishes the incarnations of that replica.
     pub epoch: u32,
 }
 

@@ -1,28 +1,28 @@
-//! One version that stands by itself.
+//! Dotted version vectors, which describe a single version.
 
 use super::{Dot, VersionVector};
 use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 
-/// A version of some data: the change that made it, and all changes that its writer had seen `[Preguica10]`.
+/// A dotted version vector: the update that created a version, and all that its writer had seen
+/// `[Preguica10]`.
 ///
-/// # The problem
+/// Clients are too many to have entries of their own, so a server counts their writes under its id.
+/// With plain version vectors, two clients that read the same version and then write in turn get
+/// `{server: 2}` and `{server: 3}`. The second write wrongly appears to supersede the first.
 ///
-/// Clients write through a server, and the server counts the change under its own name, because there are too many
-/// clients to give each an entry. Two clients that have read the same version and write one after the other then get
-/// `{server: 2}` and `{server: 3}` as version vectors. The second write looks as if it had seen the first.
+/// A dotted version vector keeps the new update apart from its causal past: `2` after
+/// `{server: 1}`, and `3` after `{server: 1}`. Neither is in the past of the other. A past is
+/// causally closed, so one version supersedes another exactly if its past includes the other's dot,
+/// which takes one lookup.
 ///
-/// # The idea
+/// A server creates the dot with [`VersionVector::increment`] on its own vector. The past is the
+/// context that the client got from its last read. A version is obsolete once a context
+/// [includes](VersionVector::includes) its dot. [`Siblings`](super::Siblings) does all this with
+/// one vector for all current values of a key. Use `Dotted` for values that are stored or sent
+/// separately.
 ///
-/// The new change is kept apart from what the writer knew: `2` after `{server: 1}`, and `3` after `{server: 1}`. Neither
-/// is in the past of the other. Since a past is always complete, one version has seen another exactly if it has seen that
-/// one's own change, which is a single look-up.
-///
-/// A server makes the change with [`VersionVector::increment`] on what it has seen itself, and the version from that and
-/// the context that the client sends, which is what the client got with its last read. A version is obsolete for whoever
-/// [includes](VersionVector::includes) its dot. [`Siblings`](super::Siblings) does all this, with one vector for
-/// all current values of a key; versions like this one are for values that are stored or sent apart from each other.
-///
-/// A dot and a version vector, in memory and on the wire. Comparing takes two binary searches.
+/// It takes a dot and a version vector, in memory and on the wire. A comparison takes two binary
+/// searches.
 ///
 /// ```
 /// use clocks::Causality;
@@ -50,31 +50,31 @@ pub struct Dotted<I, const N: usize> {
 }
 
 impl<I: Copy + Ord, const N: usize> Dotted<I, N> {
-    /// The version that the change `dot` made, by somebody who had seen `past`.
+    /// The version created by the update `dot`, whose writer had seen `past`.
     ///
-    /// `None` if the past includes the change itself. Then the replica has forgotten changes of its own and counts them
-    /// again, or the past is made up.
+    /// Returns `None` if `past` includes `dot`. Then the replica has lost state and is reusing
+    /// counters, or `past` is forged.
     #[inline]
     #[must_use]
     pub fn new(dot: Dot<I>, past: VersionVector<I, N>) -> Option<Self> {
         (!past.includes(dot)).then_some(Self { dot, past })
     }
 
-    /// The change that made this version.
+    /// The update that created this version.
     #[inline]
     #[must_use]
     pub const fn dot(&self) -> Dot<I> {
         self.dot
     }
 
-    /// What its writer had seen.
+    /// The updates that its writer had seen.
     #[inline]
     #[must_use]
     pub const fn past(&self) -> &VersionVector<I, N> {
         &self.past
     }
 
-    /// Which of the two versions replaces the other. Both must be versions of the same data.
+    /// Compares two versions, which must be of the same data item.
     #[inline]
     #[must_use]
     pub fn causality(&self, other: &Self) -> Causality {
@@ -106,7 +106,7 @@ impl<I: Canonical + Copy + Ord, const N: usize> Canonical for Dotted<I, N> {
     }
 }
 
-/// As a pair; a dot in its own past is refused.
+/// Serializes as a pair. Deserialization rejects a dot that is in its own past.
 #[cfg(feature = "serde")]
 mod serde {
     use serde::de::{Deserialize, Deserializer, Error};

@@ -1,4 +1,4 @@
-//! The changes that are known when they arrive in any order.
+//! Version vectors with exceptions, for updates that arrive out of order.
 
 use core::fmt;
 use core::iter::from_fn;
@@ -9,24 +9,22 @@ use heapless::Vec;
 use super::{Dot, Full, RetireError};
 use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 
-/// The changes that a replica knows, those included that arrived before their predecessors: a version vector with
-/// exceptions `[Malkhi05]`.
+/// The set of updates that a replica has seen, with gaps: a version vector with exceptions
+/// `[Malkhi05]`.
 ///
-/// # The problem
+/// A [`VersionVector`](super::VersionVector) can only describe a prefix of each replica's updates.
+/// If an update arrives before its predecessor, advancing the vector would lose the missing update
+/// for good, because no peer would send it again. Discarding the early update means transferring it
+/// twice.
 ///
-/// A [`VersionVector`](super::VersionVector) says "all up to this one". When changes travel one by one some arrive early,
-/// because one before them was lost or took another way. To say "all up to the early one" would lose the missing one for
-/// good: nobody would send it again. To throw the early one away costs sending it twice.
+/// So each replica's entry has a base, up to which all updates are known, and a 64-bit window for
+/// the updates after it. The base advances when a gap closes, and [`gaps`](Knowledge::gaps) lists
+/// the updates to request. Missing updates at the very end leave no gap. To find those, send this
+/// value to a peer, and have it send back the updates that the value does not
+/// [include](Knowledge::includes).
 ///
-/// # The idea
-///
-/// For each replica the number up to which all changes are known, and 64 bits for those that follow. When a gap is closed
-/// the number moves on. [`gaps`](Knowledge::gaps) lists what to ask for. That the very last changes of a replica are
-/// missing shows only beside somebody who knows them: send this value to a peer, and let the peer send back the changes
-/// that it does not [include](Knowledge::includes).
-///
-/// The bits reach 64 changes beyond that number. What is further ahead is refused, and so it will be sent again, because
-/// nobody is told that it is known.
+/// An update more than 64 beyond the base is rejected. It is not recorded as known, so it will be
+/// sent again.
 ///
 /// ```
 /// use core::num::NonZeroU64;
@@ -47,20 +45,22 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 ///
 /// # Bounds
 ///
-/// `N` entries of an identifier and 16 bytes, and a length. To insert or look up is a binary search, all else is one pass.
+/// It takes `N` entries of an id and 16 bytes, plus a length. Insertion and lookup are binary
+/// searches, and all other operations make one pass.
 ///
 /// # Deviations
 ///
-/// The paper lists the missing changes, however many, and this a window of bits, so that memory is fixed.
+/// The paper lists any number of missing updates. This type uses a bit window, so that its size is
+/// fixed.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Knowledge<I, const N: usize> {
-    /// Sorted by replica, each once, none without a change.
+    /// Sorted by replica, without duplicates or empty entries.
     entries: Vec<(I, Known), N, u16>,
 }
 
 impl<I, const N: usize> Knowledge<I, N> {
-    /// Of somebody who knows no change.
+    /// Creates an empty set.
     #[inline]
     #[must_use]
     pub const fn new() -> Self {
@@ -71,25 +71,25 @@ impl<I, const N: usize> Knowledge<I, N> {
 }
 
 impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
-    /// The number up to which all changes of a replica are known; 0 if the first is not.
+    /// The counter up to which all updates of a replica are known, or 0 if its first is missing.
     #[inline]
     #[must_use]
     pub fn get(&self, id: I) -> u64 {
         self.known(id).base
     }
 
-    /// Whether that change is known.
+    /// Whether the update `dot` is known.
     #[inline]
     #[must_use]
     pub fn includes(&self, dot: Dot<I>) -> bool {
         self.known(dot.id).includes(dot.counter.get())
     }
 
-    /// Notes that a change has arrived; `false` if it was known.
+    /// Records an update. Returns `false` if it was already known.
     ///
     /// # Errors
     ///
-    /// [`InsertError`]; nothing changed. Do not apply or acknowledge the change.
+    /// [`InsertError`]; nothing changed. Do not apply or acknowledge the update.
     #[inline]
     pub fn insert(&mut self, dot: Dot<I>) -> Result<bool, InsertError> {
         let known = self.known(dot.id);
@@ -111,19 +111,23 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
         Ok(true)
     }
 
-    /// The missing changes of which a later one is known, as ranges of numbers, by replica and in order.
+    /// The ranges of missing counters below each replica's highest known update, in order of
+    /// replica and counter.
     #[inline]
     pub fn gaps(&self) -> impl Iterator<Item = (I, RangeInclusive<u64>)> + '_ {
         let entries = self.entries.iter();
         entries.flat_map(|&(id, known)| known.gaps().map(move |gap| (id, gap)))
     }
 
-    /// Notes all changes that `other` knows. Take over the changes themselves first: what is noted here is not asked for
-    /// again. The order of merges does not matter, nor do repeats. Windows always fit: the longer beginning brings its own.
+    /// Adds all updates that `other` knows.
+    ///
+    /// Copy the updates themselves first, because they are not requested again once they are
+    /// recorded. Merging is commutative and idempotent. A window cannot overflow, because the
+    /// result starts from the higher base.
     ///
     /// # Errors
     ///
-    /// [`Full`]: the two know changes of more than `N` replicas between them. Nothing changed.
+    /// [`Full`] if the result would have more than `N` replicas. Nothing changed.
     pub fn merge(&mut self, other: &Self) -> Result<(), Full> {
         let mut merged = Vec::new();
         for (id, own, theirs) in self.pairs(other) {
@@ -133,7 +137,7 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
         Ok(())
     }
 
-    /// Which of the two knows more.
+    /// Compares the two sets by inclusion.
     #[must_use]
     pub fn causality(&self, other: &Self) -> Causality {
         let (mut left, mut right) = (false, false);
@@ -144,8 +148,10 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
         Causality::from_news(left, right)
     }
 
-    /// Forgets a replica that has made its `last` change, and frees its entry. The [module](super) says when this is
-    /// safe; too early, old changes come back as new ones.
+    /// Frees the entry of a replica that has made its `last` update.
+    ///
+    /// The [module](super) says when this is safe. If it is done too early, old updates reappear as
+    /// new ones.
     ///
     /// # Errors
     ///
@@ -179,7 +185,7 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
             .map_or(Known::NOTHING, |entry| entry.1)
     }
 
-    /// What the two know of each replica that either knows.
+    /// Both sides' entries for each replica that either side has.
     fn pairs(&self, other: &Self) -> impl Iterator<Item = (I, Known, Known)> {
         let mut ours = self.entries.iter().copied().peekable();
         let mut theirs = other.entries.iter().copied().peekable();
@@ -196,7 +202,7 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
         })
     }
 
-    /// Takes the next entry of a list that somebody else wrote.
+    /// Validates and appends a decoded entry.
     fn push(&mut self, id: I, base: u64, ahead: u64) -> Result<(), DecodeError> {
         let known = Known { base, ahead };
         let in_order = self.entries.last().is_none_or(|last| last.0 < id);
@@ -214,13 +220,14 @@ impl<I, const N: usize> Default for Knowledge<I, N> {
     }
 }
 
-/// What is known of one replica.
+/// The known updates of one replica.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Known {
-    /// All changes up to this one are known.
+    /// All updates up to this counter are known.
     base: u64,
-    /// Bit `k` stands for change `base + 1 + k`. The lowest is never set, because then the base would be higher.
+    /// Bit `k` stands for update `base + 1 + k`. Bit 0 is never set, because the base would then
+    /// advance.
     ahead: u64,
 }
 
@@ -232,7 +239,7 @@ impl Known {
         counter <= self.base || self.bit(counter).is_some_and(|bit| self.ahead & bit != 0)
     }
 
-    /// With one more change above the base, unless that is too far ahead.
+    /// Adds an update above the base, or returns `None` if it is beyond the window.
     #[inline]
     fn with(self, counter: u64) -> Option<Self> {
         let ahead = self.ahead | self.bit(counter)?;
@@ -249,7 +256,7 @@ impl Known {
         Self { ahead, ..high }.settled()
     }
 
-    /// Whether all that `other` knows is known here.
+    /// Whether this is a superset of `other`.
     fn covers(self, other: Self) -> bool {
         other.base <= self.base && other.ahead_of(self.base) & !self.ahead == 0
     }
@@ -274,7 +281,7 @@ impl Known {
         })
     }
 
-    /// Whether there is anything in it, written in the one way there is, and no change is beyond the last number.
+    /// Whether the entry is non-empty and normalised, and has no update beyond `u64::MAX`.
     fn is_sound(self) -> bool {
         let highest = u64::BITS.saturating_sub(self.ahead.leading_zeros());
         self != Self::NOTHING
@@ -282,20 +289,20 @@ impl Known {
             && self.base.checked_add(highest.into()).is_some()
     }
 
-    /// The bit of a change above the base, if the window reaches it.
+    /// The mask of an update, or `None` if it is outside the window.
     #[inline]
     fn bit(self, counter: u64) -> Option<u64> {
         let place = counter.checked_sub(self.base)?.checked_sub(1)?;
         1_u64.checked_shl(u32::try_from(place).ok()?)
     }
 
-    /// The window as it looks from a base that is at least as high.
+    /// The window relative to `base`, which must be at least `self.base`.
     #[inline]
     fn ahead_of(self, base: u64) -> u64 {
         shifted(self.ahead, base.saturating_sub(self.base))
     }
 
-    /// Moves the base over the changes that follow it without a gap.
+    /// Advances the base over the updates that follow it without a gap.
     #[inline]
     fn settled(self) -> Self {
         let run = self.ahead.trailing_ones();
@@ -306,14 +313,14 @@ impl Known {
     }
 }
 
-/// `bits >> by`, and zero once all are gone.
+/// `bits >> by`, or zero if `by` is 64 or more.
 #[inline]
 fn shifted(bits: u64, by: u64) -> u64 {
     let by = u32::try_from(by).ok();
     by.and_then(|by| bits.checked_shr(by)).unwrap_or(0)
 }
 
-/// The number of replicas in 2 bytes, then each in order: identifier, base and window.
+/// The number of entries in 2 bytes, then each id with its base and window, in order of id.
 impl<I: Canonical + Copy + Ord, const N: usize> Canonical for Knowledge<I, N> {
     const LEN_MAX: usize = u16::LEN_MAX + N * (I::LEN_MAX + 2 * u64::LEN_MAX);
 
@@ -340,15 +347,15 @@ impl<I: Canonical + Copy + Ord, const N: usize> Canonical for Knowledge<I, N> {
     }
 }
 
-/// Why a change could not be noted. Nothing changed.
+/// Why an update could not be recorded. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum InsertError {
-    /// The change is more than 64 beyond the last one before the first gap. Ask for what is missing, and take this one when
-    /// it is sent again.
+    /// The update is more than 64 beyond the replica's contiguous prefix. Request the missing
+    /// updates, and insert this one when it is sent again.
     TooFarAhead,
-    /// No slot is free, because changes of `N` other replicas are known. Retire replicas that are
+    /// No slot is free, because updates of `N` other replicas are known. Retire replicas that are
     /// gone, or use a larger `N`.
     #[doc(alias = "NoSlot")]
     NoPlace,
@@ -367,7 +374,7 @@ impl fmt::Display for InsertError {
 
 impl core::error::Error for InsertError {}
 
-/// As a list of triples; what breaks its rules is refused.
+/// Serializes as a list of triples. Deserialization rejects a list that is not canonical.
 #[cfg(feature = "serde")]
 mod serde {
     use heapless::Vec;

@@ -8,22 +8,20 @@ use heapless::Vec;
 use super::{Dot, Full, IncrementError, RetireError, VersionVector};
 use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 
-/// The values of one replicated key that nobody has replaced yet, and all changes that led to them: a dotted version
-/// vector set `[Almeida14]`.
+/// The current values of one replicated key and their causal context: a dotted version vector set
+/// `[Almeida14]`.
 ///
-/// # The problem
+/// Clients may read a key from one replica and write it through another, even during a partition. A
+/// write must replace exactly the values that its client had read. Concurrent values (siblings)
+/// must all be kept until a client that has read them resolves the conflict. A single version
+/// vector with server ids cannot tell siblings apart, so two clients that write in turn accumulate
+/// values that both have long replaced.
 ///
-/// Clients read a key from one replica and write it through another, while replicas are cut off from each other. A write
-/// must replace exactly the values that its client had read. Values written without knowledge of each other must all stay
-/// (siblings) until somebody who has read them decides. With one version vector for a whole key and servers that count, a
-/// value cannot be told from its siblings: two clients that write in turn pile up values that both have long replaced.
-///
-/// # The idea
-///
-/// Each value keeps the [`Dot`] of the change that wrote it. A read returns the values and their
-/// [`context`](Siblings::context), one version vector for all of them. The client sends it back with its write, and
-/// [`event`](Siblings::event) drops the values that it includes. A value that is missing on one side is thereby explained:
-/// if that side knows its dot it was replaced, otherwise it is new. That is all that [`sync`](Siblings::sync) asks.
+/// Here each value keeps the [`Dot`] of the write that created it. A read returns the values and
+/// their [`context`](Siblings::context), which is one version vector for all of them. The client
+/// sends it back with its write, and [`event`](Siblings::event) drops the values that it includes.
+/// When one side of a [`sync`](Siblings::sync) lacks a value, the value was replaced if that side's
+/// context includes its dot, and is new otherwise.
 ///
 /// ```
 /// use clocks::version::{Siblings, VersionVector};
@@ -38,11 +36,11 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 /// left.event(&ada, 1, "milk, bread")?;
 /// right.event(&bob, 2, "milk, tea")?;
 ///
-/// // The replicas meet: what both had read is gone, what neither had read stays.
+/// // After a sync, the value that both had read is gone, and both writes remain.
 /// left.sync(&right)?;
 /// assert!(left.values().eq(&["milk, bread", "milk, tea"]));
 ///
-/// // Ada reads again and decides.
+/// // Ada reads again and resolves the conflict.
 /// let ada = left.context().clone();
 /// left.event(&ada, 1, "milk, bread, tea")?;
 /// right.sync(&left)?;
@@ -52,57 +50,60 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 ///
 /// # Bounds
 ///
-/// One entry for each of `N` replicas and room for `S` values with their dots, all inside. Each replica may have written
-/// `S / N` of the current values; `S` below `N` does not compile. So a write may be refused, where the client can still be
-/// told, but two sets always have room for their common values, and replicas that agree on at most `N` names can always
-/// synchronise. Make `V` small, such as the place where the value is stored, if there are many replicas.
+/// The set stores `N` replica entries and up to `S` values with their dots, all inline. Each
+/// replica may have written at most `S / N` of the current values, and `S < N` does not compile. So
+/// a write can fail, at a point where the client can still be told, but a sync never runs out of
+/// space for values. Replicas that use at most `N` ids in total can always synchronise. With many
+/// replicas, keep `V` small, for example a reference to where the value is stored.
 ///
-/// Every operation is one pass over the entries and one over the values, with a binary search or two for each. A new value
-/// moves those of later replicas by one place.
+/// Every operation makes one pass over the entries and one over the values, with one or two binary
+/// searches for each. Inserting a value shifts the values of higher replica ids by one position.
 ///
 /// # Deleting
 ///
-/// [`discard`](Siblings::discard) leaves no value and keeps the context. A replica that throws the context away as well
-/// takes the old values back from the next one that still has them.
+/// [`discard`](Siblings::discard) removes the values and keeps the context as a tombstone. A
+/// replica that drops the context too gets the old values back from any peer that still has them.
 ///
-/// # Values from before
+/// # Migrating existing data
 ///
-/// Data that was there before this type was has no dots. Let every replica write it into an empty set under one and the
-/// same identifier, which nobody uses for anything else and which takes one of the `N` places. Equal dots are one value,
-/// so equal copies stay one.
+/// Data that predates this type has no dots. Have every replica write it into an empty set under
+/// the same reserved id, which takes one of the `N` slots. The copies then have equal dots and
+/// count as one value.
 ///
 /// # Names
 ///
-/// `sync`, `discard` and `event` are called so in the paper, and [`context`](Siblings::context) is its `join`. There a
-/// server that takes a write first discards, then counts an event; here `event` does both.
+/// `sync`, `discard` and `event` are the paper's names, and [`context`](Siblings::context) is its
+/// `join`. In the paper a server handles a write with `discard` and then `event`. Here `event` does
+/// both.
 ///
 /// # Deviations
 ///
-/// The authors' program also keeps values without a dot, such as a new one that its `reconcile` makes of all others. Whether
-/// such a value was replaced cannot be known, and what remains of several sets depends on the order in which they meet.
-/// Here each value has a dot, and [`reconcile`](Siblings::reconcile) keeps one of those that are there (`lww` in that
-/// program). A new value is a write, with the context of this set.
+/// The authors' implementation also keeps values without a dot, such as the merged value that its
+/// `reconcile` creates. There is no way to tell whether such a value was replaced, so the result
+/// depends on the order of syncs. Here every value has a dot, and
+/// [`reconcile`](Siblings::reconcile) keeps one of the existing values, like their `lww`. To store
+/// a merged value, write it with this set's context.
 #[doc(alias = "DVVSet")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Siblings<I, V, const N: usize, const S: usize> {
-    /// Every change that wrote or replaced a value.
+    /// Every update that wrote or replaced a value.
     seen: VersionVector<I, N>,
-    /// Sorted by dot. All dots are seen, at most `PER_REPLICA` are of one replica.
+    /// Sorted by dot. `seen` includes all dots, and each replica has at most `PER_REPLICA`.
     values: Vec<(Dot<I>, V), S, u16>,
 }
 
 impl<I, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
-    /// How many current values each replica may have written.
+    /// The maximum number of current values that one replica has written.
     ///
-    /// Whichever of two sets has seen more of a replica knows all of its current values. So the two together have no more
-    /// of them than that one alone, and a set that keeps this limit never overflows another.
+    /// Of two sets, the one with the higher counter for a replica holds all of that replica's
+    /// values that survive a sync. So if both sets keep this limit, so does the result.
     const PER_REPLICA: usize = {
         assert!(S >= N, "there must be room for one value of each replica");
         S / N
     };
 
-    /// No value, and no change seen.
+    /// Creates an empty set.
     ///
     /// ```compile_fail,E0080
     /// clocks::version::Siblings::<u8, u8, 3, 2>::new(); // three replicas, but only two values
@@ -117,20 +118,20 @@ impl<I, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
         }
     }
 
-    /// What a client must send back with a write that replaces these values: all changes that led to them.
+    /// The causal context, which a client must send back with a write that replaces these values.
     #[inline]
     #[must_use]
     pub const fn context(&self) -> &VersionVector<I, N> {
         &self.seen
     }
 
-    /// The current values, in an order that is the same on all replicas. More than one: a conflict.
+    /// The current values, in the same order on all replicas. More than one value is a conflict.
     #[inline]
     pub fn values(&self) -> impl DoubleEndedIterator<Item = &V> + ExactSizeIterator {
         self.values.iter().map(|(_, value)| value)
     }
 
-    /// The current values and the changes that wrote them.
+    /// The current values with their dots.
     #[inline]
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (Dot<I>, &V)> + ExactSizeIterator
     where
@@ -141,13 +142,16 @@ impl<I, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
 }
 
 impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
-    /// A client that had read `context` writes `value` through replica `id`, which owns this set. Replaces what the
-    /// context includes; an empty one replaces nothing.
+    /// Writes `value` at replica `id`, which owns this set, for a client that had read `context`.
     ///
-    /// The dot names the value and is no context: a vector up to it would include writes of others that the client has not
-    /// read. Before a client replaces its own value it reads again, or takes the context and all values with the answer.
+    /// It replaces the values that the context includes, so an empty context replaces nothing.
     ///
-    /// Store the set before the client is answered: a replica that forgets a change gives its dot to another one.
+    /// The returned dot identifies the value. Do not use it as a context, because a vector up to
+    /// that dot would include other writes that the client has not read. To replace its own value,
+    /// a client must read again, or get the context and all values with the response.
+    ///
+    /// Persist the set before responding to the client. A replica that forgets an update reuses its
+    /// dot.
     ///
     /// # Errors
     ///
@@ -176,42 +180,44 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
         Ok(dot)
     }
 
-    /// Drops the values that `context` includes, and remembers that it did: a client deletes what it had read.
+    /// Deletes the values that a client had read with `context`, and records the deletion.
     ///
     /// # Errors
     ///
-    /// [`Full`]: the set and the context know more than `N` replicas between them. Nothing changed.
+    /// [`Full`] if the set and the context together have more than `N` replicas. Nothing changed.
     pub fn discard(&mut self, context: &VersionVector<I, N>) -> Result<(), Full> {
         self.seen.merge(context)?;
         self.values.retain(|(dot, _)| !context.includes(*dot));
         Ok(())
     }
 
-    /// Keeps the greatest value by `compare`, such as the one written last by some clock, and drops the others. Of equal
-    /// ones the last in the order of [`values`](Siblings::values) counts as greater.
+    /// Keeps only the greatest value by `compare`, as for last-writer-wins. Ties go to the last one
+    /// in [`values`](Siblings::values).
     ///
-    /// This is no change, so replicas that all do it end with the same value and have no new conflict. All must compare
-    /// alike, by nothing but the values: if two replicas each keep what the other one drops, both values are gone when they
-    /// meet.
+    /// This is not an update, so replicas that all do it converge without a new conflict. They must
+    /// all use the same comparison, based only on the values. If two replicas each keep the value
+    /// that the other drops, a sync loses both.
     ///
-    /// Where no value may be lost, a client has to read all of them and write one. If several do so at once and come to the
-    /// same result, that stands there several times, and this makes it one.
+    /// If no value may be lost, a client must read all of them and write a merged one. Several
+    /// clients that do so concurrently can create equal siblings, which this method reduces to one.
     pub fn reconcile(&mut self, mut compare: impl FnMut(&V, &V) -> Ordering) {
         let greatest = self.values.iter().max_by(|a, b| compare(&a.1, &b.1));
         let kept = greatest.map(|(dot, _)| *dot);
         self.values.retain(|(dot, _)| Some(*dot) == kept);
     }
 
-    /// Takes over what another replica has: its new values, and what it knows to be replaced.
+    /// Merges another replica's set: adds its new values, and drops those that it has replaced.
     ///
-    /// The order does not matter, nor do repeats, so that replicas that have heard of the same changes have equal sets.
-    /// That holds only while no dot is used twice; [`sync_checked`](Siblings::sync_checked) looks for signs of that.
+    /// Syncing is commutative and idempotent, so replicas that have seen the same updates have
+    /// equal sets. That holds only if no dot is reused, which
+    /// [`sync_checked`](Siblings::sync_checked) tries to detect.
     ///
     /// # Errors
     ///
-    /// [`Full`]: the two know more than `N` replicas between them. Nothing changed, and both sets go on working by
-    /// themselves. [Retire](Siblings::retire) replicas that are gone, or use a larger `N`: such sets read the bytes of this
-    /// one if their `S / N` is no smaller. Values always have room.
+    /// [`Full`] if the result would have more than `N` replicas. Nothing changed, and each set
+    /// remains usable. [Retire](Siblings::retire) replicas that are gone, or use a larger `N`. A
+    /// larger type can decode this one's bytes if its `S / N` is no smaller. There is always room
+    /// for the values.
     pub fn sync(&mut self, other: &Self) -> Result<(), Full>
     where
         V: Clone,
@@ -228,9 +234,9 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
         Ok(())
     }
 
-    /// Which of the two sets knows something that the other does not: a change, or that a value was replaced.
+    /// Compares two sets by the updates that they have seen and the values that they have replaced.
     ///
-    /// `After` or `Equal`: to synchronise with `other` would change nothing here.
+    /// `After` or `Equal` means that a sync with `other` would not change this set.
     #[must_use]
     pub fn causality(&self, other: &Self) -> Causality {
         let seen = self.seen.causality(&other.seen);
@@ -242,8 +248,10 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
         )
     }
 
-    /// Forgets a replica that has made its `last` change of this key, and frees its entry. The [module](super) says when
-    /// this is safe; too early, replaced values come back.
+    /// Frees the entry of a replica that has made its `last` update of this key.
+    ///
+    /// The [module](super) says when this is safe. If it is done too early, replaced values
+    /// reappear.
     ///
     /// # Errors
     ///
@@ -271,9 +279,9 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
         other.values.iter().any(is_replaced)
     }
 
-    /// Adds a value at its place.
+    /// Inserts a value in dot order.
     fn insert(&mut self, dot: Dot<I>, value: V) {
-        // There is room, or its replica would have written more than it may: see `PER_REPLICA`.
+        // This cannot fail, because no replica exceeds `PER_REPLICA`.
         let _: Result<(), _> = self.values.push((dot, value));
         let mut unsorted = self.values.as_mut_slice();
         while let Some((last, rest)) = unsorted.split_last_mut() {
@@ -285,13 +293,14 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
         }
     }
 
-    /// Takes the next value of a set that somebody else wrote.
+    /// Validates and appends a decoded value.
     fn push(&mut self, dot: Dot<I>, value: V) -> Result<(), DecodeError> {
         let in_order = self.values.last().is_none_or(|last| last.0 < dot);
         if !in_order || !self.seen.includes(dot) {
             return Err(DecodeError::NotCanonical);
         }
-        // Values of one replica stand together: there are too many if the one so many places before is of the same.
+        // A replica's values are adjacent, so it has too many if the value `PER_REPLICA` positions
+        // back is also its own.
         let first = self.values.len().checked_sub(Self::PER_REPLICA);
         let first = first.and_then(|place| self.values.get(place));
         if first.is_some_and(|(own, _)| own.id == dot.id) {
@@ -308,7 +317,7 @@ impl<I, V, const N: usize, const S: usize> Default for Siblings<I, V, N, S> {
     }
 }
 
-/// The context, the number of values in 2 bytes, then each in order: dot and value.
+/// The context, the number of values in 2 bytes, then each dot and its value, in dot order.
 impl<I, V, const N: usize, const S: usize> Canonical for Siblings<I, V, N, S>
 where
     I: Canonical + Copy + Ord,
@@ -341,20 +350,21 @@ where
     }
 }
 
-/// Why a write was refused. It gives the value back, and nothing changed.
+/// Why a write failed. The error returns the value, and nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum EventError<V> {
-    /// This replica has written `S / N` of the current values, and the client had read none of them. Somebody must read
-    /// them and write one instead: let the client do so, or [`reconcile`](Siblings::reconcile).
+    /// This replica has written `S / N` of the current values, and the client had read none of
+    /// them. Have the client read them and write a replacement, or call
+    /// [`reconcile`](Siblings::reconcile).
     TooManySiblings(V),
     /// No slot is free: the set, the context and this replica make more than `N` replicas.
     /// [Retire](Siblings::retire) those that are gone, or use a larger `N`.
     #[doc(alias = "NoSlot")]
     NoPlace(V),
-    /// The replica has made 2^64 - 1 changes, or a context claims so. Only a new [`Incarnation`](super::Incarnation) can
-    /// go on.
+    /// The replica's counter has reached `u64::MAX`, possibly through a forged context. Continue
+    /// with a new [`Incarnation`](super::Incarnation).
     Exhausted(V),
 }
 
@@ -374,7 +384,8 @@ impl<V> fmt::Display for EventError<V> {
 
 impl<V: fmt::Debug> core::error::Error for EventError<V> {}
 
-/// As a pair of the context and a list of values with their dots; what breaks the rules between them is refused.
+/// Serializes as a pair of the context and a list of dots and values. Deserialization checks the
+/// set's invariants.
 #[cfg(feature = "serde")]
 mod serde {
     use heapless::Vec;

@@ -1,4 +1,4 @@
-//! All changes that are known, as one number for each replica.
+//! Version vectors, with one counter per replica.
 
 use core::cmp::Ordering;
 use core::fmt;
@@ -8,17 +8,19 @@ use super::{Dot, Full, RetireError};
 use crate::counters::Counters;
 use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 
-/// The changes that somebody knows: for each of up to `N` replicas all from the first to some last one `[Parker83]`.
+/// A version vector: for each of up to `N` replicas, the number of its updates that have been seen
+/// `[Parker83]`.
 ///
-/// Each copy of a piece of data carries one. A replica calls [`increment`](VersionVector::increment) when it changes its
-/// copy, and [`merge`](VersionVector::merge) when it has taken over what another copy has. If
-/// [`causality`](VersionVector::causality) calls two copies concurrent, both were changed and somebody must decide.
+/// Each copy of a data item carries one. A replica calls [`increment`](VersionVector::increment)
+/// when it updates its copy, and [`merge`](VersionVector::merge) when it has applied another copy's
+/// updates. If [`causality`](VersionVector::causality) finds two copies concurrent, they conflict.
 ///
-/// It looks like a vector clock and counts something else. A vector clock counts events, and to receive a message is one:
-/// two processes that have told each other everything still have different clocks. Here only changes count, so copies
-/// with the same content are equal.
+/// A vector clock has the same shape but also counts receive events, so two processes that have
+/// exchanged everything still have different clocks. A version vector counts only updates, so
+/// copies with the same updates have equal vectors.
 ///
-/// `N` entries of an identifier and 8 bytes, and a length. Looking up a replica is a binary search, all else is one pass.
+/// It takes `N` entries of an id and 8 bytes, plus a length. Lookup is a binary search, and all
+/// other operations make one pass.
 ///
 /// ```
 /// use clocks::{Causality, version::VersionVector};
@@ -46,7 +48,7 @@ pub struct VersionVector<I, const N: usize> {
 }
 
 impl<I, const N: usize> VersionVector<I, N> {
-    /// Of somebody who knows no change.
+    /// Creates a vector that has seen no updates.
     #[inline]
     #[must_use]
     pub const fn new() -> Self {
@@ -57,27 +59,27 @@ impl<I, const N: usize> VersionVector<I, N> {
 }
 
 impl<I: Copy + Ord, const N: usize> VersionVector<I, N> {
-    /// The number of the last known change of a replica; 0 if none is known.
+    /// The counter of a replica's last known update, or 0 if there is none.
     #[inline]
     #[must_use]
     pub fn get(&self, id: I) -> u64 {
         self.counters.get(id)
     }
 
-    /// The replicas of which changes are known, in their order, and the number of the last one of each.
+    /// The replicas and their non-zero counters, in order of id.
     #[inline]
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (I, u64)> + ExactSizeIterator + '_ {
         self.counters.iter()
     }
 
-    /// Whether that change is known.
+    /// Whether the update `dot` has been seen.
     #[inline]
     #[must_use]
     pub fn includes(&self, dot: Dot<I>) -> bool {
         dot.counter.get() <= self.get(dot.id)
     }
 
-    /// A new change of replica `id`, which must be the one that owns this copy.
+    /// Records a new update by replica `id`, which must own this copy, and returns its dot.
     ///
     /// # Errors
     ///
@@ -93,35 +95,37 @@ impl<I: Copy + Ord, const N: usize> VersionVector<I, N> {
         }
     }
 
-    /// Takes over that a change and all earlier ones of the same replica are known.
+    /// Marks `dot` and all earlier updates of the same replica as seen.
     ///
     /// # Errors
     ///
-    /// [`Full`]: changes of `N` other replicas are known. Nothing changed.
+    /// [`Full`] if the vector already has `N` other replicas. Nothing changed.
     #[inline]
     pub fn advance(&mut self, dot: Dot<I>) -> Result<(), Full> {
         self.counters.raise(dot.id, dot.counter.get())
     }
 
-    /// Takes over what `other` knows. The order of merges does not matter, nor do repeats.
+    /// Takes the pointwise maximum with `other`. Merging is commutative and idempotent.
     ///
     /// # Errors
     ///
-    /// [`Full`]: the two know changes of more than `N` replicas between them. Nothing changed.
+    /// [`Full`] if the result would have more than `N` replicas. Nothing changed.
     #[inline]
     pub fn merge(&mut self, other: &Self) -> Result<(), Full> {
         self.counters.merge(&other.counters)
     }
 
-    /// Which of the two knows more.
+    /// Whether one vector includes all updates of the other, or they are concurrent.
     #[inline]
     #[must_use]
     pub fn causality(&self, other: &Self) -> Causality {
         self.counters.causality(&other.counters)
     }
 
-    /// Forgets a replica that has made its `last` change, and frees its entry. The [module](super) says when this is
-    /// safe; too early, old changes come back as new ones.
+    /// Frees the entry of a replica that has made its `last` update.
+    ///
+    /// The [module](super) says when this is safe. If it is done too early, old updates reappear as
+    /// new ones.
     ///
     /// # Errors
     ///
@@ -143,7 +147,7 @@ impl<I, const N: usize> Default for VersionVector<I, N> {
     }
 }
 
-/// [`VersionVector::causality`] as an order in part: `None` for concurrent ones.
+/// The partial order of [`VersionVector::causality`]: `None` for concurrent vectors.
 impl<I: Copy + Ord, const N: usize> PartialOrd for VersionVector<I, N> {
     #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
@@ -151,8 +155,8 @@ impl<I: Copy + Ord, const N: usize> PartialOrd for VersionVector<I, N> {
     }
 }
 
-/// The number of replicas in 2 bytes, then each in order: identifier and counter. `N` does not show, so a larger type
-/// reads what a smaller one wrote.
+/// The number of entries in 2 bytes, then each id and its counter, in order of id. `N` is not
+/// encoded, so a larger type can decode the bytes of a smaller one.
 impl<I: Canonical + Copy + Ord, const N: usize> Canonical for VersionVector<I, N> {
     const LEN_MAX: usize = Counters::<I, N>::LEN_MAX;
 
@@ -168,17 +172,17 @@ impl<I: Canonical + Copy + Ord, const N: usize> Canonical for VersionVector<I, N
     }
 }
 
-/// Why a replica could not count a change. Nothing changed.
+/// Why a replica could not record an update. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum IncrementError {
-    /// No slot is free, because changes of `N` other replicas are known. Retire replicas that are
+    /// No slot is free, because updates of `N` other replicas are known. Retire replicas that are
     /// gone, or use a larger `N`.
     #[doc(alias = "NoSlot")]
     NoPlace,
-    /// The replica has made 2^64 - 1 changes, or somebody claimed so. Only a new [`Incarnation`](super::Incarnation) can
-    /// go on.
+    /// The replica's counter has reached `u64::MAX`, possibly through a forged vector. Continue
+    /// with a new [`Incarnation`](super::Incarnation).
     Exhausted,
 }
 

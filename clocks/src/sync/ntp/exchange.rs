@@ -1,4 +1,4 @@
-//! One question, and what its answer is worth.
+//! One NTP request, and the validation of its response.
 
 use core::fmt;
 
@@ -8,22 +8,23 @@ use crate::{Duration, Estimate, Instant, WallTime};
 
 use super::{Header, Leap, Packet, Timestamp};
 
-/// What a client takes for granted about itself and its network. The bounds of all errors rest on it.
+/// The client's assumptions about its clock and its network. All error bounds depend on them.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Assumptions {
-    /// No answer tells an earlier time than this; see [`Timestamp::wall`]. By default 1 January 2026, good until 2162.
+    /// The earliest possible time, which selects the NTP era; see [`Timestamp::wall`]. The default
+    /// is 1 January 2026, which works until 2162.
     pub pivot: WallTime,
-    /// How wrong the local oscillator can run. By default 15 ppm, which is the figure of [Mills10 §7.2] for a common
-    /// crystal; cheap or cold ones need up to 100.
+    /// The local oscillator's maximum drift. The default is 15 ppm, the figure of [Mills10 §7.2]
+    /// for a common crystal. Cheap or cold crystals need up to 100 ppm.
     pub drift: Drift,
-    /// How finely the local clock is read: a microsecond by default, more where a tick is longer.
+    /// The resolution of the local clock. The default is 1 µs; increase it for a longer tick.
     pub precision: Duration,
-    /// What is known of the ways to the servers, all of them. By default nothing: then the whole delay may lie on the one
-    /// way or on the other, and half of it is the error.
+    /// What is known about the paths to all servers. The default assumes nothing, so the whole
+    /// delay may be in one direction, and the error is half of it.
     pub path: Path,
-    /// The largest error with which a sample is of use. By default 1 s.
+    /// The maximum error of a usable sample. The default is 1 s.
     pub error_max: Duration,
 }
 
@@ -39,7 +40,7 @@ impl Default for Assumptions {
     }
 }
 
-/// A question on its way.
+/// A request in flight.
 ///
 /// ```
 /// use clocks::sync::ntp::{Assumptions, Exchange, Header, Leap, Nonces, Packet, Timestamp};
@@ -49,7 +50,7 @@ impl Default for Assumptions {
 /// let exchange = Exchange::new(Instant::from_micros(1_000), nonces.draw());
 /// let question = exchange.question().encode(); // send it
 ///
-/// // The server hears it 2 ms later and answers at once; 2 ms later the answer is here.
+/// // The server receives it after 2 ms and responds at once. The response takes another 2 ms.
 /// let heard = Timestamp::at(WallTime::from_micros(1_800_000_000_000_000));
 /// let answer = Packet {
 ///     header: Header::server(Leap::NoWarning),
@@ -74,8 +75,9 @@ pub struct Exchange {
 }
 
 impl Exchange {
-    /// A question that is sent now. Read the clock just before sending: what lies between counts as delay. `mark` is to
-    /// be drawn from [`Nonces`](super::Nonces).
+    /// Starts an exchange with the nonce `mark`, which must come from [`Nonces`](super::Nonces).
+    ///
+    /// Read `now` just before sending, because any time in between counts as network delay.
     #[must_use]
     pub const fn new(now: Instant, mark: Timestamp) -> Self {
         Self {
@@ -84,7 +86,7 @@ impl Exchange {
         }
     }
 
-    /// What to send. It tells the server nothing but that somebody asks.
+    /// The request packet. It reveals nothing about the client's clock.
     #[must_use]
     pub fn question(&self) -> Packet {
         Packet {
@@ -99,7 +101,7 @@ impl Exchange {
     ///
     /// # Errors
     ///
-    /// [`Refusal`]. After [`Refusal::Bogus`] the right answer may still come.
+    /// [`Refusal`]. After [`Refusal::Bogus`], the real reply may still arrive.
     #[doc(alias = "validate")]
     pub fn judge(
         &self,
@@ -115,7 +117,7 @@ impl Exchange {
         let elapsed = now.saturating_since(self.asked_at);
         let inexact = precision(answer.precision).saturating_add(assumptions.precision);
 
-        // The question was not heard before it was asked, the answer not here before it was given.
+        // Neither packet can arrive before it was sent, which bounds the offset on both sides.
         let heard = i128::from(answer.receive.wall(assumptions.pivot).as_micros());
         let answered = heard.saturating_add(i128::from(held.as_micros()));
         let sure = i128::from(assumptions.path.one_way_min().as_micros())
@@ -125,7 +127,7 @@ impl Exchange {
         let drift = assumptions.drift;
         let mut estimate = path::estimate((self.asked_at, now), (earliest, latest), drift)
             .map_err(|_| Refusal::Impossible)?;
-        // It held all the time from the question to the answer.
+        // The estimate holds throughout the exchange, so it can be dated at the end.
         estimate.at = now;
 
         let root = answer.root_delay.duration().as_micros().div_ceil(2);
@@ -142,12 +144,12 @@ impl Exchange {
         })
     }
 
-    /// Whether the packet is an answer to this question, from a server that knows the time.
+    /// Checks that the packet is the response to this request, from a synchronised server.
     fn check(&self, answer: &Packet) -> Result<(), Refusal> {
         if !answer.header.is_server() || answer.origin != self.mark {
             return Err(Refusal::Bogus);
         }
-        // Old servers answer in their own version, and mean the same.
+        // Old servers respond with version 3, whose fields have the same meaning.
         if !matches!(answer.header.version(), 3 | 4) {
             return Err(Refusal::Version(answer.header.version()));
         }
@@ -179,36 +181,38 @@ fn precision(exponent: i8) -> Duration {
     })
 }
 
-/// What one exchange found out.
+/// The result of one exchange.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Sample {
-    /// The offset when the answer came. Its error includes what the server says of its own.
+    /// The offset when the response arrived. Its error includes the server's root distance.
     pub estimate: Estimate,
-    /// How long the packets were under way, both together.
+    /// The round-trip network delay.
     pub delay: Duration,
 }
 
-/// Why an answer is not a [`Sample`].
+/// Why a response did not yield a [`Sample`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refusal {
-    /// Shorter than a packet: damaged, or from somebody who speaks something else. Drop it.
+    /// The datagram is shorter than an NTP packet, so it is truncated or of another protocol. Drop
+    /// it.
     TooShort,
-    /// Not the answer to an outstanding question: old, a copy, or forged. Drop it.
+    /// The packet matches no outstanding request: it is stale, duplicated or forged. Drop it.
     Bogus,
-    /// An answer in a version that nobody here speaks. Ask another server.
+    /// The response has an unsupported protocol version. Use another server.
     Version(u8),
-    /// The server does not want to be asked like this. Do what the [`Kiss`] says.
+    /// The server sent a kiss-o'-death packet. Follow the [`Kiss`] code.
     Kiss(Kiss),
-    /// The server does not know the time. Ask again later, or another one.
+    /// The server is not synchronised. Retry later, or use another server.
     Unsynchronised,
-    /// The server claims to have held the question for longer than the exchange took, or to have answered before it
-    /// was asked: its clock or the local one was set meanwhile, or is broken.
+    /// The server claims to have held the request for longer than the round trip, or to have
+    /// responded before receiving it. Its clock or the local one was stepped or is faulty.
     Impossible,
-    /// Right perhaps, but with an error above [`Assumptions::error_max`]: too far away, or too far from its reference.
+    /// The error exceeds [`Assumptions::error_max`]. The server is too far from this client or from
+    /// its reference clock.
     TooInexact,
 }
 
@@ -232,18 +236,18 @@ impl fmt::Display for Refusal {
 
 impl core::error::Error for Refusal {}
 
-/// A kiss of death: a server's wish to be asked less, or not at all [Mills10 §7.4].
+/// A kiss-o'-death code, with which a server asks a client to slow down or stop [Mills10 §7.4].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Kiss {
-    /// `DENY`: never ask again.
+    /// `DENY`: access is denied. Stop polling this server.
     Deny,
-    /// `RSTR`: never ask again, the policy of the server forbids it.
+    /// `RSTR`: the server's policy restricts access. Stop polling it.
     Restrict,
-    /// `RATE`: ask less often.
+    /// `RATE`: poll less often.
     Rate,
-    /// Another code, for people to read.
+    /// Any other code, for logging.
     Other([u8; 4]),
 }
 

@@ -1,4 +1,4 @@
-//! The latest samples of one server, and the best of them.
+//! The NTP clock filter.
 
 use core::mem;
 
@@ -9,20 +9,21 @@ use super::Sample;
 
 const STAGES: usize = 8;
 
-/// What a missing sample counts for: more than any real one [Mills10 §7.2].
+/// The error of a missing sample, which exceeds that of any real one [Mills10 §7.2].
 const ERROR_MISSING: Duration = Duration::from_secs(16);
 
-/// The latest eight samples of one server [Mills10 §10].
+/// The clock filter: the last eight samples of one server [Mills10 §10].
 ///
-/// A queue on the way makes an answer late and its offset wrong by up to as much. The samples that met no queue show
-/// in their small delay, so the least error counts and the others only say how much to trust it. Errors grow as
-/// samples age: when a clock has wandered further than a queue delays, the newer sample wins.
+/// Queueing delays a response and can make its offset wrong by up to as much. Samples without
+/// queueing have the smallest delay, so the filter selects the one with the smallest error, and
+/// uses the others only to rate its quality. Errors grow with age, so a newer sample wins once the
+/// possible drift exceeds its queueing delay.
 ///
-/// Equality is over the samples and their order.
+/// Two filters are equal if they have the same samples in the same order.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Filter {
-    /// The newest first; [`NONE`] in places that are not taken yet.
+    /// Newest first, with [`NONE`] in unused slots.
     samples: [Sample; STAGES],
     taken: u8,
 }
@@ -36,17 +37,19 @@ const NONE: Sample = Sample {
     delay: Duration::ZERO,
 };
 
-/// What a server says, by the best of its samples.
+/// The output of a server's clock filter.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Measure {
-    /// The sample with the least error by now, as it was when it came.
+    /// The sample with the smallest current error, as it was recorded.
     pub sample: Sample,
-    /// How much the others differ from it: the root of the mean square of the distances, zero without others.
+    /// The root mean square of the other samples' distances from that sample, or zero if there are
+    /// none.
     pub jitter: Duration,
-    /// The errors of all stages by now, the least one counted half, the next a quarter and so on. A missing sample
-    /// counts 16 s, so this falls below a second with the fourth and to the size of the errors with the eighth.
+    /// The sum of all stages' current errors in ascending order, weighted 1/2, 1/4 and so on. A
+    /// missing sample counts as 16 s, so this falls below 1 s with the fourth sample, and to the
+    /// size of the errors with the eighth.
     pub dispersion: Duration,
 }
 
@@ -60,7 +63,7 @@ impl Filter {
         }
     }
 
-    /// Takes in a sample; of more than eight the oldest is forgotten.
+    /// Adds a sample, and drops the oldest if there are already eight.
     pub fn insert(&mut self, sample: Sample) {
         let mut pushed = sample;
         for place in &mut self.samples {
@@ -75,18 +78,18 @@ impl Filter {
         self.samples.iter().take(usize::from(self.taken))
     }
 
-    /// What the samples say at `now`, `None` if there are none. 64 steps.
+    /// Evaluates the filter at `now`, in 64 steps. Returns `None` if it has no samples.
     #[must_use]
     pub fn measure(&self, now: Instant, drift: Drift) -> Option<Measure> {
         let mut best: Option<(Duration, Sample)> = None;
         let mut errors = [ERROR_MISSING; STAGES];
         for sample in self.samples() {
             let Estimate { error, .. } = sample.estimate.carried_to(now, drift);
-            // Strictly less: of equal ones the newest.
+            // The comparison is strict, so that ties go to the newest sample.
             if best.is_none_or(|(least, _)| error < least) {
                 best = Some((error, *sample));
             }
-            // Pushes it in where it belongs, and the largest out.
+            // Insert the error in sorted order, and drop the largest.
             let mut pushed = error;
             for place in &mut errors {
                 if pushed < *place {
@@ -95,7 +98,7 @@ impl Filter {
             }
         }
         let (_, sample) = best?;
-        // The last first: each stage halves what is behind it.
+        // Fold from the largest error, halving at each stage.
         let dispersion = errors.iter().rev().fold(Duration::ZERO, |behind, error| {
             error.saturating_add(behind).saturating_div(2)
         });
@@ -114,7 +117,7 @@ impl Filter {
             squares = squares.saturating_add(distance.as_micros().saturating_pow(2));
             count += 1;
         }
-        // The best one is among them, at no distance from itself.
+        // Leave the best sample, whose distance is zero, out of the count.
         let mean = squares.checked_div(count.saturating_sub(1)).unwrap_or(0);
         Duration::from_micros(mean.isqrt())
     }

@@ -1,14 +1,15 @@
-//! Numbers that mark questions.
+//! Nonces that match responses to requests.
 //!
-//! Whoever guesses the mark of an outstanding question can answer it in the name of the server. A server sees the marks
-//! of its own questions, and one that lies must not learn from them those of the questions to others: so the generator
-//! of [`Jitter`](crate::Jitter), which one output gives away, will not do.
+//! An attacker who guesses the nonce of an outstanding request can forge its response. A malicious
+//! server sees its own nonces, and must not be able to predict those sent to other servers. That
+//! rules out [`Jitter`](crate::Jitter), whose state follows from one output.
 
 use super::Timestamp;
 
-/// Unguessable marks for questions: SipHash-2-4 `[Aumasson12]` of 1, 2, 3 and so on under a secret key.
+/// Unguessable request nonces: SipHash-2-4 `[Aumasson12]` of a counter under a secret key.
 ///
-/// Not `Copy`, and better not cloned: two copies draw the same numbers. There is no `Debug` output of the key.
+/// It is not `Copy`. Avoid cloning it, because a clone draws the same nonces. `Debug` omits the
+/// key.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Nonces {
     key: [u64; 2],
@@ -16,8 +17,8 @@ pub struct Nonces {
 }
 
 impl Nonces {
-    /// The numbers that belong to `seed`: a secret, and another one at every start. It is worth as much as the
-    /// randomness in it; a constant makes every answer forgeable.
+    /// Creates a generator. `seed` must be secret, random and new at every start. With a constant
+    /// seed, every response can be forged.
     #[must_use]
     pub const fn new(seed: [u64; 2]) -> Self {
         Self {
@@ -26,7 +27,7 @@ impl Nonces {
         }
     }
 
-    /// The next number, in the form in which it travels. Never [`Timestamp::UNKNOWN`].
+    /// The next nonce, as a packet timestamp. It is never [`Timestamp::UNKNOWN`].
     pub fn draw(&mut self) -> Timestamp {
         self.drawn = self.drawn.wrapping_add(1);
         Timestamp::from_bits(siphash(self.key, self.drawn).max(1))
@@ -48,7 +49,7 @@ impl defmt::Format for Nonces {
     }
 }
 
-/// SipHash-2-4 of the eight bytes of `word`, the lowest first.
+/// SipHash-2-4 of the eight little-endian bytes of `word`.
 fn siphash([key_0, key_1]: [u64; 2], word: u64) -> u64 {
     let mut state = [
         key_0 ^ 0x736f_6d65_7073_6575,
@@ -85,7 +86,7 @@ const fn round([mut a, mut b, mut c, mut d]: [u64; 4]) -> [u64; 4] {
 mod tests {
     use super::siphash;
 
-    /// From the table of the reference implementation: key 00..0f, message 00..07.
+    /// A test vector of the reference implementation: key 00..0f, message 00..07.
     #[test]
     fn output_is_that_of_the_reference_implementation() {
         let key = [0x0706_0504_0302_0100, 0x0f0e_0d0c_0b0a_0908];

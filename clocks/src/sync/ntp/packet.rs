@@ -1,13 +1,14 @@
-//! The 48 bytes of a question or an answer.
+//! The 48-byte NTP packet.
 
 use crate::{BufferTooSmall, Canonical, DecodeError, Duration};
 
 use super::Timestamp;
 
-/// A packet without extensions [Mills10 §7.3]. Every 48 bytes are one, and it is written as it was read.
+/// An NTP packet without extension fields [Mills10 §7.3].
 ///
-/// A client makes its questions and judges answers with [`Exchange`](super::Exchange). A device that knows the time
-/// can be a server with little more: fill in the answer.
+/// Any 48 bytes decode to a packet, which encodes to the same bytes. A client builds requests and
+/// validates responses with [`Exchange`](super::Exchange). A device that knows the time can act as
+/// a server by filling in a response:
 ///
 /// ```
 /// use clocks::WallTime;
@@ -31,27 +32,28 @@ use super::Timestamp;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Packet {
-    /// Who speaks, in which version, and about leap seconds.
+    /// The leap indicator, the version and the mode.
     pub header: Header,
-    /// How far the server is from a reference clock: 1 next to it, up to 15. 0 is a [`Kiss`](super::Kiss), 16 is lost.
+    /// The server's distance from a reference clock, from 1 to 15. 0 marks a [`Kiss`](super::Kiss),
+    /// and 16 means unsynchronised.
     pub stratum: u8,
-    /// The interval between questions, as a power of two in seconds. Nobody here reads it.
+    /// The poll interval, in log2 seconds. This crate ignores it.
     pub poll: i8,
-    /// How finely the sender reads its clock, as a power of two in seconds.
+    /// The precision of the sender's clock, in log2 seconds.
     pub precision: i8,
-    /// The delay from the server to the reference clock and back.
+    /// The round-trip delay between the server and its reference clock.
     pub root_delay: Short,
-    /// How far the server can be from the reference clock, beside half of that delay.
+    /// The server's maximum error against its reference clock, in addition to half the root delay.
     pub root_dispersion: Short,
-    /// Which reference, or the code of a [`Kiss`](super::Kiss).
+    /// The id of the reference clock, or the code of a [`Kiss`](super::Kiss).
     pub reference_id: [u8; 4],
     /// When the server's clock was last set.
     pub reference: Timestamp,
-    /// What the question had in [`transmit`](Packet::transmit).
+    /// The [`transmit`](Packet::transmit) field of the request.
     pub origin: Timestamp,
-    /// When the question came.
+    /// When the server received the request.
     pub receive: Timestamp,
-    /// When the packet was sent; in a question, its mark.
+    /// When the packet was sent. In a request, it holds the nonce.
     pub transmit: Timestamp,
 }
 
@@ -59,11 +61,11 @@ impl Packet {
     /// The length of every packet, in bytes.
     pub const LEN: usize = 48;
 
-    /// The bytes that travel.
+    /// The packet in its wire format.
     #[must_use]
     pub fn encode(&self) -> [u8; Self::LEN] {
         let mut bytes = [0; Self::LEN];
-        // Exactly as many as it takes: there is no error to report.
+        // The buffer has exactly the right size, so this cannot fail.
         let _ = self.put(&mut bytes);
         bytes
     }
@@ -127,10 +129,10 @@ const MODE_CLIENT: u8 = 3;
 const MODE_SERVER: u8 = 4;
 
 impl Header {
-    /// Of a question.
+    /// The header of a client request.
     pub const CLIENT: Self = Self(VERSION << 3 | MODE_CLIENT);
 
-    /// Of an answer.
+    /// The header of a server response.
     #[must_use]
     pub const fn server(leap: Leap) -> Self {
         let leap = match leap {
@@ -142,7 +144,7 @@ impl Header {
         Self(leap << 6 | VERSION << 3 | MODE_SERVER)
     }
 
-    /// What the sender knows of the next leap second.
+    /// The leap indicator.
     #[must_use]
     pub const fn leap(self) -> Leap {
         match self.0 >> 6 {
@@ -153,35 +155,35 @@ impl Header {
         }
     }
 
-    /// The version of the protocol, 0 to 7; today's is 4.
+    /// The protocol version, from 0 to 7. The current one is 4.
     #[must_use]
     pub const fn version(self) -> u8 {
         self.0 >> 3 & 7
     }
 
-    /// Whether this is the answer of a server to a client.
+    /// Whether the packet is a server response (mode 4).
     #[must_use]
     pub const fn is_server(self) -> bool {
         self.0 & 7 == MODE_SERVER
     }
 }
 
-/// What a server says of the next leap second, or of itself.
+/// The leap indicator: an upcoming leap second, or an unsynchronised server.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Leap {
-    /// None is near.
+    /// No leap second is announced.
     NoWarning,
     /// The last minute of the day has 61 seconds.
     LongMinute,
     /// The last minute of the day has 59 seconds.
     ShortMinute,
-    /// The server does not know the time.
+    /// The server is not synchronised.
     Unsynchronised,
 }
 
-/// A length of time in 32 bits: units of 2^-16 s, about 15 µs, up to 18 hours.
+/// The NTP short format: a 32-bit duration in units of 2^-16 s (about 15 µs), up to 18 hours.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
@@ -189,14 +191,14 @@ pub enum Leap {
 pub struct Short(u32);
 
 impl Short {
-    /// The length with these bits, as they stand in a packet.
+    /// Creates a value from its wire representation.
     #[inline]
     #[must_use]
     pub const fn from_bits(bits: u32) -> Self {
         Self(bits)
     }
 
-    /// The length, rounded up to a microsecond: as part of an error it must not shrink.
+    /// The duration, rounded up to a microsecond because it is part of an error bound.
     #[must_use]
     pub fn duration(self) -> Duration {
         Duration::from_micros((u64::from(self.0) * 1_000_000).div_ceil(1 << 16))

@@ -1,17 +1,17 @@
-//! Time as it travels: 64 bits that come round every 136 years.
+//! The 64-bit NTP timestamp, which wraps every 136 years.
 
 use crate::{BufferTooSmall, Canonical, DecodeError, Duration, WallTime};
 
-/// From 1900, where the protocol begins to count, to 1970, where [`WallTime`] does: 70 years with 17 leap days.
+/// From the NTP epoch (1900) to the epoch of [`WallTime`] (1970): 70 years with 17 leap days.
 const SECS_1900_TO_1970: u64 = (70 * 365 + 17) * 86_400;
 
 const MICROS_PER_SEC: u64 = 1_000_000;
 
-/// Seconds since 1900 in the upper half, a fraction of a second in the lower half: units of 2^-32 s, about 233 ps.
+/// An NTP timestamp: 32 bits of seconds since 1900, and a 32-bit fraction in units of about 233 ps.
 ///
-/// The count comes round on 7 February 2036 and every 136 years after that [Mills10 §6]. So timestamps have no order,
-/// only a distance on the circle ([`since`](Timestamp::since)), and become a [`WallTime`] only together with a
-/// pivot that says which round is meant.
+/// It wraps on 7 February 2036 and every 136 years after that [Mills10 §6]. So timestamps have no
+/// order, only a wrapping difference ([`since`](Timestamp::since)). Converting one to a
+/// [`WallTime`] needs a pivot that selects the era.
 ///
 /// ```
 /// use clocks::WallTime;
@@ -28,40 +28,41 @@ const MICROS_PER_SEC: u64 = 1_000_000;
 pub struct Timestamp(u64);
 
 impl Timestamp {
-    /// What a sender writes who does not know the time.
+    /// The zero timestamp, which a sender uses if it does not know the time.
     pub const UNKNOWN: Self = Self(0);
 
-    /// The timestamp with these bits, as they stand in a packet.
+    /// Creates a timestamp from its wire representation.
     #[inline]
     #[must_use]
     pub const fn from_bits(bits: u64) -> Self {
         Self(bits)
     }
 
-    /// The bits, as they stand in a packet.
+    /// The wire representation.
     #[inline]
     #[must_use]
     pub const fn to_bits(self) -> u64 {
         self.0
     }
 
-    /// The timestamp of a wall time, rounded up to the next unit, so that [`wall`](Timestamp::wall) gives the same
-    /// microsecond back.
+    /// Converts a wall time. It rounds up, so that [`wall`](Timestamp::wall) returns the same
+    /// microsecond.
     #[must_use]
     pub const fn at(wall: WallTime) -> Self {
         let (secs, micros) = (
             wall.as_micros() / MICROS_PER_SEC,
             wall.as_micros() % MICROS_PER_SEC,
         );
-        // The shift drops the number of the round.
+        // The shift drops the era number.
         let secs = secs.wrapping_add(SECS_1900_TO_1970) << 32;
         Self(secs | (micros << 32).div_ceil(MICROS_PER_SEC))
     }
 
-    /// The first time with this timestamp from the second of `pivot` on, rounded down to a microsecond.
+    /// The first wall time with this timestamp at or after the whole second of `pivot`.
     ///
-    /// A good pivot is the day on which the program was built: it can only run later, and for 136 years
-    /// every timestamp has one meaning. At most [`WallTime::MAX`].
+    /// The result is rounded down to a microsecond, and saturates at [`WallTime::MAX`]. The
+    /// program's build date is a good pivot: the program can only run later, and timestamps are
+    /// then unambiguous for 136 years.
     #[must_use]
     pub const fn wall(self, pivot: WallTime) -> WallTime {
         let pivot_secs = pivot.as_micros() / MICROS_PER_SEC;
@@ -71,8 +72,8 @@ impl Timestamp {
         WallTime::from_micros(secs.saturating_mul(MICROS_PER_SEC).saturating_add(micros))
     }
 
-    /// How long after `earlier` this is, rounded down to a microsecond, on the shorter way round the circle: `None` if
-    /// it is before it.
+    /// The time since `earlier`, rounded down to a microsecond, or `None` if it is negative. The
+    /// two are assumed to be less than half an era apart.
     #[must_use]
     pub const fn since(self, earlier: Self) -> Option<Duration> {
         let units = self.0.wrapping_sub(earlier.0);

@@ -1,4 +1,4 @@
-//! From the words of several sources to one estimate.
+//! NTP's cluster and combine algorithms, which turn several sources into one estimate.
 
 use core::{array, fmt};
 
@@ -6,17 +6,17 @@ use crate::{Duration, Estimate, Instant, Offset};
 
 use super::{Interval, enclose, intersection};
 
-/// Nobody is dropped from so few [Mills10 §11.2.2].
+/// Clustering stops at this number of survivors [Mills10 §11.2.2].
 const SURVIVORS_MIN: usize = 3;
 
-/// What a source says, and how steadily.
+/// The estimate and the jitter of one time source.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Source {
-    /// The offset, with an error that bounds it. All sources are to speak of the same instant.
+    /// The offset and its error bound. The estimates of all sources must refer to the same instant.
     pub estimate: Estimate,
-    /// How much the latest offsets of this source differ from each other.
+    /// The variation among this source's recent offsets.
     pub jitter: Duration,
 }
 
@@ -26,16 +26,16 @@ pub struct Source {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Standing {
-    /// It said nothing.
+    /// The source has no estimate.
     #[default]
     Silent,
     /// A falseticker: its interval does not contain the true time, unless more sources are faulty
     /// than was assumed.
     #[doc(alias("falseticker", "Byzantine"))]
     Liar,
-    /// It may be right, but others are closer together.
+    /// The source may be correct, but others agree more closely.
     Outlier,
-    /// It counts.
+    /// The source contributes to the result.
     Survivor,
 }
 
@@ -44,14 +44,15 @@ pub enum Standing {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Selection<const N: usize> {
-    /// The mean of the survivors. Its error reaches as far as the truth can be if no more lie than were assumed.
+    /// The weighted mean of the survivors. Its error covers the true offset, unless there are more
+    /// falsetickers than assumed.
     pub estimate: Estimate,
-    /// What became of each source, in their order.
+    /// The status of each source, in input order.
     #[cfg_attr(feature = "serde", serde(with = "crate::array"))]
     pub standings: [Standing; N],
 }
 
-/// Too few sources speak, or no majority of them agrees. Ask more of them, or wait for the others.
+/// Too few sources have an estimate, or no majority agrees. Add sources, or wait for the others.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -65,7 +66,8 @@ impl fmt::Display for NoAgreement {
 
 impl core::error::Error for NoAgreement {}
 
-/// Makes one estimate of what the sources say, right if at most `liars_max` of those that speak are not.
+/// Combines the sources into one estimate, which is correct if at most `liars_max` of those present
+/// are wrong.
 ///
 /// # Errors
 ///
@@ -151,8 +153,8 @@ fn survivors<'a>(
     })
 }
 
-/// The survivor that lies farthest from the others, if the result gets steadier without it: as long as the survivors
-/// differ by more than the steadiest of them does from itself.
+/// The survivor that is farthest from the others, if it should be dropped: that is, if its RMS
+/// distance from them exceeds the smallest jitter of any survivor.
 fn farthest(sources: &[Option<Source>], standings: &[Standing]) -> Option<usize> {
     let survivors = survivors(sources, standings);
     if survivors.clone().count() <= SURVIVORS_MIN {
@@ -180,10 +182,10 @@ fn square(duration: Duration) -> u64 {
     duration.as_micros().saturating_pow(2)
 }
 
-/// The mean of the survivors, who all lie in `overlap`, weighted by the inverse of their errors; its middle if there are
-/// none.
+/// The mean of the survivors, weighted by the inverse of their errors. All of them lie in
+/// `overlap`, whose midpoint is the result if there are none.
 fn mean(sources: &[Option<Source>], standings: &[Standing], overlap: Interval) -> Offset {
-    // In 16 bits for a weight and 42 for a distance, 51 days, their products have room for the sum of 32.
+    // With 16-bit weights and 42-bit distances (51 days), a sum of 32 products fits in a `u64`.
     const WEIGHT_MAX: u64 = 1 << 16;
     const DISTANCE_MAX: u64 = 1 << 42;
     let survivors = survivors(sources, standings).map(|(_, source)| source.estimate);

@@ -1,21 +1,22 @@
-//! Overlaps of intervals, found by counting at their ends: nothing changes elsewhere.
+//! Interval overlap algorithms. They check only endpoints, because the number of overlapping
+//! intervals changes nowhere else.
 
 use crate::{Duration, Estimate, Offset};
 
-/// Offsets between which the truth lies, the ends included. One that ends before it begins contains nothing and counts
-/// as a source that is always wrong.
+/// A closed interval of possible offsets. An inverted interval is empty, and counts as a source
+/// that is always wrong.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Interval {
-    /// The smallest offset that is possible.
+    /// The smallest possible offset.
     pub earliest: Offset,
-    /// The largest offset that is possible.
+    /// The largest possible offset.
     pub latest: Offset,
 }
 
 impl Interval {
-    /// Whether the offset lies between the ends or on one of them.
+    /// Whether `offset` is in the interval, including its ends.
     #[inline]
     #[must_use]
     pub fn contains(&self, offset: Offset) -> bool {
@@ -27,11 +28,11 @@ impl Interval {
     #[must_use]
     pub const fn middle(&self) -> Offset {
         let (earliest, latest) = (self.earliest.as_micros(), self.latest.as_micros());
-        // Their sum may not fit: what both have, and half of what only one has.
+        // The sum could overflow, so add the common bits to half of the differing bits.
         Offset::from_micros((earliest & latest) + ((earliest ^ latest) >> 1))
     }
 
-    /// How far the ends lie apart.
+    /// The distance between the ends.
     #[inline]
     #[must_use]
     pub const fn width(&self) -> Duration {
@@ -50,19 +51,21 @@ impl From<Estimate> for Interval {
     }
 }
 
-/// Where most sources agree.
+/// The interval on which the most sources agree.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Agreement {
-    /// What all of them contain.
+    /// The intersection of those sources.
     pub interval: Interval,
-    /// How many they are.
+    /// The number of those sources.
     pub sources: usize,
 }
 
-/// The smallest interval that the largest number of sources have in common, the earliest of equal ones; `None` if no
-/// source contains anything. Intervals that touch have a point in common.
+/// Marzullo's algorithm: the interval that the largest number of sources have in common.
+///
+/// Ties go to the narrowest interval, then to the earliest. Intervals that touch have a point in
+/// common. Returns `None` if all intervals are empty.
 ///
 /// ```
 /// use clocks::Offset;
@@ -78,7 +81,7 @@ pub struct Agreement {
 #[must_use]
 pub fn marzullo(sources: &[Interval]) -> Option<Agreement> {
     let mut most: Option<Agreement> = None;
-    // What contains its own start begins before it ends.
+    // Skip inverted intervals.
     let starts = sources
         .iter()
         .filter(|start| start.contains(start.earliest));
@@ -108,8 +111,11 @@ fn beats(one: &Agreement, other: &Agreement) -> bool {
     one.sources > other.sources || one.sources == other.sources && rank(one) < rank(other)
 }
 
-/// The smallest interval that holds the truth if at most `liars` of the sources do not: from the first to the last offset
-/// that all the others can have in common. `None` if there is none, so more of them lie, or if everybody may lie.
+/// The smallest interval that contains the true offset if at most `liars` sources are wrong.
+///
+/// It spans all offsets that are in at least `sources.len() - liars` intervals. Returns `None` if
+/// there is no such offset, which means that more sources are wrong, or if `liars` covers all
+/// sources.
 ///
 /// ```
 /// use clocks::Offset;
@@ -119,7 +125,7 @@ fn beats(one: &Agreement, other: &Agreement) -> bool {
 ///     earliest: Offset::from_micros(earliest),
 ///     latest: Offset::from_micros(latest),
 /// };
-/// // All three agree on 5 to 6. But if the last one lies, it may also be 2.
+/// // All three agree on 5 to 6. But if the last one is wrong, the offset may be as low as 2.
 /// let sources = [between(0, 10), between(2, 6), between(5, 20)];
 /// assert_eq!(enclose(&sources, 0), Some(between(5, 6)));
 /// assert_eq!(enclose(&sources, 1), Some(between(2, 10)));
@@ -142,8 +148,11 @@ pub fn enclose(sources: &[Interval], liars: usize) -> Option<Interval> {
     })
 }
 
-/// Where the sources overlap once the fewest of them are called liars, less than half, so that no more middles than
-/// that lie outside [Mills10 §11.2.1]. `None` if there is no such place: half of them or more may lie.
+/// NTP's intersection algorithm [Mills10 §11.2.1].
+///
+/// It finds the smallest number of falsetickers, less than half of the sources, for which
+/// [`enclose`] gives an interval with at most that many midpoints outside. Returns `None` if there
+/// is none, in which case half or more of the sources may be wrong.
 #[must_use]
 pub fn intersection(sources: &[Interval]) -> Option<Interval> {
     (0..sources.len().div_ceil(2)).find_map(|liars| {

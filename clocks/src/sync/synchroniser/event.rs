@@ -1,4 +1,4 @@
-//! What somebody may want to know, derived from what is so and what was told.
+//! The client's events, derived from the difference between its state and what it has reported.
 
 use core::array;
 
@@ -6,39 +6,43 @@ use crate::sync::ntp::Kiss;
 
 use super::bit;
 
-/// Something that an operator may want to know. None of them needs an answer.
+/// A notification for the operator. No event requires a response.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Event {
-    /// There is an estimate now.
+    /// An estimate is available.
     Synchronised,
-    /// There is none any more: servers fell silent for too long, or do not agree. The last one still holds, with an error
-    /// that grows.
+    /// There is no estimate any more, because the servers disagree or have been silent for too
+    /// long. The last estimate still holds, with a growing error.
     Lost,
-    /// Eight questions in a row brought no answer with the time, or the driver said that the server cannot be reached. If it did
-    /// answer, [`handle_packet`](super::Synchroniser::handle_packet) has said each time why that was of no use: it may not know
-    /// the time itself.
+    /// Eight requests in a row got no valid response, or the driver reported the server
+    /// unreachable.
+    ///
+    /// If the server did respond, for example while unsynchronised,
+    /// [`handle_packet`](super::Synchroniser::handle_packet) returned the reason for each
+    /// rejection.
     Unreachable {
-        /// Which one.
+        /// The index of the server.
         server: usize,
     },
     /// The server is a falseticker: its time disagrees with that of the majority.
     #[doc(alias("falseticker", "Byzantine"))]
     Liar {
-        /// Which one.
+        /// The index of the server.
         server: usize,
     },
-    /// The server wants to be asked less, which happens, or not at all: then it was stopped, and another one is needed.
+    /// The server sent a kiss-o'-death packet, and the client has obeyed it. If the server denied
+    /// access, it was stopped and needs a replacement.
     Kiss {
-        /// Which one.
+        /// The index of the server.
         server: usize,
-        /// What it said.
+        /// The kiss code.
         kiss: Kiss,
     },
 }
 
-/// Servers of which something is so, and those of which it was told.
+/// Bitmaps of the servers for which a condition holds, and of those for which it was reported.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Marks {
@@ -47,7 +51,7 @@ struct Marks {
 }
 
 impl Marks {
-    /// What is no longer so can be told again.
+    /// Updates the condition. Where it has ended, it is reported again if it recurs.
     fn set(&mut self, so: u32) {
         self.so = so;
         self.told &= so;
@@ -61,13 +65,13 @@ impl Marks {
     }
 }
 
-/// Events are not queued: each is a difference between what is so and what was told, so that there are never too many.
+/// The pending events. They are derived from state, so there is no queue that could overflow.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct News<const SERVERS: usize> {
     unreachable: Marks,
     lying: Marks,
-    /// The latest of each server.
+    /// The latest unreported kiss code of each server.
     kisses: [Option<Kiss>; SERVERS],
     told_synchronised: bool,
 }
@@ -100,7 +104,7 @@ impl<const SERVERS: usize> News<SERVERS> {
         }
     }
 
-    /// The number begins to stand for another server, or for none.
+    /// Drops the events of a server that was stopped or replaced.
     pub(super) fn forget(&mut self, server: usize) {
         self.reachable(server);
         if let Some(kiss) = self.kisses.get_mut(server) {

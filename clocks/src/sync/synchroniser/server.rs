@@ -1,4 +1,4 @@
-//! One server: the question on its way to it, its answers, and when to ask again.
+//! The state for one server: the request in flight, the clock filter and the poll interval.
 
 use crate::bounded::Drift;
 use crate::sync::ntp::{
@@ -8,7 +8,8 @@ use crate::{Duration, Instant};
 
 use super::Config;
 
-/// How many questions in a row fill a filter, and how many in a row without an answer make a server unreachable.
+/// The number of requests in a burst, which fills the filter. As many unanswered requests in a row
+/// mark a server unreachable.
 const IN_A_ROW: u8 = 8;
 
 const IN_A_ROW_INTERVAL: Duration = Duration::from_secs(2);
@@ -19,12 +20,12 @@ pub(super) struct Server {
     filter: Filter,
     exchange: Option<Exchange>,
     interval: Duration,
-    /// Never below this: the configured minimum, or more if the server said so.
+    /// The configured minimum interval, or a longer one after a `RATE` kiss.
     interval_min: Duration,
-    /// Questions left of the eight in a row, the one that comes next among them.
+    /// The number of requests left in the burst, including the next one.
     in_a_row: u8,
     unanswered: u8,
-    /// How many questions were due since the start, until the first answer that has the time.
+    /// The number of requests since the start, or `None` after the first valid response.
     cold: Option<u8>,
 }
 
@@ -55,7 +56,8 @@ impl Server {
         }
     }
 
-    /// Forgets every answer and the question in flight, but not a request to be asked less often.
+    /// Discards the samples and the request in flight, but keeps a rate limit that the server
+    /// imposed.
     pub(super) fn restart(&mut self, config: &Config) {
         let interval_min = self.interval_min;
         *self = Self::new(config);
@@ -74,8 +76,8 @@ impl Server {
         self.filter.measure(now, drift)
     }
 
-    /// A question is due, and the one before it lost if it is still under way. Returns when the next one is due: the
-    /// interval and `stretch` 1,024ths of it.
+    /// Handles the poll timer. A request that is still in flight counts as lost. Returns the delay
+    /// until the next poll, which is normally the interval lengthened by `stretch / 1024`.
     pub(super) fn on_due(&mut self, config: &Config, stretch: u64) -> Duration {
         if self.exchange.take().is_some() {
             self.unanswered = self.unanswered.saturating_add(1);
@@ -85,7 +87,8 @@ impl Server {
         if self.in_a_row > 0 {
             return config.in_a_row();
         }
-        // After a power cut the server, or the network, may need longer to start than this client.
+        // Retry early, because after a power cut the server or the network may start later than
+        // this client.
         if let Some(asked) = self.cold {
             let wait = config.in_a_row().saturating_mul(1 << (asked / IN_A_ROW));
             if wait < self.interval_min {
@@ -103,7 +106,7 @@ impl Server {
         self.exchange.insert(Exchange::new(now, mark)).question()
     }
 
-    /// Validates an answer that was read at `reading` and counts as of `now`. Changes nothing.
+    /// Validates a response that was read at `reading` and counts as of `now`. Changes nothing.
     pub(super) fn judge(
         &self,
         reading: Instant,
@@ -113,7 +116,7 @@ impl Server {
     ) -> Result<Sample, Refusal> {
         let exchange = self.exchange.as_ref().ok_or(Refusal::Bogus)?;
         let sample = exchange.judge(now, answer, assumptions)?;
-        // If the question was stamped with a reading from the future, `now` is that same reading,
+        // If the request was stamped with a reading from the future, `now` is that same reading,
         // and the exchange seems to have taken no time at all.
         if reading < now {
             exchange.judge(reading, answer, assumptions)?;
@@ -121,7 +124,7 @@ impl Server {
         Ok(sample)
     }
 
-    /// Returns when the next question is due, if that changes.
+    /// Records a sample. Returns the delay until the next poll if it starts a new burst.
     pub(super) fn on_sample(
         &mut self,
         now: Instant,
@@ -132,7 +135,8 @@ impl Server {
         let mut begins_anew = was_late || self.is_unreachable();
         if let Some(before) = self.contradicted(now, sample, config) {
             self.filter = Filter::new();
-            // Only if it was steady: one whose clock always jumps would be asked in a row for ever.
+            // Burst only if the server was stable before, or one whose clock keeps jumping would
+            // get bursts forever.
             begins_anew |= before.dispersion <= config.assumptions.error_max;
         }
         self.exchange = None;
@@ -149,14 +153,16 @@ impl Server {
         None
     }
 
-    /// What the server said before, if that cannot be true as well: its clock was set, as by a leap second, or ours was.
+    /// The filter's previous output, if `sample` contradicts it. Then the server's clock was
+    /// stepped, for example by a leap second, or the local one was.
     fn contradicted(&self, now: Instant, sample: Sample, config: &Config) -> Option<Measure> {
         let drift = config.assumptions.drift;
         self.measure(now, drift)
             .filter(|before| sample.estimate.contradicts(before.sample.estimate, drift))
     }
 
-    /// Moves the interval, by one doubling at most, to where the clock wanders as far as the best answer is inexact.
+    /// Doubles or halves the interval, towards the one over which the drift equals the best
+    /// sample's error.
     fn adapt(&mut self, now: Instant, config: &Config) {
         let drift = config.assumptions.drift;
         let Some(measure) = self.measure(now, drift) else {
@@ -171,8 +177,8 @@ impl Server {
         }
     }
 
-    /// The server answered, but not with the time. If it wants to be asked less often, that is half as often from now on,
-    /// and never more. Returns when the next question is due, if that changes.
+    /// Handles a kiss-o'-death packet. `RATE` doubles the interval and makes it the new minimum.
+    /// Returns the delay until the next poll if that changes.
     pub(super) fn on_kiss(&mut self, kiss: Kiss, config: &Config) -> Option<Duration> {
         self.exchange = None;
         if kiss != Kiss::Rate {
