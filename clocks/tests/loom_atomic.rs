@@ -1,10 +1,10 @@
-//! The shared clocks in every interleaving, and in every order in which the memory model lets other threads see them.
+//! Model checking of the atomic clocks with loom, over interleavings and weak memory orderings.
 //!
 //! `RUSTFLAGS="--cfg loom" cargo test --release -p clocks --features atomic --test loom_atomic`
 //!
-//! The physical clock is part of the model: a word that the threads advance and read without any order, so that `now`
-//! differs between them, is stale, and runs back. At its second microsecond the upper half of the stamps changes: halves
-//! of different moments make a stamp that is a second off.
+//! The physical clock is part of the model. Threads advance and read it with relaxed ordering, so
+//! `now` differs between them, is stale, and goes back. The upper half of the timestamps changes at
+//! its second microsecond, so a torn read gives a timestamp that is off by a second.
 #![cfg(loom)]
 
 use clocks::atomic::{AtomicHlc, AtomicLamport, Storage, Word64, Words32};
@@ -14,7 +14,7 @@ use loom::sync::Arc;
 use loom::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use loom::thread;
 
-/// Explores every history with up to this many preemptions: more than each of the races below needs.
+/// The preemption bound, which is more than any of the races below needs.
 const PREEMPTIONS: usize = 4;
 
 fn explore(preemptions: usize, model: impl Fn() + Sync + Send + 'static) {
@@ -23,7 +23,7 @@ fn explore(preemptions: usize, model: impl Fn() + Sync + Send + 'static) {
     builder.check(model);
 }
 
-/// With both kinds of storage.
+/// Checks the model with both storages.
 fn explore_both(preemptions: usize, wide: fn(Arc<World<Word64>>), narrow: fn(Arc<World<Words32>>)) {
     explore(preemptions, move || wide(World::new()));
     explore(preemptions, move || narrow(World::new()));
@@ -33,7 +33,7 @@ trait Shared: Storage + Send + Sync + 'static {}
 
 impl<S: Storage + Send + Sync + 'static> Shared for S {}
 
-/// A clock, the physical clock beside it, and a place for a message.
+/// The shared state: an HLC, the physical clock and a message slot.
 struct World<S> {
     clock: AtomicHlc<12, S>,
     wall: AtomicU64,
@@ -53,7 +53,7 @@ impl<S: Shared> World<S> {
         })
     }
 
-    /// The clock goes on, and whoever looks at it next may or may not notice.
+    /// Reads and advances the physical clock. Other threads may or may not see the advance.
     fn now(&self) -> WallTime {
         let now = self.wall.load(Ordering::Relaxed);
         self.wall.store(now + 1, Ordering::Relaxed);
@@ -88,7 +88,7 @@ fn stamps_are_unique_and_rise_in_each_thread() {
     explore_both(PREEMPTIONS, model::<Word64>, model::<Words32>);
 }
 
-/// The stamp travels in a word that orders nothing.
+/// The timestamp is passed through a relaxed atomic, which does not synchronise.
 #[test]
 fn what_a_thread_stamps_is_after_every_stamp_that_reached_it() {
     fn model<S: Shared>(world: Arc<World<S>>) {
@@ -140,8 +140,9 @@ fn observing_never_takes_the_clock_back() {
     explore_both(PREEMPTIONS, model::<Word64>, model::<Words32>);
 }
 
-/// With as many preemptions as there are handlers, each one begins at any step of the one before, and then runs to its
-/// end, or else for ever: whoever it interrupted does not go on before.
+/// With one preemption per handler, each handler can start at any step of the previous one and must
+/// then run to completion. A handler that blocked would spin forever, because the interrupted
+/// thread cannot resume.
 #[test]
 fn interrupt_handlers_complete_wherever_they_interrupt() {
     fn model<S: Shared>(world: Arc<World<S>>) {
@@ -175,26 +176,27 @@ fn lamport_numbers_are_given_once() {
     explore(PREEMPTIONS, model::<Words32>);
 }
 
-/// The steps of [`Words32`] with one thing done wrong: the exploration must notice, or it proves nothing.
+/// A copy of the [`Words32`] algorithm with one planted bug, to show that the model checker finds
+/// it.
 struct Double {
     fault: Fault,
-    /// Claimed, and fresh.
+    /// The claimed and fresh bits.
     roles: AtomicU32,
-    /// Both halves of a number are equal.
+    /// Both halves of a value are kept equal, so that a torn read is visible.
     slots: [[AtomicU32; 2]; 3],
 }
 
 #[derive(Clone, Copy, PartialEq)]
 enum Fault {
-    /// None: the double is as good as the original, so what is found below is found because of the fault.
+    /// No bug. This shows that the other failures are caused by their bugs.
     None,
-    /// A change of the roles does not see what was written before the last one.
+    /// Updates of the slot states lack acquire ordering.
     NoAcquire,
-    /// A change of the roles does not show what was written before it.
+    /// Updates of the slot states lack release ordering.
     NoRelease,
-    /// Others do not learn that another number is in force.
+    /// A commit does not mark the other writers' slots stale.
     OthersStayFresh,
-    /// Who finds a claim waits until it is given up.
+    /// A writer waits until no other slot is claimed.
     Waits,
 }
 

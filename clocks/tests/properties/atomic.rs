@@ -1,4 +1,4 @@
-//! Shared clocks beside the plain ones, and many threads at once.
+//! The atomic clocks, compared with the non-atomic ones and used from many threads.
 
 use std::collections::HashSet;
 use std::num::NonZeroU32;
@@ -22,7 +22,7 @@ enum Call {
     Run { now: u64, count: NonZeroU32 },
 }
 
-/// Calls around a moment at which the upper half of a stamp changes. Few of them are far ahead of the others.
+/// Calls near a time at which the upper half of the timestamp changes. A few are too far ahead.
 fn calls() -> impl Strategy<Value = Vec<Call>> {
     let micros = || (1 << 28) - 20..(1 << 28) + 20_u64;
     let call = prop_oneof![
@@ -39,7 +39,7 @@ fn calls() -> impl Strategy<Value = Vec<Call>> {
     prop::collection::vec(call, 1..60)
 }
 
-/// Whatever is called, both say the same and are in the same state afterwards.
+/// Checks that both clocks return the same result and have the same state after each call.
 fn hlc_is_as_the_plain_clock<S: Storage>(start: u64, calls: &[Call]) {
     let start = Time::from_bits(start);
     let mut plain = hybrid::Clock::<4>::restore(LIMITS, start);
@@ -66,7 +66,7 @@ fn hlc_is_as_the_plain_clock<S: Storage>(start: u64, calls: &[Call]) {
     }
 }
 
-/// `None` is a tick, a number is observed.
+/// `None` is a tick, and `Some` observes that counter.
 fn lamport_is_as_the_plain_clock<S: Storage>(start: u64, calls: &[Option<u64>]) {
     let mut plain = lamport::Clock::restore(100, start);
     let shared = AtomicLamport::<S>::new(100);
@@ -116,9 +116,9 @@ fn an_older_start_does_not_take_the_clock_back() {
 const THREADS: usize = 4;
 const ROUNDS: u64 = 5_000;
 
-/// Every number up to the last is given exactly once, and each thread gets its own in order.
+/// Checks that each counter is issued exactly once, and that each thread's counters increase.
 fn threads_share_the_numbers<S: Storage + Sync>() {
-    // So that the upper half changes on the way.
+    // Start so that the upper half changes during the run.
     let all = THREADS as u64 * ROUNDS;
     let start = u64::from(u32::MAX) - all / 2;
     let clock = AtomicLamport::<S>::new(1);
@@ -134,7 +134,7 @@ fn threads_share_the_numbers<S: Storage + Sync>() {
     assert!(numbers.into_iter().eq(start + 1..=start + all));
 }
 
-/// Threads with physical clocks of their own stamp, pass the stamps on, and follow those of the others.
+/// Threads with different physical clocks issue timestamps and observe each other's.
 fn threads_share_the_times<S: Storage + Sync>() {
     let wide = Duration::from_secs(1_000);
     let clock = AtomicHlc::<12, S>::new(Limits {

@@ -1,7 +1,7 @@
-//! Intervals against a simulated truth that the clocks never see.
+//! Uncertainty intervals, checked against a simulated true time.
 
 mod clock;
 mod interval;
 mod stamp;
-/// What time it really is, and oscillators that do not know it.
+/// True time and drifting oscillators.
 pub(crate) mod truth;

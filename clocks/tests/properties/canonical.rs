@@ -1,9 +1,10 @@
-//! Bytes of numbers: their order, and whatever else one may be given. Composite types are tested where they live.
+//! The encoding of numbers: its order, and arbitrary input. Composite types have their own tests.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError, WallTime};
 use proptest::prelude::*;
 
-/// What every type with canonical bytes owes: they come back, nothing else is read, too little room is an error.
+/// Checks that a value round-trips, that truncated and extended input is rejected, and that a short
+/// buffer is an error. Returns the encoding.
 pub(crate) fn comes_back<T: Canonical + PartialEq + core::fmt::Debug>(value: &T) -> Vec<u8> {
     let mut buffer = vec![0; T::LEN_MAX];
     let bytes = value
@@ -20,7 +21,7 @@ pub(crate) fn comes_back<T: Canonical + PartialEq + core::fmt::Debug>(value: &T)
     bytes
 }
 
-/// Any bytes: an error, or a value whose bytes they are.
+/// Checks that the input either is rejected or is the encoding of the decoded value.
 pub(crate) fn reading_is_total<T: Canonical + PartialEq + core::fmt::Debug>(bytes: &[u8]) {
     if let Ok(value) = T::from_bytes(bytes) {
         assert_eq!(comes_back(&value), bytes);

@@ -12,7 +12,8 @@ const CHECKSUM: &str = "Checksum each record, and do not start from a damaged on
 const ONE_PROCESS: &str = "Run one process per id.";
 const OWN_CLUSTER: &str = "Let the transport refuse messages of another cluster.";
 
-/// Runs the restart schedule and the hazards, and checks that each invariant catches its planted bug.
+/// Runs the restart schedule and the hazards, and checks that each invariant catches its planted
+/// bug.
 fn check<P: Process, J: Judge<P>>(name: &str, seeds: u64) {
     proof_kit::run::<P, J>(&Word::Faults, &[]).unwrap_or_else(|report| panic!("{report}"));
     harness::fault_table::verify::<P, J>(name, seeds);

@@ -1,20 +1,21 @@
-//! Histories of processes that send each other messages, and what happened before what in them: the transitive
-//! closure of "earlier on the same process" and "sent before received" `[Lamport78]`, computed by brute force.
+//! The happens-before oracle: the transitive closure of program order and send-before-receive
+//! `[Lamport78]`, computed by brute force on random histories.
 //!
-//! A clock is judged like this: go through [`History::events`] in order, let the clock of `event.process` do what
-//! [`Event::kind`] says, keep the stamp, and compare any two stamps with [`History::causality`] of the same two indexes.
+//! To check a clock, replay [`History::events`] in order on the clock of each `event.process`, and
+//! keep the timestamps. Then compare each pair of them with [`History::causality`] for the same
+//! indexes.
 
 use clocks::Causality;
 use proptest::prelude::*;
 
-/// What one event is. Messages are numbered by the index of the event that sent them.
+/// The kind of an event. A message is identified by the index of its send event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
-    /// Something that concerns nobody else.
+    /// An event that involves no message.
     Local,
-    /// A message leaves for `to`. It may be received once, several times, late, or never.
+    /// A message is sent to `to`. It may be received once, several times, late or never.
     Send { to: usize },
-    /// The message that event number `sent` sent arrives.
+    /// The message of the event `sent` is received.
     Receive { sent: usize },
 }
 
@@ -25,7 +26,7 @@ pub(crate) struct Event {
     pub(crate) kind: Kind,
 }
 
-/// Events in an order in which they can have happened, and who knew of whom.
+/// Events in an order that respects causality, with their happens-before relation.
 #[derive(Clone, Debug)]
 pub(crate) struct History {
     pub(crate) processes: usize,
@@ -35,7 +36,7 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// Of these events, each after all that it depends on.
+    /// Computes the relation. Each event must come after its causes.
     pub(crate) fn new(processes: usize, events: Vec<Event>) -> Self {
         let mut before: Vec<Vec<bool>> = Vec::new();
         for (index, event) in events.iter().enumerate() {
@@ -82,8 +83,8 @@ impl History {
     }
 }
 
-/// Histories of 1 to `processes_max` processes with up to `events_max` events. Messages are lost, late, doubled and out of
-/// order.
+/// Histories of 1 to `processes_max` processes with up to `events_max` events. Messages are lost,
+/// delayed, duplicated and reordered.
 pub(crate) fn histories(processes_max: usize, events_max: usize) -> impl Strategy<Value = History> {
     let step = (
         0..processes_max,
@@ -121,7 +122,7 @@ pub(crate) fn histories(processes_max: usize, events_max: usize) -> impl Strateg
         })
 }
 
-/// The order of merges does not matter, how they are grouped neither, and a repeat changes nothing.
+/// Checks that merging is commutative, associative and idempotent.
 pub(crate) fn joins<Clock: PartialEq + std::fmt::Debug>(
     [a, b, c]: [&Clock; 3],
     merged: impl Fn(&Clock, &Clock) -> Clock,
@@ -133,7 +134,7 @@ pub(crate) fn joins<Clock: PartialEq + std::fmt::Debug>(
     Ok(())
 }
 
-/// Figure 1 of no paper in particular: `a` tells `b`, `c` does something by itself.
+/// Process 0 sends a message to process 1, and process 2 has an unrelated event.
 #[test]
 fn oracle_knows_a_chain_and_a_stranger() {
     let event = |process, kind| Event { process, kind };

@@ -1,4 +1,4 @@
-//! Hybrid clocks against the two numbers of the paper, against the bounds that it proves, and through crashes.
+//! HLC tests: against the paper's algorithm and its bounds, and across crashes.
 
 mod foreign;
 mod paper;

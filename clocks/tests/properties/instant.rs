@@ -3,7 +3,7 @@
 use clocks::{Duration, Instant};
 use proptest::prelude::*;
 
-/// All magnitudes alike, and the ends.
+/// Numbers of all magnitudes with equal probability, plus the extremes.
 pub(crate) fn magnitude() -> impl Strategy<Value = u64> {
     prop_oneof![
         8 => (any::<u64>(), 0u32..64).prop_map(|(number, shift)| number >> shift),

@@ -1,4 +1,4 @@
-//! Interval tree clocks against sets of events, and against the paper's definitions written down with boxes.
+//! Interval tree clocks, checked against sets of events and a recursive model of the paper.
 
 mod bytes;
 mod model;
@@ -12,7 +12,7 @@ use proptest::prelude::*;
 use crate::history::{Kind, histories};
 
 proptest! {
-    /// Where nobody comes or goes they say what vector clocks say. Beside that, `world` has members that do.
+    /// With fixed membership they agree with vector clocks. The module `simulation` covers churn.
     #[test]
     fn stamps_are_related_as_their_events_are(history in histories(5, 40)) {
         let mut members = vec![Stamp::<8>::seed()];
@@ -36,7 +36,7 @@ proptest! {
     }
 }
 
-/// The run that the paper draws to introduce the operations.
+/// The example with which the paper introduces the operations.
 #[test]
 fn example_of_the_paper() {
     let shown = |stamp: &Stamp<8>| {

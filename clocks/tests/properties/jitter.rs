@@ -1,4 +1,4 @@
-//! `Jitter`: reference output, ranges, evenness, and the reason for it all: that members differ.
+//! `Jitter`: reference output, ranges, uniformity, and different draws for different members.
 
 use std::collections::BTreeSet;
 
@@ -43,8 +43,8 @@ fn power_of_two_takes_a_single_draw() {
     }
 }
 
-/// For each bound a chi-squared statistic with `bound - 1` degrees of freedom: its mean is that number, and ten
-/// standard deviations above it there is nothing that chance puts there.
+/// A chi-squared test with `bound - 1` degrees of freedom. The threshold is ten standard deviations
+/// above the mean, which a uniform generator does not reach.
 #[test]
 fn numbers_below_a_bound_are_even() {
     let draws_per_value = 1_000;
@@ -67,7 +67,7 @@ fn numbers_below_a_bound_are_even() {
     }
 }
 
-/// A remainder of the division by the bound would take the lower third twice as often as the others.
+/// Reducing modulo the bound would draw the lowest third twice as often as the others.
 #[test]
 fn numbers_below_a_large_bound_are_even() {
     let bound = u64::MAX / 4 * 3;
@@ -78,7 +78,7 @@ fn numbers_below_a_large_bound_are_even() {
     assert!((9_500..10_500).contains(&low), "{low}");
 }
 
-/// The history behind this: timeouts drawn as milliseconds modulo a small base were the same in all members.
+/// Timeouts drawn as milliseconds modulo a small base can be equal in all members.
 #[test]
 fn members_with_neighbouring_seeds_differ_in_a_range_of_one_millisecond() {
     let (min, max) = (Duration::from_millis(150), Duration::from_millis(151));

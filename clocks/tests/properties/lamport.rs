@@ -1,4 +1,4 @@
-//! Lamport clocks judged by what happened before what.
+//! Lamport clocks, checked against the happens-before oracle.
 
 use clocks::lamport::{Clock, Exhausted, ObserveError, Stamp};
 use clocks::{Canonical, Causality};
@@ -59,7 +59,7 @@ fn stamp_has_these_bytes() {
     assert_eq!(Stamp::<[u8; 8]>::LEN_MAX, 16);
 }
 
-/// The trap: without the identifier, whoever sorts two events with the same number sorts them as it likes.
+/// Without the id, processes could order two events with the same counter differently.
 #[test]
 fn ties_are_broken_by_the_process() {
     let stamp = |id| Stamp {
@@ -70,7 +70,7 @@ fn ties_are_broken_by_the_process() {
     assert!(stamp('a') < stamp('b'));
 }
 
-/// The trap: a smaller number says nothing about causes.
+/// A smaller counter does not imply causality.
 #[test]
 fn smaller_number_does_not_mean_before() {
     let event = |process| history::Event {
@@ -83,7 +83,7 @@ fn smaller_number_does_not_mean_before() {
     assert_eq!(history.causality(0, 2), Causality::Concurrent);
 }
 
-/// The trap: with 32 bits, 50 events in each millisecond are over after a day, and then the order runs backwards.
+/// At 50 events per millisecond, a 32-bit counter would wrap after a day and reverse the order.
 #[test]
 fn counting_goes_on_where_32_bits_end() {
     let last = u64::from(u32::MAX);
@@ -120,11 +120,11 @@ fn one_message_cannot_use_up_the_clock() {
     );
     assert_eq!(clock, before);
     assert_eq!(clock.observe(1_001), Ok(1_002));
-    // What is old is never refused.
+    // An old counter is never rejected.
     assert_eq!(clock.observe(0), Ok(1_003));
 }
 
-/// Each step is accepted, and in the end an honest message is not.
+/// Each small step is accepted, and in the end a correct process's message is rejected.
 #[test]
 fn one_liar_can_part_two_honest_clocks() {
     let (mut misled, mut other) = (Clock::new(1_000), Clock::new(1_000));

@@ -1,4 +1,4 @@
-//! The crate against models with unlimited numbers, ordered maps, and sets of causes.
+//! Property tests against reference models: unbounded integers, ordered maps and sets of events.
 
 #[cfg(feature = "atomic")]
 mod atomic;
@@ -12,7 +12,7 @@ mod canonical;
     feature = "sync"
 ))]
 mod faults;
-/// What happened before what, by definition: the judge of every clock.
+/// The happens-before oracle for all clocks.
 #[allow(dead_code, reason = "with few features few judge by it")]
 mod history;
 #[cfg(feature = "hybrid")]

@@ -1,4 +1,4 @@
-//! `Offset` and `Estimate` against numbers of unlimited size.
+//! `Offset` and `Estimate` against 128-bit arithmetic.
 
 use clocks::bounded::Drift;
 use clocks::{Duration, Estimate, Instant, Offset, WallTime};

@@ -1,4 +1,4 @@
-//! What values look like outside.
+//! The `serde` representations of values.
 
 use std::fmt;
 
@@ -27,7 +27,7 @@ fn instants_and_durations_are_plain_microseconds() {
     assert_eq!(Shown(Duration::from_micros(1_500)).to_string(), "1500");
 }
 
-/// Whatever is a value, and derives what it does. Those that check what comes in have tests of their own.
+/// Types with derived implementations. Those that validate their input have their own tests.
 #[cfg(all(feature = "lamport", feature = "vector", feature = "sync"))]
 #[test]
 fn values_come_back_from_a_format() {

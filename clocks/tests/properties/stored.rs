@@ -1,4 +1,4 @@
-//! Bytes that the first release stored: they stand for what they stood for, and are still written so.
+//! Fixtures from the first release must decode to the same values and encode to the same bytes.
 //!
 //! `tests/specimens/README.md` says how they were made. They never change.
 
@@ -12,7 +12,7 @@ use clocks::{
 
 const SPECIMENS: &str = include_str!("../specimens/stamps.txt");
 
-/// What is stored, by name, and what the code makes of the same values.
+/// The stored fixtures by name, and the current encodings of the same values.
 struct Shelf {
     stored: BTreeMap<&'static str, Vec<u8>>,
     made: Vec<String>,
@@ -31,7 +31,7 @@ impl Shelf {
         }
     }
 
-    /// Makes sure that the bytes of this name stand for the value, and the value for them.
+    /// Checks that the named fixture decodes to `value`, and that `value` encodes to it.
     fn hold<T: Canonical + PartialEq + Debug>(&mut self, name: &str, value: &T) {
         let mut buffer = [0; 512];
         let bytes = value.to_bytes(&mut buffer).expect("room");
@@ -158,7 +158,7 @@ fn trees(shelf: &mut Shelf) {
     shelf.hold("interval tree events", third.peek());
 }
 
-/// Without these a reader that passes over a part would read everything above.
+/// Without these cases, a decoder that skips part of its input would pass the test above.
 #[test]
 fn a_damaged_specimen_is_refused_by_name() {
     let shelf = Shelf::open();
@@ -170,7 +170,7 @@ fn a_damaged_specimen_is_refused_by_name() {
     let longer = vector::Dense::<4>::from_bytes(&longer);
     assert_eq!(longer, Err(DecodeError::TooLong));
     let mut swapped = sparse.clone();
-    // The lowest byte of the first process: it no longer stands before the second.
+    // Raise the lowest byte of the first process id, so that the ids are out of order.
     swapped[9] = 0xff;
     let swapped = vector::Sparse::<u64, 8>::from_bytes(&swapped);
     assert_eq!(swapped, Err(DecodeError::NotCanonical));

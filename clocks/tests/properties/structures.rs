@@ -1,4 +1,4 @@
-//! What holds for every public structure: `docs/sizes.md` says how large it is, and `defmt` can print it.
+//! Every public struct has its size in `docs/sizes.md` and implements `defmt::Format`.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ macro_rules! structures {
     ($($structure:ty,)*) => {
         const STRUCTURES: &[(&str, usize)] = &[$((stringify!($structure), size_of::<$structure>()),)*];
 
-        // That it compiles is the test: without a board there is nobody to print to.
+        // This only has to compile, because there is no `defmt` logger on the host.
         #[cfg(feature = "defmt")]
         const _: () = {
             const fn can_be_printed<T: defmt::Format>() {}
@@ -19,7 +19,7 @@ macro_rules! structures {
     };
 }
 
-/// The timers of nobody.
+/// A placeholder key for a table of four timers.
 #[derive(Clone, Copy, Debug)]
 struct Four(usize);
 
@@ -108,7 +108,7 @@ structures! {
     trace::History<'_, u32, 8>,
 }
 
-/// Where the shared clocks keep their numbers: part of those, and nothing to print.
+/// The storages of the atomic clocks, whose sizes are listed but which are not formatted.
 const STORAGES: [(&str, usize); 2] = [
     ("atomic::Word64", size_of::<atomic::Word64>()),
     ("atomic::Words32", size_of::<atomic::Words32>()),
@@ -139,7 +139,7 @@ fn sizes_are_those_of_the_page() {
     assert!(found == page, "docs/sizes.md is out of date:\n{page}");
 }
 
-/// The names that a structure in this file may have outside, and the folders below.
+/// Collects both possible public paths of each `pub struct` under `path`, recursively.
 fn declared(path: &Path, module: &str, names: &mut Vec<[String; 2]>) {
     for entry in fs::read_dir(path).unwrap() {
         let path = entry.unwrap().path();
@@ -153,7 +153,7 @@ fn declared(path: &Path, module: &str, names: &mut Vec<[String; 2]>) {
         let structures = text
             .lines()
             .filter_map(|line| line.strip_prefix("pub struct "));
-        // What has neither fields nor parameters is an error, and takes nothing.
+        // Unit structs are errors and have no size.
         for structure in structures.filter(|rest| !rest.ends_with(';') || rest.contains('(')) {
             let name = structure
                 .split(|letter: char| !letter.is_alphanumeric())
@@ -175,7 +175,7 @@ fn every_public_structure_is_listed() {
         .collect();
     assert!(names.len() > 50);
     for name in names {
-        // Only for processors without compare-and-swap.
+        // It exists only on targets without compare-and-swap.
         let is_here = name[0] != "atomic::Guarded";
         assert!(
             !is_here || name.iter().any(|name| listed.contains(&&**name)),

@@ -1,4 +1,4 @@
-//! Synchronisation against a simulated truth.
+//! Clock synchronisation, checked against a simulated true time.
 
 mod berkeley;
 mod cristian;

@@ -1,4 +1,4 @@
-//! `Tick32` against one division of unlimited precision.
+//! `Tick32` against a single 128-bit division.
 
 use core::num::NonZeroU32;
 
@@ -15,7 +15,7 @@ fn exact(total: u64, hertz: u32) -> u64 {
         .expect("less than 584,000 years")
 }
 
-/// The low half of the count, as the hardware shows it.
+/// The low 32 bits of the count, as the hardware reports them.
 fn shown(total: u64) -> u32 {
     (total & u64::from(u32::MAX)) as u32
 }
@@ -71,7 +71,7 @@ fn observation_once_per_wrap_period_is_enough() {
     }
 }
 
-/// What the documentation warns of.
+/// This is the limit that the documentation warns of.
 #[test]
 fn wrap_that_nobody_observed_is_lost() {
     let mut clock = clock(1_000_000);

@@ -139,7 +139,7 @@ fn tables_with_other_deadlines_have_other_hashes() {
     assert_eq!(hash_of(&one), hash_of(&other));
 }
 
-/// Keys that claim indexes outside the table and do not know any of their own.
+/// An incorrect key, with indexes outside the table and an incomplete `from_index`.
 #[derive(Clone, Copy)]
 struct Liar(usize);
 
@@ -185,7 +185,7 @@ proptest! {
         }
     }
 
-    /// However a table came to its content, it is equal to one that was set to it in order.
+    /// Equality depends only on the deadlines, not on the calls that set them.
     #[test]
     fn tables_are_equal_by_content(steps in steps(), others in steps()) {
         let (mut table, mut model) = (Table::new(), Model::new());

@@ -1,4 +1,4 @@
-//! Recorded histories against the judge, and what is written of them against what reads it.
+//! Recorded histories against the happens-before oracle, and rendered output against its parsers.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -16,8 +16,8 @@ use crate::history;
 
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
-/// Steps of processes, as events with vector stamps: who, the message that arrives if one does, whether one leaves, and
-/// what it is called.
+/// Builds events with vector timestamps. Each step is the process, the send event that it receives
+/// if any, whether it sends, and its label.
 fn stamped<W, const N: usize>(
     steps: impl IntoIterator<Item = (usize, Option<usize>, bool, W)>,
 ) -> Vec<Event<W, N>> {
@@ -49,7 +49,7 @@ fn stamped<W, const N: usize>(
     events
 }
 
-/// The events of a history, all called the same.
+/// The events of a history, all with the same label.
 fn recorded<W: Clone>(history: &history::History, what: &W) -> Vec<Event<W, 4>> {
     stamped(history.events.iter().map(|event| {
         let (received, sends) = match event.kind {
@@ -61,8 +61,8 @@ fn recorded<W: Clone>(history: &history::History, what: &W) -> Vec<Event<W, 4>> 
     }))
 }
 
-/// A sensor speaks to a relay, which speaks to a logger. `UPDATE=1 cargo test -p clocks --features trace happens_before`
-/// draws the picture in `docs/diagrams/` again.
+/// A sensor reports to a logger through a relay. `UPDATE=1 cargo test -p clocks --features trace
+/// happens_before` regenerates `happens_before.svg` from these events.
 fn story() -> Vec<Event<&'static str, 3>> {
     stamped([
         (0, None, false, "wakes"),
@@ -125,7 +125,7 @@ fn a_full_recorder_forgets_the_oldest() {
     }
     assert_eq!(recorder.forgotten(), 3);
     assert_eq!(recorder.events(), &story()[3..]);
-    // Nobody knows any more where the first message comes from.
+    // The send event of the first message was dropped.
     let history = History::new(PLACES, recorder.events());
     assert!(history.text().to_string().contains("├?──"));
     let dashed = "stroke-dasharray";
@@ -148,7 +148,7 @@ fn events_travel_to_who_draws_them() {
     }
 }
 
-/// Takes so many bytes and then fails.
+/// A writer that fails after this many bytes.
 struct Full(usize);
 
 impl Write for Full {
@@ -173,15 +173,15 @@ fn errors_of_the_writer_are_passed_on() {
     }
 }
 
-/// The pattern of ShiViz.
+/// ShiViz's default pattern.
 static ENTRY: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"(?<event>.*)\n(?<host>\S*) (?<clock>\{.*\})").unwrap());
 
-/// A part of an object of numbers, as strict as JSON is.
+/// One member of a JSON object of numbers, with JSON's strict syntax.
 static PART: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r#"^"((?:[^"\\\x00-\x1f]|\\["\\])*)":([0-9]+)(?:, |$)"#).unwrap());
 
-/// What ShiViz reads: words, process, clock.
+/// Parses a log as ShiViz does, into labels, processes and clocks.
 fn shiviz(log: &str) -> Vec<(String, String, BTreeMap<String, u64>)> {
     let found = ENTRY.captures_iter(log).map(|found| {
         let clock = json(&found["clock"]);
@@ -203,7 +203,7 @@ fn json(object: &str) -> BTreeMap<String, u64> {
     parts
 }
 
-/// Its relation of two clocks: what is not named is zero.
+/// Compares two clocks as ShiViz does, with missing processes counting as zero.
 fn compare(a: &BTreeMap<String, u64>, b: &BTreeMap<String, u64>) -> Causality {
     let news = |a: &BTreeMap<_, _>, b: &BTreeMap<_, _>| {
         a.iter()
@@ -241,7 +241,7 @@ fn words_that_look_like_a_clock_are_no_event() {
     assert!(!log.contains(['\r', '\u{2028}']));
 }
 
-/// The words in a picture: x, y, and the words.
+/// The position and the content of each text element of an SVG diagram.
 fn texts(svg: &str) -> Vec<(i64, i64, String)> {
     let pattern = Regex::new("<text x=\"([0-9]+)\" y=\"([0-9]+)\"[^>]*>([^<]*)</text>").unwrap();
     let found = pattern.captures_iter(svg);
@@ -319,7 +319,7 @@ proptest! {
         let svg = History::new(NAMES, &events).svg(Some(chosen)).to_string();
         let is_arrival = |event: &&Event<_, 4>| matches!(event.kind, Kind::Receive { .. });
         let arrivals = events.iter().filter(is_arrival).count();
-        // One more head shows that time runs.
+        // The time axis has one more arrowhead.
         prop_assert_eq!(svg.matches("marker-end").count(), arrivals + 1);
         let texts = texts(&svg);
         for (place, (x, y, words)) in texts.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Vector clocks against the definition of "happened before", and against each other.
+//! Vector clocks against the happens-before oracle, and against each other.
 
 mod bloom;
 mod delta;
@@ -12,8 +12,8 @@ use proptest::prelude::*;
 
 use crate::history::{History, Kind};
 
-/// Lets one clock for each process live through a history and gives the stamp of each event. What a message carries is
-/// the stamp of its sending.
+/// Replays a history with one clock per process, and returns the timestamp of each event. A message
+/// carries the timestamp of its send event.
 fn stamps<Clock: Clone>(
     history: &History,
     mut clocks: Vec<Clock>,
@@ -32,7 +32,7 @@ fn stamps<Clock: Clone>(
     stamps
 }
 
-/// Stamps are related exactly as their events are.
+/// Checks that timestamps are related exactly as their events are.
 fn judge<Clock>(
     history: &History,
     stamps: &[Clock],
@@ -45,8 +45,8 @@ fn judge<Clock>(
     Ok(())
 }
 
-/// Trap: version vectors are not vector clocks. A replica that only takes over a change knows the same version as its
-/// author; here its taking over is an event, which comes after.
+/// With version vectors, a replica that only receives an update has the same version as its author.
+/// With vector clocks, the receive is a later event.
 #[test]
 fn receiving_is_an_event_so_this_is_no_version_vector() {
     let (mut author, mut reader) = (Dense::<2>::new(), Dense::<2>::new());

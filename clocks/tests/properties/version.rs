@@ -1,6 +1,6 @@
-//! Versions against causal histories: sets of operations, in which nothing is ever summed up.
+//! Version types against causal histories, which are uncompressed sets of operations.
 
-/// What is current and what is known, by definition: the judge of everything in here.
+/// The reference model of current values and known updates.
 mod history;
 
 mod dotted;
@@ -19,7 +19,7 @@ use proptest::prelude::*;
 
 use crate::canonical::{comes_back, reading_is_total};
 
-/// Change number `counter` of `id`.
+/// The dot of update `counter` of replica `id`.
 fn dot<I>(id: I, counter: u64) -> Dot<I> {
     let counter = NonZeroU64::new(counter).expect("changes are numbered from 1");
     Dot { id, counter }

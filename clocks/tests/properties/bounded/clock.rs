@@ -1,4 +1,4 @@
-//! `Clock`: the truth is in the interval, and commit wait orders what never exchanged a message.
+//! `Clock`: the interval contains the true time, and commit wait gives external consistency.
 
 use clocks::bounded::{Clock, Drift, Interval, Synchronised, Unknown};
 use clocks::{Duration, Estimate, Instant, Latest, Offset, Reading, WallTime};
@@ -20,7 +20,7 @@ fn estimate(at: u64, offset: i64, error: u64) -> Estimate {
     }
 }
 
-/// Knows the time at 1,000,000 to 10 microseconds, and drifts by 1 ppm.
+/// A clock with 1 ppm of drift, synchronised at 1,000,000 with an error of 10 µs.
 fn synchronised() -> Clock {
     let mut clock = Clock::new(Drift::from_ppb(1_000), VALIDITY);
     assert_eq!(
@@ -67,7 +67,7 @@ fn unknown_after_the_validity() {
         Err(Unknown::Expired),
         "a clock that runs back revives nothing"
     );
-    // Nothing is left that an estimate could contradict.
+    // An expired estimate cannot be contradicted.
     let other = estimate(late.as_micros(), 1 << 40, 1);
     assert_eq!(clock.synchronise(other), Synchronised::First);
     assert!(clock.now(late).is_ok());
@@ -89,7 +89,7 @@ fn disruption_voids_the_clock_until_the_next_synchronisation() {
     assert!(clock.now(at(3_000_002)).is_ok());
 }
 
-/// The question left, the device slept while its clock stood still, the answer came.
+/// The device sleeps, with its clock stopped, between the request and the response.
 #[test]
 fn exchange_begun_before_a_disruption_does_not_count() {
     let mut clock = synchronised();
@@ -103,7 +103,7 @@ fn exchange_begun_before_a_disruption_does_not_count() {
 
 #[test]
 fn contradiction_is_reported_and_neither_side_is_believed() {
-    // 9 seconds at 1 ppm: 10 + 10 + 10 microseconds are possible, of which one is rounding.
+    // The tolerance is 30 µs: two errors of 10, plus 9 s at 1 ppm, rounded up to 10.
     for offset in [530, 470] {
         let clock = &mut synchronised();
         let next = estimate(10_000_000, offset, 10);
@@ -192,7 +192,7 @@ fn commit_wait_beyond_the_validity_is_unknown() {
     );
 }
 
-/// The truth can have been before the epoch, and the wait must make up for that too.
+/// The interval's lower end is before the epoch, and the wait must cover that part too.
 #[test]
 fn commit_wait_is_one_wait_for_a_group_that_was_just_founded() {
     let mut clock = Clock::new(Drift::from_ppb(0), VALIDITY);
@@ -204,7 +204,7 @@ fn commit_wait_is_one_wait_for_a_group_that_was_just_founded() {
     assert_eq!(clock.commit_wait(until, stamp), Ok(None));
 }
 
-/// Here the wall time stands still at its last value, and the stamp never passes.
+/// Wall time saturates at its maximum here, so the timestamp never passes.
 #[test]
 fn commit_wait_at_the_end_of_time_does_not_spin() {
     let mut clock = Clock::new(Drift::from_ppb(0), VALIDITY);
@@ -214,7 +214,7 @@ fn commit_wait_at_the_end_of_time_does_not_spin() {
     assert_eq!(wait, Err(Unknown::Expired));
 }
 
-/// What happens to a group of clocks.
+/// A step in the simulation of a group of clocks.
 #[derive(Clone, Debug)]
 enum Step {
     Pass {
@@ -225,7 +225,7 @@ enum Step {
         clock: usize,
         wrong: i32,
     },
-    /// A transaction on this clock, which ends before the next one begins, anywhere.
+    /// A transaction on this clock. It ends before the next one begins on any clock.
     Commit {
         clock: usize,
     },
@@ -264,7 +264,7 @@ proptest! {
                     world.pass(nanos, |i| wander[i]);
                 }
                 Step::Synchronise { clock, wrong } => {
-                    // The same instant again is still a new estimate.
+                    // A second estimate for the same instant is not outdated.
                     let verdict = clocks[clock].synchronise(world.estimate(clock, wrong));
                     prop_assert_eq!(verdict, Synchronised::Agrees);
                 }
@@ -301,15 +301,16 @@ proptest! {
                 prop_assert_eq!(clock.now(reading), Err(Unknown::Disrupted));
                 break;
             }
-            // `commit_wait` below passes the same reading again, which is no second one.
+            // `commit_wait` below passes the same reading again, which does not count as a second
+            // one.
             latest = latest.max(reading);
             let interval = clock.now(reading).unwrap();
-            // It may be the earlier reading that was wrong, or this one.
+            // Either the earlier reading or this one may be wrong, so the interval must cover both.
             for possible in [latest, reading.max(at(1_000_000))] {
                 let possible = synchronised().now(possible).unwrap();
                 prop_assert_eq!(interval.intersection(possible), Some(possible));
             }
-            // Neither does it make a wait shorter.
+            // A clock that goes back must not shorten a commit wait either.
             for stamp in [interval.earliest(), interval.latest()] {
                 let wait = clock.commit_wait(reading, stamp).unwrap();
                 prop_assert!(wait >= synchronised().commit_wait(latest, stamp).unwrap());

@@ -14,7 +14,7 @@ fn interval(earliest: u64, latest: u64) -> Interval {
     .unwrap()
 }
 
-/// All there are among the first few microseconds, and what they contain.
+/// All intervals within the first few microseconds, with the times that they contain.
 fn all() -> impl Iterator<Item = (Interval, Vec<u64>)> {
     (0..6).flat_map(|a| (a..6).map(move |b| (interval(a, b), (a..=b).collect())))
 }
@@ -85,7 +85,7 @@ proptest! {
         reading_is_total::<Interval>(&bytes);
     }
 
-    /// Never less than a clock that is slow by all of its drift is behind, and hardly more.
+    /// The growth is at least the error of a clock that is slow by the full drift, and barely more.
     #[test]
     fn growth_rounds_outward(ppb in 0..500_000_000_u32, elapsed: u64) {
         let growth = Drift::from_ppb(ppb).growth(Duration::from_micros(elapsed));

@@ -1,4 +1,4 @@
-//! `Stamp` in a group of machines that write, read and send each other messages, judged by what really came first.
+//! `Stamp` on machines that write, read and exchange messages, checked against the true order.
 
 use clocks::bounded::{Clock, Interval, Read, Stamp};
 use clocks::hybrid::{self, Limits, Time};
@@ -29,7 +29,7 @@ fn read_restarts_only_within_the_uncertainty() {
     };
     assert_eq!(again.read(time(120, 0)), Read::Visible);
     assert_eq!(again.read(time(130, 3)), Read::Visible);
-    // The uncertainty does not move along: it ends where it did.
+    // A restart does not move the end of the uncertainty window.
     assert!(matches!(again.read(time(150, 0)), Read::Restart(_)));
     assert_eq!(again.read(time(151, 0)), Read::Invisible);
 }
@@ -73,14 +73,14 @@ enum Driven {
 #[derive(Clone, Debug)]
 struct Event {
     machine: usize,
-    /// Nanoseconds until it happens, and how the clocks run meanwhile.
+    /// The delay before the event in nanoseconds, and the clocks' speeds during it.
     after: u64,
     wander: [i8; 3],
-    /// The event whose message it receives, among those before it.
+    /// The earlier event whose message this one receives.
     hears: Option<prop::sample::Index>,
 }
 
-/// The stamp of each event and when it really was. `None` if a stamp was refused.
+/// The stamp and the true time of each event, or `None` if a stamp was rejected.
 fn run(events: &[Event], errors: [i32; 3], driven: Driven) -> Option<Vec<(Stamp, WallTime)>> {
     let mut world = World::new(1 << 40, &[(5, 50_000), (1 << 30, 200_000), (0, 10_000_000)]);
     let limits = Limits {
@@ -114,7 +114,7 @@ fn run(events: &[Event], errors: [i32; 3], driven: Driven) -> Option<Vec<(Stamp,
     Some(stamps)
 }
 
-/// Whether a reader that starts over as it is told overlooks a value that was finished before it began.
+/// Whether any reader, restarting as required, misses a write that completed before it began.
 fn overlooked(stamps: &[(Stamp, WallTime)]) -> bool {
     stamps.iter().enumerate().any(|(index, (reader, _))| {
         let mut reader = *reader;
@@ -150,8 +150,8 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
     prop::collection::vec(event, 1..30)
 }
 
-/// The judge of the property below can condemn: with clocks driven by the latest time a fast machine writes into the
-/// future of a precise one, which then does not see it.
+/// Shows that the property below can fail. If the latest time drives the clocks, a fast machine
+/// writes into the future of an accurate one, which misses the write.
 #[test]
 fn clocks_driven_by_the_latest_time_overlook_what_was_written() {
     let event = |machine| Event {

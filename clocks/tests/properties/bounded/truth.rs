@@ -4,8 +4,7 @@ use clocks::{Duration, Estimate, Instant, Offset, WallTime};
 /// Attoseconds in a microsecond.
 const MICRO: u128 = 1_000_000_000_000;
 
-/// The truth, and local clocks that wander around it. Time is counted so finely that nothing is ever rounded, except by
-/// those who read it.
+/// True time and drifting local clocks, at a resolution so fine that only readings are rounded.
 #[derive(Clone, Debug)]
 pub(crate) struct World {
     truth: u128,
@@ -19,11 +18,12 @@ struct Oscillator {
 }
 
 impl World {
-    /// Begins at `truth`. Each clock has its own origin, and is never faster or slower than its drift.
+    /// Starts at the true time `truth`. Each clock is given as its first reading and its maximum
+    /// drift.
     pub(crate) fn new(truth: u64, clocks: &[(u64, u32)]) -> Self {
         let clocks = clocks.iter().map(|(local, drift_ppb)| Oscillator {
             drift_ppb: *drift_ppb,
-            // Its microseconds begin in the middle of true ones.
+            // Offset the clock's ticks by half a microsecond from true ones.
             counted: u128::from(*local) * MICRO + MICRO / 2,
         });
         Self {
@@ -32,8 +32,7 @@ impl World {
         }
     }
 
-    /// Lets `nanos` pass. Clock number `i` runs at `wander(i)` of its drift: -128 is as slow as it can be, 127 about as
-    /// fast.
+    /// Advances true time by `nanos`. Clock `i` runs at `wander(i) / 128` of its maximum drift.
     pub(crate) fn pass(&mut self, nanos: u64, wander: impl Fn(usize) -> i8) {
         self.truth += u128::from(nanos) * 1_000_000_000;
         for (index, clock) in self.clocks.iter_mut().enumerate() {
@@ -42,7 +41,7 @@ impl World {
         }
     }
 
-    /// Lets time pass until clock number `index` shows `local`.
+    /// Advances true time until clock `index` reads `local`.
     pub(crate) fn pass_until(
         &mut self,
         index: usize,
@@ -67,7 +66,7 @@ impl World {
         Drift::from_ppb(self.clocks[index].drift_ppb)
     }
 
-    /// An estimate as wrong as its error allows, in the direction and size of `wrong`.
+    /// An estimate that is off by `wrong`, with the smallest error bound that covers this.
     pub(crate) fn estimate(&self, index: usize, wrong: i32) -> Estimate {
         let offset = Offset::between(self.local(index), self.truth());
         Estimate {

@@ -1,4 +1,5 @@
-//! Three processes that stamp requests with a `hybrid::Persisted` clock and tell each other.
+//! Three processes that timestamp requests with a `hybrid::Persisted` clock and exchange the
+//! results.
 
 use clocks::hybrid::{Limits, ObserveError, Persisted, Refused, TickError, Ticket, Time};
 use clocks::{Canonical, WallTime};
@@ -51,7 +52,7 @@ struct Node {
     fault: &'static str,
 }
 
-/// A pause after a crash, or a write that is still in flight: the client asks again.
+/// A pause after a crash, or a write in flight, is expected. The client retries.
 fn expect_pause(refused: Refused<TickError>) {
     assert_ne!(refused, Refused::Clock(TickError::Horizon));
 }
@@ -163,7 +164,8 @@ impl Process for Node {
 #[derive(Clone, Default)]
 struct Stamps<const IS_LENIENT: bool> {
     last: [Option<Time>; NODES],
-    /// Whether each node has issued a time, and has had a message, since the faults stopped.
+    /// Whether each node has issued a timestamp, and has received a message, since the faults
+    /// stopped.
     has_recovered: [bool; NODES],
     has_heard: [bool; NODES],
     answered: [u64; CLIENTS],
@@ -214,7 +216,7 @@ impl<const IS_LENIENT: bool> Judge<Node> for Stamps<IS_LENIENT> {
         self.answered.to_vec()
     }
 
-    /// Each node issues timestamps and gets messages, and would go on after another crash.
+    /// Each node issues timestamps and receives messages, and could continue after another crash.
     fn is_well(&self, group: &Group<'_, Node>) -> bool {
         group.members().all(|(me, node, now)| {
             let is_excused = group.is_faulty(me) || (IS_LENIENT && node.has_started_far_ahead);

@@ -24,7 +24,7 @@ fn is_before(cause: Stamp, effect: Stamp) -> bool {
 enum Fact {
     /// An event, and the message that it received, if any.
     Event(Stamp, Option<Stamp>),
-    /// A message knew more of this process than the process itself.
+    /// A message had a higher counter for this process than the process itself.
     Forgotten,
 }
 

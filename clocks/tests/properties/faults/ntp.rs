@@ -1,5 +1,5 @@
-//! Two NTP clients, each with a bounded clock and a discipline. The clock of node 0 is the truth,
-//! and that node answers for three servers.
+//! Two NTP clients, each with a bounded clock and a discipline. Node 0 has the true time and acts
+//! as three servers.
 
 use clocks::bounded::{self, Drift, Interval, Synchronised};
 use clocks::sync::discipline::Discipline;
@@ -25,7 +25,7 @@ fn truth(now: Instant) -> WallTime {
 #[derive(Clone, PartialEq, Debug)]
 enum Fact {
     Known(Interval),
-    /// What the display showed before, and now.
+    /// The previous and the current displayed time.
     Shown(Option<WallTime>, Option<WallTime>),
 }
 
@@ -60,7 +60,8 @@ impl Client {
     fn handle(&mut self, now: Instant, input: Input<'_, ()>, out: &mut Out<Fact>) {
         if let Input::Packet(_, [server, answer @ ..]) = input {
             match self.ntp.handle_packet(now, usize::from(*server), answer) {
-                // Copies, late answers, and answers to a question with a wrong time are dropped.
+                // Duplicate and late responses are dropped, as are those to a request with a wrong
+                // time.
                 Ok(()) | Err(Refusal::Bogus | Refusal::TooInexact | Refusal::Impossible) => {}
                 Err(refusal) => panic!("an honest answer was refused: {refusal}"),
             }
@@ -82,7 +83,7 @@ impl Client {
             assert!(verdict != Synchronised::Contradicts || !self.fault.is_empty());
             self.display.steer(estimate);
         }
-        // An error says that the time is unknown, and the liveness check sees if that lasts.
+        // An error means that the time is unknown. The liveness check fails if that persists.
         if let Ok(interval) = self.clock.now(now) {
             out.tell(Fact::Known(interval));
         }
@@ -91,7 +92,7 @@ impl Client {
     }
 }
 
-/// A client, or the servers. A packet is the number of a server and an NTP packet.
+/// A client, or the servers. A packet is a server index followed by an NTP packet.
 #[derive(Clone)]
 struct Node(Option<Client>);
 
@@ -110,7 +111,7 @@ impl Process for Node {
         100
     }
 
-    /// A client stores nothing, has no id, and believes only answers to its own questions.
+    /// A client stores nothing, has no id, and accepts only responses to its own requests.
     fn response(_: Hazard) -> Option<Response> {
         Some(Response::Survives)
     }
@@ -201,7 +202,7 @@ impl Judge<Node> for Truth {
         Some((1 + chance.index(2), ()))
     }
 
-    /// Each client knows the time, and has an estimate from which it will go on knowing it.
+    /// Each client has a narrow interval, and an estimate with which to keep it.
     fn is_well(&self, group: &Group<'_, Node>) -> bool {
         group.members().all(|(me, node, _)| {
             let has_time = |it: &Client| self.has_recovered[me] && it.ntp.estimate().is_some();

@@ -124,7 +124,7 @@ impl Process for Replica {
 
     fn start(seat: Seat<'_, u64>) -> Self {
         let record = seat.disk.records(0).next_back();
-        // Bytes that are no set cannot be used, but most damage gives another valid set.
+        // An undecodable record stops the replica, but most corruption yields another valid set.
         let decoded = record.map_or(Ok(Set::new()), Set::from_bytes);
         let is_unreadable = decoded.is_err();
         let set = decoded.unwrap_or_default();
@@ -264,7 +264,7 @@ impl Judge<Replica> for Writes {
         self.answered.to_vec()
     }
 
-    /// The replicas have converged, or have said why they cannot.
+    /// The replicas have converged, or have reported why they cannot.
     fn is_well(&self, group: &Group<'_, Replica>) -> bool {
         let first = healthy(group).next();
         let is_equal = |it: &Replica| first.is_some_and(|first| it.stored == first.set);

@@ -1,4 +1,4 @@
-//! Hybrid times as text, NTP64 and UUIDv7.
+//! HLC timestamps as text, NTP64 and UUIDv7.
 
 use clocks::hybrid::text::ParseError;
 use clocks::hybrid::{Stamp, Time};

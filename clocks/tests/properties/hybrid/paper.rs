@@ -1,4 +1,5 @@
-//! `[Kulkarni14]`: its algorithm with two numbers that have no end, and what it proves about them.
+//! The algorithm of `[Kulkarni14]` with two unbounded integers, and the bounds that the paper
+//! proves.
 
 use clocks::Causality;
 use clocks::hybrid::{Clock, Time};
@@ -45,7 +46,7 @@ impl Paper {
     }
 }
 
-/// The stamps of a history in which the physical clock of each event shows what `walls` says.
+/// The timestamps of a history, where `walls` has the physical time of each event.
 fn stamps(history: &History, walls: &[u64], clock: &Clock) -> Vec<Time> {
     let mut clocks = vec![clock.clone(); history.processes];
     let mut stamps: Vec<Time> = Vec::new();
@@ -77,7 +78,7 @@ proptest! {
         }
     }
 
-    /// Physical clocks that may do anything, so that only the logical part can hold the order.
+    /// The physical times are arbitrary, so only the logical part can preserve the order.
     #[test]
     fn causes_have_smaller_stamps(
         history in history::histories(4, 60),
@@ -91,8 +92,8 @@ proptest! {
         }
     }
 
-    /// Physical clocks that are never more than `EPSILON` ahead of the true time, nor behind it. That nothing is refused
-    /// says that the limits may be as tight as the clocks are good.
+    /// The physical clocks are at most `EPSILON` ahead of true time, and never behind. No call
+    /// fails, which shows that the limits can be as tight as the clock skew.
     #[test]
     fn stamps_stay_as_close_to_physical_time_as_the_clocks_are_to_each_other(
         history in history::histories(4, 60),

@@ -1,4 +1,4 @@
-//! The clock that survives restarts, with a medium that may or may not have what was written last.
+//! `Persisted` across restarts, with storage that may or may not have the last write.
 
 use std::collections::HashSet;
 
@@ -12,26 +12,26 @@ use super::{at, limits};
 
 const DAY: u64 = 86_400_000_000;
 
-/// What the driver, the medium or the power can do next. Numbers are what the physical clock shows, which may be anything.
+/// A step of the driver or the storage, or a crash. The numbers are arbitrary physical times.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Tick(u64),
     Observe(u64, Time<1>),
     Take(u64),
-    /// The same where a write may be offered before its timeout, to lower the bound.
+    /// As `Take`, but the write may come before its timeout, to lower the bound.
     TakeAny(u64),
-    /// The bound reaches the medium; nobody was told yet.
+    /// The bound reaches storage, but this is not reported yet.
     Land,
     Report,
     Fail,
     /// The ticket is dropped.
     Abandon,
     Crash,
-    /// The process ends on purpose, and stores the last time that it gave in place of the bound.
+    /// A clean shutdown, which stores the last timestamp in place of the bound.
     End,
 }
 
-/// A clock, its medium, and what is known of both from outside.
+/// A clock, its storage, and what the checker has observed.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 struct World {
     limits: Limits,
@@ -40,7 +40,7 @@ struct World {
     writing: Option<(Ticket, Time<1>)>,
     has_landed: bool,
     medium: Time<1>,
-    /// The latest time that any life of the clock gave.
+    /// The latest timestamp that any incarnation has issued.
     given: Time<1>,
 }
 
@@ -108,7 +108,7 @@ impl World {
         }
     }
 
-    /// Whatever is given is new, and a crash cannot make anybody forget it.
+    /// Checks that an issued timestamp is new and within the durable bound.
     fn mint(
         &mut self,
         now: u64,
@@ -146,7 +146,7 @@ impl World {
         let bound = write.bound();
         self.writing = Some((write.into_ticket(), bound));
         assert_eq!(self.clock.poll_timeout(), None);
-        // Were it stored at once, nothing more would be wanted at this time.
+        // If the write completed at once, no further one would be due now.
         let mut done = self.clone();
         done.step(Step::Land);
         done.step(Step::Report);
@@ -157,7 +157,7 @@ impl World {
     }
 }
 
-/// Which error the clock inside has is the business of other tests.
+/// Erases the inner clock's error, which other tests check.
 fn drop_error<E>(refused: Refused<E>) -> Refused<()> {
     match refused {
         Refused::Clock(_) => Refused::Clock(()),
@@ -165,7 +165,7 @@ fn drop_error<E>(refused: Refused<E>) -> Refused<()> {
     }
 }
 
-/// Every order of steps in a small world, the power failing between any two of them.
+/// Bounded model checking of all orders of steps, with a crash possible between any two.
 #[test]
 fn persist_before_promise() {
     let mut steps = vec![Step::Land, Step::Report, Step::Fail, Step::Crash, Step::End];
@@ -179,7 +179,7 @@ fn persist_before_promise() {
     explore(&steps);
 }
 
-/// The same with readings so far apart that the bound comes down.
+/// The same, with readings so far apart that the bound is lowered.
 #[test]
 fn lowered_bound_covers_every_time_that_was_given() {
     let mut steps = vec![Step::Land, Step::Report, Step::Abandon, Step::Crash];
@@ -242,8 +242,9 @@ proptest! {
         }
     }
 
-    /// Laws `early_timeout_is_a_no_op` and `late_timeout_is_safe`: the bound is asked for when half of the reserve is gone,
-    /// whatever was minted, and whoever asks late is only refused.
+    /// Covers the invariants `early_timeout_is_a_no_op` and `late_timeout_is_safe`. A write is due
+    /// after half the reserve, however many timestamps were issued, and a late driver only gets
+    /// errors.
     #[test]
     fn early_timeout_is_a_no_op(start in 0..1_000_u64, reserve in 0..100_u64, ticks in 0..50_usize) {
         let mut clock = Persisted::<12>::found(limits(10, 10), Duration::from_micros(reserve), 1);
@@ -265,7 +266,7 @@ proptest! {
     }
 }
 
-/// Stores the bound that is due, and gives it.
+/// Stores the bound that is due, and returns it.
 fn store(clock: &mut Persisted, now: u64) -> Time {
     let write = clock.poll_persist(at(now)).unwrap();
     let bound = write.bound();
@@ -274,7 +275,7 @@ fn store(clock: &mut Persisted, now: u64) -> Time {
     bound
 }
 
-/// The trap: the physical clock is behind the last stamp when the process returns, and the same stamps come again.
+/// If the physical clock is behind after a restart, a plain clock reissues timestamps.
 #[test]
 fn restart_does_not_issue_stamps_again() {
     let (limits, reserve) = (limits(50, 50), Duration::from_micros(100));
@@ -287,7 +288,7 @@ fn restart_does_not_issue_stamps_again() {
     let given = clock.tick(at(1_000)).unwrap();
     let mut clock = Persisted::restore(limits, reserve, 2, bound);
     assert!(clock.last() > given);
-    // The price: the bound is further ahead than this clock may mint, for as long as the reserve.
+    // The cost is a pause of one reserve, until the bound is within `mint_ahead`.
     let retry_at = at(1_101);
     let exhausted = Refused::Clock(TickError::Exhausted { retry_at });
     assert_eq!(clock.tick(at(1_000)), Err(exhausted));
@@ -306,7 +307,7 @@ fn without_a_reserve_a_restart_does_not_wait() {
     assert!(clock.tick(at(1_001)).unwrap() > given);
 }
 
-/// Only a crash has to be paid for: whoever ends on purpose knows what it gave last.
+/// Only a crash causes a pause, because a clean shutdown can store the last timestamp.
 #[test]
 fn process_that_ended_on_purpose_goes_on_at_once() {
     let (limits, reserve) = (limits(50, 50), Duration::from_micros(100));
@@ -318,8 +319,8 @@ fn process_that_ended_on_purpose_goes_on_at_once() {
     assert!(clock.tick(at(1_000)).unwrap() > given);
 }
 
-/// The first stamps after a crash are as far ahead as they may be. Peers that allow for no more than a difference between
-/// the physical clocks refuse them.
+/// The first timestamps after a crash are the full `mint_ahead` ahead. Peers that allow only for
+/// clock skew reject them.
 #[test]
 fn restarted_clock_is_ahead_by_all_that_it_may_mint() {
     let (limits_here, reserve) = (limits(60, 50), Duration::from_micros(100));
@@ -341,7 +342,7 @@ fn restarted_clock_is_ahead_by_all_that_it_may_mint() {
     );
 }
 
-/// A physical clock that reads as nonsense for a moment must not end the clock for all later lives.
+/// One nonsensical reading must not block all later incarnations.
 #[test]
 fn reading_beyond_the_horizon_is_not_made_durable() {
     let mut clock = Persisted::<12>::found(limits(0, 10), Duration::from_micros(100), 1);
@@ -351,7 +352,7 @@ fn reading_beyond_the_horizon_is_not_made_durable() {
     assert_eq!(store(&mut clock, 1_000).wall(), at(1_111));
 }
 
-/// A clock that starts again and again without minting must not push its own bound into the future.
+/// A clock that restarts repeatedly without issuing timestamps must not push its bound forward.
 #[test]
 fn crash_loop_does_not_run_ahead() {
     let (limits, reserve) = (limits(50, 50), Duration::from_micros(100));
@@ -372,7 +373,7 @@ fn ticket_counts_once_and_only_in_its_own_life() {
     let first = clock.poll_persist(at(10)).unwrap().into_ticket();
     clock.handle_persist_failed(first.clone()).unwrap();
     let second = clock.poll_persist(at(20)).unwrap().into_ticket();
-    // That the first write succeeded after all proves nothing about the second.
+    // A late success of the first write says nothing about the second.
     clock.handle_persisted(first.clone()).unwrap();
     assert_eq!(clock.tick(at(20)), Err(Refused::NotDurable));
     clock.handle_persisted(second.clone()).unwrap();
@@ -390,7 +391,7 @@ fn ticket_counts_once_and_only_in_its_own_life() {
     assert_eq!(next_life, before);
 }
 
-/// At the end of the numbers everything is covered, and nothing is asked for any more.
+/// At the horizon the bound covers all timestamps, so no more writes are due.
 #[test]
 fn horizon_ends_the_writes() {
     let end = Time::<12>::HORIZON.as_micros();
@@ -401,7 +402,7 @@ fn horizon_ends_the_writes() {
     assert!(clock.tick(at(end)).is_ok());
 }
 
-/// A clock that has given a time, and has then stored a bound from a reading a day ahead.
+/// A clock that has issued a timestamp, and has then stored a bound from a reading a day ahead.
 fn misled() -> Persisted {
     let mut clock = Persisted::found(limits(50, 50), Duration::from_micros(100), 1);
     store(&mut clock, 1_000);

@@ -1,4 +1,4 @@
-//! A clock whose process crashes and starts again at once: how long it gives no times.
+//! How long a clock pauses when its process crashes and restarts at once.
 
 use clocks::Duration;
 use clocks::hybrid::{Persisted, Time};
@@ -7,7 +7,8 @@ use super::{at, limits};
 
 const SECOND: u64 = 1_000_000;
 
-/// Of so many seconds those without a time, if the process crashes whenever it has lived for `life` seconds.
+/// The number of seconds, out of `total`, without a timestamp if the process crashes every `uptime`
+/// seconds.
 fn without(total: u64, life: u64, reserve: u64) -> u64 {
     let (limits, reserve) = (limits(510_000, 500_000), Duration::from_secs(reserve));
     let mut bound = Time::ZERO;
@@ -28,14 +29,14 @@ fn without(total: u64, life: u64, reserve: u64) -> u64 {
     without
 }
 
-/// The trap: each life renewed the bound while it waited for the one before, so that hardly any of them gave a time.
+/// If each incarnation renewed the bound during its pause, hardly any would issue a timestamp.
 #[test]
 fn crashes_in_a_row_pause_only_once() {
-    // The first life writes once, and 60 others come and go before the pause is over.
+    // The first incarnation writes once, and 60 more crash before the pause is over.
     assert_eq!(without(62, 1, 60), 60);
 }
 
-/// The rule of the documentation, with its numbers.
+/// Checks the bound and the figures in the documentation of `Persisted`.
 #[test]
 fn pause_after_a_crash_is_the_reserve_at_most() {
     for (life, reserve) in [(40, 1), (40, 2), (40, 10), (600, 60), (3_600, 60)] {

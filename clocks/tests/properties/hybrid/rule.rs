@@ -1,4 +1,4 @@
-//! The rule with its limits: every case of tiny fields, and the traps that others fell into.
+//! The HLC algorithm and its limits: exhaustive tests on small fields, and known pitfalls.
 
 use core::num::NonZeroU32;
 
@@ -9,8 +9,8 @@ use proptest::prelude::*;
 use super::paper::Paper;
 use super::{UNLIMITED, at, limits};
 
-/// What the clock of the paper would do after `last`, made to fit: what does not fit its counter is carried, and what the
-/// limits forbid is refused.
+/// The result of the paper's algorithm after `last`, with counter overflow carried and the limits
+/// applied.
 fn expected<const LOGICAL: u32>(
     last: Time<LOGICAL>,
     now: u64,
@@ -36,7 +36,7 @@ fn expected<const LOGICAL: u32>(
     }
 }
 
-/// All that two stamps of 6 bits and 4 bits of physical time can be, at both ends of the numbers.
+/// All pairs of 6-bit timestamps with all 4-bit physical times, at both ends of the range.
 #[test]
 fn every_case_of_six_bits_is_as_in_the_paper() {
     let horizon = Time::<2>::HORIZON.as_micros();
@@ -78,7 +78,7 @@ fn every_case_of_six_bits_is_as_in_the_paper() {
     assert!(minted > 0 && too_far > 0 && exhausted > 0 && ended > 0);
 }
 
-/// All that two counters of 6 bits can be while three physical times come in any order, at any distance up to 3.
+/// All pairs of 6-bit counters, with the three physical times in any order and up to 3 apart.
 #[test]
 fn every_pair_of_counters_of_six_bits_is_as_in_the_paper() {
     for limits in [limits(0, 0), limits(3, 1), UNLIMITED] {
@@ -94,7 +94,7 @@ fn every_pair_of_counters_of_six_bits_is_as_in_the_paper() {
                 expected(last, now, remote, limits),
                 "{last:?} {now} {remote:?}"
             );
-            // An event without a message is one with a message from before all time.
+            // A local event is equivalent to receiving the zero timestamp.
             if remote == Time::ZERO {
                 let mut clock = Clock::restore(limits, last);
                 let minted = clock.tick(at(now)).map_err(ObserveError::from);
@@ -121,7 +121,8 @@ fn calls() -> impl Strategy<Value = Vec<(u64, Call)>> {
 }
 
 proptest! {
-    /// Laws `time_never_runs_back` and `no_change_on_error`, with physical clocks that jump about.
+    /// Covers the invariants `time_never_runs_back` and `no_change_on_error`, with jumping physical
+    /// clocks.
     #[test]
     fn time_never_runs_back(calls in calls(), accept_ahead in 0..20_u64, mint_ahead in 0..20_u64) {
         let mut clock = Clock::<2>::new(limits(accept_ahead, mint_ahead));
@@ -163,7 +164,7 @@ proptest! {
             Ok(run) => prop_assert_eq!(Ok(run.collect()), ticks),
             Err(RunError::TooLong) => {
                 prop_assert!(ticks.is_err());
-                // Nor will it ever be possible.
+                // It fails at any later time too.
                 prop_assert_eq!(clock.tick_run(at(1_000), count), Err(RunError::TooLong));
             }
             Err(RunError::Tick(TickError::Exhausted { retry_at })) => {
@@ -177,7 +178,7 @@ proptest! {
     }
 }
 
-/// Times of a run are those of the moment at which it was reserved. What was heard of later has a later time.
+/// A run is ordered at the time of its reservation, before any message observed later.
 #[test]
 fn run_kept_over_a_message_precedes_its_cause() {
     let mut clock = Clock::<12>::new(limits(10, 10));
@@ -187,7 +188,7 @@ fn run_kept_over_a_message_precedes_its_cause() {
     assert!(run.next().unwrap() < cause && received > cause);
 }
 
-/// The trap: a fresh clock compared itself with the message as if it had minted something, and gave the same stamp.
+/// A pitfall: a new clock that is treated as having issued a timestamp can tie with the message.
 #[test]
 fn no_tie_on_a_fresh_clock() {
     let full: Time = Time::from_bits((7 << 12) | 0xfff);
@@ -197,7 +198,7 @@ fn no_tie_on_a_fresh_clock() {
     assert!(clock.tick(at(0)).unwrap() > Time::ZERO);
 }
 
-/// The trap: a full counter panicked, stood still, or carried without end.
+/// A pitfall: a full counter that panics, stops, or carries without a limit.
 #[test]
 fn logical_overflow_carries_within_the_limit_and_then_ends() {
     let mut clock = Clock::<12>::new(limits(0, 1));
@@ -216,7 +217,7 @@ fn logical_overflow_carries_within_the_limit_and_then_ends() {
     assert_eq!(clock.tick(at(6)), Ok(Time::from_bits(7 << 12)));
 }
 
-/// The trap: `|l - pt|` was compared, and what came late was refused for being old.
+/// A pitfall: comparing `|l - pt|` rejects delayed messages for being old.
 #[test]
 fn old_stamps_are_never_refused() {
     let mut clock = Clock::<12>::new(limits(0, 0));
@@ -227,12 +228,12 @@ fn old_stamps_are_never_refused() {
     );
 }
 
-/// The trap: one limit for peers, for the own reserve and for the own clock. Here each can be wide or tight by itself.
-/// The third job is that of `Watch`.
+/// A pitfall: one limit for peers, for the clock's own headroom and for its physical clock. Here
+/// the first two are independent, and `Watch` has the third.
 #[test]
 fn one_limit_does_not_do_the_jobs_of_three() {
     let ahead = |micros: u64| Time::<12>::first_at(at(1_000 + micros)).unwrap();
-    // Suspicious of others, with a large reserve for a physical clock that is set back.
+    // Strict with peers, but with headroom for a physical clock that is set back.
     let mut clock = Clock::new(limits(10, 500));
     let too_far = ObserveError::TooFarAhead {
         ahead: Duration::from_micros(11),
@@ -240,7 +241,7 @@ fn one_limit_does_not_do_the_jobs_of_three() {
     assert_eq!(clock.observe(at(1_000), ahead(11)), Err(too_far));
     assert!(clock.observe(at(1_000), ahead(10)).is_ok());
     assert!(clock.tick(at(600)).is_ok());
-    // The reverse: what is welcome but cannot be followed yet can be kept until then.
+    // The reverse: a valid timestamp that cannot be followed yet succeeds at `retry_at`.
     let mut clock = Clock::new(limits(500, 10));
     let retry_at = at(1_290);
     let exhausted = TickError::Exhausted { retry_at };
@@ -249,7 +250,7 @@ fn one_limit_does_not_do_the_jobs_of_three() {
     assert!(clock.observe(retry_at, ahead(300)).is_ok());
 }
 
-/// The trap: layouts end, some of them in 2036 and 2106, and begin again.
+/// A pitfall: other layouts wrap, some of them in 2036 and 2106.
 #[test]
 fn horizon_of_the_layout_is_an_error() {
     const YEAR: u64 = 31_556_952_000_000;

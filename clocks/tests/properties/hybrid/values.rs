@@ -1,4 +1,4 @@
-//! What hybrid times look like in memory, in bytes and in a format.
+//! The layout, the encoding and the `serde` form of HLC timestamps.
 
 use clocks::hybrid::{Clock, Persisted, Stamp, Time};
 use proptest::prelude::*;

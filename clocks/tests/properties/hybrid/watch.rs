@@ -1,4 +1,4 @@
-//! The own physical clock under suspicion.
+//! `Watch`: detecting steps of the local physical clock.
 
 use clocks::hybrid::{Clock, Jump, Watch};
 use clocks::{Duration, Instant};
@@ -14,7 +14,7 @@ const fn by(micros: u64) -> Duration {
     Duration::from_micros(micros)
 }
 
-/// The trap: a device whose own clock is a year ahead finds nothing wrong with its stamps, whatever its limits are.
+/// Without a `Watch`, no limit detects that the device's own clock is a year ahead.
 #[test]
 fn own_leap_is_noticed_before_anything_is_minted() {
     let (wall, leap) = (1_000, 31_556_952_000_000);
@@ -24,10 +24,10 @@ fn own_leap_is_noticed_before_anything_is_minted() {
     let checked = watch.check(since_start(150), at(wall + 100 + leap));
     assert_eq!(checked, Err(Jump::Ahead(by(leap))));
 
-    // It does not get used to it.
+    // The error persists.
     let checked = watch.check(since_start(200), at(wall + 150 + leap));
     assert_eq!(checked, Err(Jump::Ahead(by(leap))));
-    // Set right, or found to be right, it is believed again.
+    // The check passes again once the clock is corrected or trusted.
     let mut set_right = watch.clone();
     assert_eq!(set_right.check(since_start(250), at(wall + 200)), Ok(()));
     watch.trust(since_start(250), at(wall + 200 + leap));
@@ -58,8 +58,8 @@ proptest! {
     }
 }
 
-/// Law `time_never_runs_back`. Were the earlier reading kept, the time since it would be counted twice and a clock that is
-/// right be said to have been set back.
+/// Covers the invariant `time_never_runs_back`. If the earlier reading were kept, the time since
+/// then would count twice, and a correct clock would appear to have been set back.
 #[test]
 fn earlier_now_counts_as_the_last_one_seen() {
     let mut watch = Watch::new(by(1), since_start(100), at(1_000));
@@ -69,7 +69,7 @@ fn earlier_now_counts_as_the_last_one_seen() {
     assert_eq!(watch.check(since_start(110), at(5_000)), Ok(()));
 }
 
-/// What is tolerated is a drift, and it may add up: each look starts from the one before.
+/// The tolerance applies between consecutive checks, so drift may accumulate.
 #[test]
 fn slow_drift_is_no_jump() {
     let mut watch = Watch::new(by(1), since_start(0), at(0));

@@ -1,4 +1,4 @@
-//! Stamps as bytes, and what is none.
+//! The encoding of stamps, and invalid input.
 
 use clocks::itc::{Events, Stamp};
 use clocks::{Canonical, DecodeError};
@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use crate::canonical::{comes_back, reading_is_total};
 
-/// Bytes from their bits, the last one filled up with zeros.
+/// Packs a string of bits into bytes, padded with zeros.
 fn bits(text: &str) -> Vec<u8> {
     let bits: Vec<char> = text.chars().filter(|bit| *bit != ' ').collect();
     let byte = |bits: &[char]| {
@@ -21,7 +21,7 @@ fn bytes_of_known_stamps() {
     let mut a = Stamp::<4>::seed();
     assert_eq!(comes_back(&a), [0b0100_0000, 0]);
     let b = a.fork().unwrap();
-    // A node, whose left half is owned and whose right half is not; and the other way round.
+    // One id owns the left child of the root, and the other owns the right.
     assert_eq!(
         comes_back(&a),
         [bits("10 1  0 0"), bits("0 00000")].concat()
@@ -33,12 +33,12 @@ fn bytes_of_known_stamps() {
     for _ in 0..9 {
         a.event().unwrap();
     }
-    // 9 more than nothing is 18, which is 2 and 1 in groups of four; 9 less than that is 17.
+    // The zigzag encoding of +9 is 18, which has the groups 2 and 1. That of -9 is 17.
     let events = bits("10 10010 00001  0 10001 00001");
     assert_eq!(comes_back(a.peek()), events);
 }
 
-/// While it is made, this one has four leaves.
+/// The intermediate result of this join has four leaves.
 #[test]
 fn only_the_result_of_a_join_has_to_fit() {
     let events = |text| Events::<3>::from_bytes(&bits(text)).unwrap();
@@ -67,15 +67,15 @@ fn sizes_are_as_documented() {
 fn what_nobody_writes_is_refused() {
     let refused = |text: &str| Events::<2>::from_bytes(&bits(text)).unwrap_err();
     assert_eq!(refused(""), DecodeError::TooShort);
-    // A node with two equal leaves, and a number with a group of zeros too much.
+    // A node with two equal leaves, and an overlong number.
     assert_eq!(refused("10 00010  0 00000"), DecodeError::NotCanonical);
     assert_eq!(refused("0 10001 00000"), DecodeError::NotCanonical);
     let groups = |count| format!("0 {} 00001", "10000 ".repeat(count));
     assert!(Events::<2>::from_bytes(&bits(&groups(15))).is_ok());
     assert_eq!(refused(&groups(16)), DecodeError::NotCanonical);
-    // A last byte that is filled up with something else.
+    // Padding that is not zero.
     assert_eq!(refused("0 00001 01"), DecodeError::NotCanonical);
-    // Three leaves, and more than anybody has.
+    // Three leaves, and more leaves than any capacity.
     assert_eq!(
         refused("110 00001  0 00000  0 00001"),
         DecodeError::Capacity

@@ -1,4 +1,4 @@
-//! Interval tree clocks as the paper defines them, with boxes, bases and recursion, and nothing done to be fast.
+//! A direct, recursive implementation of the paper's definitions, without optimisations.
 
 use std::fmt;
 
@@ -24,7 +24,7 @@ fn pair(left: Id, right: Id) -> Id {
     }
 }
 
-/// Not in normal form.
+/// Builds a node without normalising it.
 fn node(base: u64, left: Event, right: Event) -> Event {
     E(base, Box::new(left), Box::new(right))
 }
@@ -146,7 +146,7 @@ fn fill(id: &Id, event: Event) -> Event {
     }
 }
 
-/// With what it costs.
+/// Returns the grown tree and its cost.
 fn grow(id: &Id, event: Event) -> (Event, u64) {
     match (id, event) {
         (I(true), N(n)) => (N(n + 1), 0),
@@ -225,14 +225,14 @@ impl Stamp {
         }
     }
 
-    /// Of the larger tree.
+    /// The number of leaves in the larger of the two trees.
     pub(crate) fn leaves(&self) -> usize {
         let leaves = |shown: String| shown.matches(", ").count() + 1;
         leaves(self.id.to_string()).max(leaves(self.events.to_string()))
     }
 }
 
-/// As the crate shows a tree: the values themselves at the leaves, without bases.
+/// Formats a tree as the crate does, with absolute values at the leaves.
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

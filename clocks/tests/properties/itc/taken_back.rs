@@ -1,4 +1,4 @@
-//! Members that die without a word, and the copies of their stamps that somebody kept for that.
+//! Reclaiming the ids of dead members from saved copies of their stamps.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ struct Member {
     number: usize,
     stamp: Stamp<64>,
     known: BTreeSet<usize>,
-    /// What its host kept, as long as it still tells what the member owns.
+    /// The parent's copy of the forked stamp, for as long as it still has the member's id.
     copy: Option<Stamp<64>>,
 }
 
@@ -26,7 +26,7 @@ enum Step {
     Fork(usize),
     Send(usize),
     Receive(usize, usize),
-    /// The second one dies, and the first one takes back what it owned.
+    /// The second member dies, and the first reclaims its id.
     TakeBack(usize, usize),
 }
 
@@ -43,7 +43,8 @@ impl Member {
     }
 }
 
-/// As the documentation allows it: the last words of the dead are lost, and whoever takes over hears everybody first.
+/// Reclaims an id as documented: the dead member's messages in flight are lost, and its successor
+/// first receives from all other members.
 fn take_back(members: &mut Vec<Member>, at: usize, dead: usize, happened: &mut usize) {
     let Some(copy) = members[dead].copy.clone() else {
         return;

@@ -1,4 +1,4 @@
-//! What goes wrong elsewhere, or in the hands of somebody who has not read the manual.
+//! Known pitfalls of interval tree clocks, and misuse of the API.
 
 use std::process::Command;
 use std::{env, thread};
@@ -6,8 +6,9 @@ use std::{env, thread};
 use clocks::itc::{EventError, Events, Full, JoinError, ReceiveError, Stamp};
 use clocks::{Canonical, Causality, Jitter};
 
-/// 256 members come, speak and go. If one of them lets all others in by itself, its tree is as deep as a tree can be; if
-/// they do it by turns, as flat. Returns how deep that is, and the leaves of what it knows in the end.
+/// 256 members join, send and leave. If all fork from one member, its tree has the maximum depth;
+/// if they take turns, the minimum. Returns that depth and the number of leaves in its final event
+/// tree.
 fn come_and_go(by_turns: bool) -> (usize, usize) {
     let mut members = vec![Stamp::<256>::seed()];
     while members.len() < 256 {
@@ -32,7 +33,8 @@ fn come_and_go(by_turns: bool) -> (usize, usize) {
     (depth, leaves)
 }
 
-/// Whether all that fits on a stack of so many bytes. Who has too little ends the process, so it is another one.
+/// Whether `come_and_go` fits in `stack` bytes. It runs in a child process, because an overflow
+/// aborts.
 fn fits(stack: usize, by_turns: bool) -> bool {
     let test = "itc::traps::depth_needs_no_recursion";
     let mut child = Command::new(env::current_exe().unwrap());
@@ -46,7 +48,7 @@ fn fits(stack: usize, by_turns: bool) -> bool {
 const STACK: &str = "CLOCKS_TEST_STACK";
 const BY_TURNS: &str = "CLOCKS_TEST_BY_TURNS";
 
-/// The trap: functions that call themselves for each half of a tree need as much stack as somebody else makes the tree deep.
+/// A recursive implementation would let other members decide how much stack it needs.
 #[test]
 fn depth_needs_no_recursion() {
     if let Ok(stack) = env::var(STACK) {
@@ -57,14 +59,14 @@ fn depth_needs_no_recursion() {
         return;
     }
     assert_eq!([true, false].map(come_and_go), [(8, 9), (255, 256)]);
-    // Finely enough to notice a call for each level that takes a hundred bytes or so.
+    // The steps are fine enough to detect a frame of about a hundred bytes per level.
     let mut stacks = (4..64).map(|count| count << 12);
     let enough = stacks.find(|stack| fits(*stack, true)).unwrap();
     assert!(enough > 4 << 12, "a stack of any size would do");
     assert!(fits(enough + (1 << 11), false));
 }
 
-/// `grow` with its weight of 1,000: a deep counter that is there beats a new one high up in the tree.
+/// The paper's cost of 1,000 in `grow`: an existing deep leaf is preferred to a new shallow one.
 #[test]
 fn new_leaf_is_the_last_choice() {
     let mut a = Stamp::<8>::seed();
@@ -80,7 +82,7 @@ fn new_leaf_is_the_last_choice() {
     assert_eq!(a.peek().leaves(), 5);
 }
 
-/// Whoever dies without leaving keeps its part, and the tree stays as deep as it was.
+/// A member that dies without leaving keeps its id, so the tree stays deep.
 #[test]
 fn id_leaks_until_it_is_taken_back() {
     let mut host = Stamp::<16>::seed();
@@ -99,7 +101,7 @@ fn id_leaks_until_it_is_taken_back() {
     assert_eq!(host.peek().leaves(), 1);
 }
 
-/// The host never heard what the guest told others, and counts anew what the guest had counted.
+/// The parent has not seen the child's events, so it would reuse their counters.
 #[test]
 fn id_taken_back_too_early_is_noticed() {
     let mut host = Stamp::<8>::seed();
@@ -122,15 +124,15 @@ fn id_taken_back_too_early_is_noticed() {
     other.receive(host.peek()).unwrap();
 }
 
-/// Why `other` is not taken over.
+/// The error with which taking over `other` fails.
 fn refusal(stamp: &mut Stamp<8>, other: &Stamp<8>) -> JoinError {
     let refused = stamp.take_over(other.clone()).unwrap_err();
     assert_eq!(refused.stamp, *other);
     refused.error
 }
 
-/// What the type of `take_over` rules out: a member leaves, and the stamp that another one has joined is used once more. Both count
-/// in the same part, so that the one seems to know what the other did.
+/// The misuse that `take_over` prevents: a joined stamp is used again. Both stamps count in the
+/// same part of the interval, so concurrent events appear ordered.
 #[test]
 #[expect(deprecated, reason = "it is the trap")]
 fn joined_stamp_that_goes_on_orders_what_has_no_order() {
@@ -150,14 +152,14 @@ fn copied_stamp_cannot_join() {
     let before = b.clone();
     assert_eq!(refusal(&mut b, &copy), JoinError::Overlap);
     assert_eq!(b, before);
-    // A part of it is enough, and so is a message that comes twice.
+    // A partial overlap is detected too, and so is a stamp that is delivered twice.
     let c = b.fork().unwrap();
     assert_eq!(refusal(&mut c.clone(), &copy), JoinError::Overlap);
     a.take_over(c.clone()).unwrap();
     assert_eq!(refusal(&mut a, &c), JoinError::Overlap);
 }
 
-/// A device that starts again from an old backup hears of events that it should have counted itself.
+/// A device restored from an old backup receives events within its own id that it has not recorded.
 #[test]
 fn stamp_from_an_old_backup_is_noticed() {
     let mut a = Stamp::<8>::seed();
@@ -170,7 +172,7 @@ fn stamp_from_an_old_backup_is_noticed() {
     assert_eq!(restored, backup);
 }
 
-/// The stamps of two groups have nothing to do with each other, and it shows at once.
+/// Mixing the stamps of two groups is detected at once.
 #[test]
 fn two_seeds_overlap() {
     let mut seed = Stamp::<8>::seed();
@@ -179,7 +181,7 @@ fn two_seeds_overlap() {
 
 #[test]
 fn no_change_on_error() {
-    // A seed whose counter is at its end.
+    // A seed whose counter is `u64::MAX`.
     let last = Stamp::<1>::from_bytes(&[0x40, 0x04]).unwrap();
     let mut stamp = last.clone();
     assert_eq!(stamp.event(), Err(EventError::Exhausted));
@@ -189,8 +191,8 @@ fn no_change_on_error() {
     assert_eq!(stamp, last);
 }
 
-/// 1,000 members pass through a group of 8. Whoever lets one in or takes over from one is the best of a few that are
-/// asked. Returns the most leaves that anybody ever needed.
+/// 1,000 members pass through a group of 8. Each fork and takeover uses the best of `asked` random
+/// members. Returns the largest number of leaves needed.
 fn churn(asked: usize) -> usize {
     let mut random = Jitter::new(1);
     let mut some = |members: &[Stamp<128>]| {
@@ -228,7 +230,7 @@ fn churn(asked: usize) -> usize {
     most
 }
 
-/// Ids fall into pieces if chance decides who takes over.
+/// Ids fragment if a random member takes over.
 #[test]
 fn churn_leaves_pieces_behind_unless_members_are_asked() {
     assert_eq!([8, 3, 1].map(churn), [8, 21, 50]);

@@ -1,4 +1,5 @@
-//! Members that come, work, talk and go, each with three stamps: ours, the paper's, and the set of events it knows of.
+//! A simulation of members that join, record events, communicate and leave. Each has the crate's
+//! stamp, the model's stamp, and the set of events that it has seen.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,7 @@ struct Member<const LEAVES: usize> {
     known: BTreeSet<usize>,
 }
 
-/// What somebody knew at some moment: a message, or a version of some data.
+/// A snapshot of a member's history, as in a message or a version of some data.
 #[derive(Clone)]
 struct Moment<const LEAVES: usize> {
     events: Events<LEAVES>,
@@ -32,12 +33,12 @@ struct World<const LEAVES: usize> {
     refused: usize,
 }
 
-/// Members and moments are meant modulo how many there are.
+/// Indexes of members and snapshots are taken modulo their number.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Event(usize),
     Fork(usize),
-    /// The second one leaves.
+    /// The second member leaves.
     Join(usize, usize),
     Receive(usize, usize),
 }
@@ -73,7 +74,7 @@ impl<const LEAVES: usize> World<LEAVES> {
         });
     }
 
-    /// Only what does not fit is refused, and nothing changes then.
+    /// Checks that the result really did not fit, and that the stamp is unchanged.
     fn refuse(&mut self, at: usize, before: &Stamp<LEAVES>, models: &[&model::Stamp]) {
         assert_eq!(&self.members[at].stamp, before);
         assert!(models.iter().any(|model| model.leaves() > LEAVES));
@@ -172,7 +173,7 @@ impl<const LEAVES: usize> World<LEAVES> {
         }
     }
 
-    /// Whoever lives owns a part, no two the same one, and all together everything.
+    /// Checks that the ids of the members are disjoint and cover the whole interval.
     fn judge_ids(&self) {
         let models = self.members.iter().map(|member| member.model.clone());
         let all = models.reduce(model::Stamp::join).unwrap();
@@ -250,7 +251,7 @@ proptest! {
         prop_assert_eq!(&join(&a, &a).unwrap(), &a);
         prop_assert_eq!(&join(&b, &a).unwrap(), &both);
         prop_assert_eq!(join(&both, &c), join(&a, &join(&b, &c).unwrap()));
-        // The least of all that know as much.
+        // The join is the least upper bound.
         let knows = |a: &Events<64>, b| {
             matches!(a.causality(b), Causality::Equal | Causality::After)
         };

@@ -21,7 +21,7 @@ fn round(gamma: u64, answers: &[i64]) -> Round<usize, N> {
     round
 }
 
-/// The largest set of clocks in which no two are further apart than `gamma`, the narrowest of those, and their mean.
+/// The largest set of clocks within `gamma`, and the narrowest on a tie, if it is a majority.
 fn by_definition(gamma: u64, clocks: &[i64]) -> Option<Vec<i64>> {
     let mut best: Option<Vec<i64>> = None;
     for subset in 1..1_u32 << clocks.len() {
@@ -80,7 +80,7 @@ fn full_round_refuses_and_stays_as_it_is() {
     assert_eq!(full, before);
 }
 
-/// Four clocks of unlike speed, and nobody who knows the time. Whoever is ahead is told to run slower, and no more.
+/// Four clocks of different speeds and no reference. Those that are ahead only slow down.
 #[test]
 fn group_comes_together_and_nobody_is_set_back() {
     const MEMBERS: [usize; 4] = [0, 1, 2, 3];
@@ -156,7 +156,8 @@ proptest! {
         match (round.average(), expected) {
             (Ok(average), Ok(set)) => {
                 let width = set.iter().max().unwrap().abs_diff(*set.iter().min().unwrap());
-                // Several sets can be as large and as narrow; which one is taken does not depend on who answered first.
+                // The choice among equally large and narrow sets must not depend on the order of
+                // responses.
                 let rivals = all.iter().filter(|first| {
                     let within = |clock: &&i64| **clock >= **first && clock.abs_diff(**first) <= width;
                     all.iter().filter(within).count() == set.len()

@@ -1,4 +1,4 @@
-//! `Exchange` and `Path` against a simulated truth: what the client reads must allow for what really was.
+//! `Exchange` and `Path` against a simulated true time, which every estimate must cover.
 
 use clocks::bounded::{Clock, Drift, Interval};
 use clocks::sync::{Path, TooFast, cristian::Exchange};
@@ -11,7 +11,7 @@ const fn micros(micros: u64) -> Duration {
     Duration::from_micros(micros)
 }
 
-/// Asks a server that is right. The ways there and back take these nanoseconds.
+/// Queries a correct server, with one-way delays of `there` and `back` nanoseconds.
 fn ask(world: &mut World, there: u64, back: u64, wander: i8) -> Exchange {
     let sent = world.local(0);
     world.pass(there, |_| wander);
@@ -33,7 +33,7 @@ fn exchange(sent: u64, server: u64, received: u64) -> Exchange {
     }
 }
 
-/// Both clients read the same three numbers, and one of their clocks is 8 ms further ahead than the other's.
+/// Both clients see the same three timestamps, although their offsets differ by 8 ms.
 #[test]
 fn asymmetry_is_invisible_and_must_be_declared() {
     let drift = Drift::from_ppb(0);
@@ -49,7 +49,7 @@ fn asymmetry_is_invisible_and_must_be_declared() {
             .carried_to(exchange.received, drift)
     };
     let holds = |path, world: &World| estimate(path).interval().contains(world.truth());
-    // Whoever knows nothing is safe, and so is who knows everything.
+    // The default path is safe, and so is a fully declared one.
     let mut path = Path::default();
     assert!(holds(path, &slow_there) && holds(path, &slow_back));
     path = Path {
@@ -57,7 +57,7 @@ fn asymmetry_is_invisible_and_must_be_declared() {
         asymmetry_max: micros(8_000),
     };
     assert!(holds(path, &slow_there) && holds(path, &slow_back));
-    // Whoever claims the delay and forgets the asymmetry is wrong about both.
+    // Declaring the delay without the asymmetry makes both estimates wrong.
     path.asymmetry_max = micros(0);
     assert!(!holds(path, &slow_there) && !holds(path, &slow_back));
 }
@@ -101,7 +101,8 @@ fn impossible_exchange_is_refused() {
     );
 }
 
-/// The local clock was set back in between. An uncertain server could hide it: all bounds still fit together.
+/// The local clock was set back during the exchange. A wide server interval could hide that,
+/// because the bounds would still be consistent.
 #[test]
 fn answer_before_its_question_is_refused_however_uncertain_the_server_is() {
     let mut backward = exchange(2_000, 8_000_000, 1_000);
@@ -110,7 +111,7 @@ fn answer_before_its_question_is_refused_however_uncertain_the_server_is() {
     assert_eq!(estimate, Err(TooFast));
 }
 
-/// A clock that counts in steps of 1/32,768 s can be further than it shows, by almost one of them.
+/// A clock that ticks at 32,768 Hz can lag true time by almost one tick.
 #[test]
 fn clock_that_counts_in_long_steps_costs_one_of_them() {
     const STEP: u64 = 31;
@@ -153,7 +154,7 @@ fn least_round_trip_is_kept_until_drift_has_eaten_its_advantage() {
     assert_eq!(long.better(long, drift), long);
 }
 
-/// The worst that can happen is that one way takes no longer than it must, and the other one does.
+/// The worst case has the minimum delay in one direction and extra delay in the other.
 fn delays() -> impl Strategy<Value = [u64; 2]> {
     let delay = || prop_oneof![Just(0), 0..3_000_u64, 0..3_000_000_u64];
     [delay(), delay()]
@@ -179,7 +180,7 @@ proptest! {
             let exchange = ask(&mut world, min[0] + more[0], min[1] + more[1], wander);
             let estimate = exchange.estimate(path, drift).unwrap();
             clock.synchronise(estimate);
-            // Whoever reads both clocks now may find only one of them a microsecond further.
+            // Advance by less than a microsecond, so that only one of the two clocks may tick.
             world.pass(700, |_| wander);
             best = best.map_or(Some(estimate), |best| Some(estimate.better(best, drift)));
             prop_assert!(clock.now(world.local(0)).unwrap().contains(world.truth()));

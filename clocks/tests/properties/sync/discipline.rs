@@ -1,4 +1,4 @@
-//! `Discipline`: what it shows never runs back, and ends up at the truth.
+//! `Discipline`: the displayed time never goes back, and converges to true time.
 
 use clocks::bounded::Drift;
 use clocks::sync::discipline::{Config, Discipline, Steered};
@@ -22,7 +22,7 @@ fn estimate(at: u64, offset: i64) -> Estimate {
     }
 }
 
-/// Shows 10,000,000,000 at local zero.
+/// A discipline that reads 10,000,000,000 at local time zero.
 fn started() -> Discipline {
     let mut discipline = Discipline::new(Config::default());
     assert_eq!(
@@ -40,7 +40,7 @@ fn nothing_is_shown_before_the_first_estimate() {
     assert_eq!(discipline.now(at(5)), Some(WallTime::from_micros(12)));
 }
 
-/// At 500 ppm an hour takes 2,000 hours, and all that time the display runs forward.
+/// At 500 ppm, slewing by an hour takes 2,000 hours, and the displayed time advances throughout.
 #[test]
 fn clock_that_is_hours_ahead_runs_slow_until_the_truth_has_caught_up() {
     let mut discipline = started();
@@ -116,7 +116,7 @@ fn display_runs_at_half_speed_at_least_whatever_is_declared() {
         time_constant: Duration::ZERO,
         step_min: Duration::MAX,
     });
-    // Ever more hours ahead: both rates go as low as they may.
+    // Put the clock further ahead each time, so that both rates reach their lower limits.
     for now in 0..8 {
         discipline.steer(estimate(now, (8 - now.cast_signed()) << 40));
     }
@@ -126,13 +126,13 @@ fn display_runs_at_half_speed_at_least_whatever_is_declared() {
     assert!((1_000_000..=1_000_001).contains(&shown), "{shown}");
 }
 
-/// The claim of the documentation about the gains, for intervals from a fraction of the time constant to far beyond it.
+/// Checks the documented stability, for intervals from far below the time constant to far above it.
 #[test]
 fn disturbance_dies_out_without_oscillating() {
     for interval in [4, 16, 64, 256, 1_000, 86_400].map(Duration::from_secs) {
         let mut discipline = started();
         let mut now = Instant::ZERO;
-        // Long after the start the time constant is the declared one.
+        // Run until the time constant has grown to its configured value.
         for _ in 0..3_000 {
             now = now.saturating_add(interval);
             discipline.steer(estimate(now.as_micros(), 10_000_000_000));
@@ -154,8 +154,9 @@ fn disturbance_dies_out_without_oscillating() {
     }
 }
 
-/// Follows a perfect server with an oscillator that is fast by `drift_ppb` (slow if negative), and returns by how many
-/// microseconds the display was wrong at worst just before each of the last estimates.
+/// Follows a perfect server with an oscillator that is fast by `drift_ppb`, or slow if that is
+/// negative. Returns the worst error in microseconds just before an estimate, over the last quarter
+/// of the run.
 fn worst_at_last(config: Config, drift_ppb: i64, interval: Duration, estimates: u64) -> u64 {
     let mut discipline = Discipline::new(config);
     let speed = u64::try_from(1_000_000_000 + drift_ppb).unwrap();
@@ -175,7 +176,7 @@ fn worst_at_last(config: Config, drift_ppb: i64, interval: Duration, estimates: 
     worst
 }
 
-/// An hour at 50 ppm is 180 ms, more than the threshold for a jump. It is the oscillator all the same.
+/// An hour at 50 ppm is 180 ms, which exceeds the step threshold but must still count as drift.
 #[test]
 fn drift_is_learnt_from_estimates_that_come_rarely() {
     for interval in [3_600, 86_400].map(Duration::from_secs) {
@@ -186,14 +187,14 @@ fn drift_is_learnt_from_estimates_that_come_rarely() {
     }
 }
 
-/// Each of them counts for little, but not for nothing.
+/// The small corrections of frequent estimates must not be rounded away.
 #[test]
 fn estimates_that_come_often_are_followed() {
     let mut discipline = Discipline::new(Config {
         time_constant: Duration::from_secs(10),
         ..Config::default()
     });
-    // Long after the start the time constant is the declared one.
+    // Wait until the time constant has grown to its configured value.
     let start = 1_000_000_000;
     discipline.steer(estimate(0, 10_000_000_000));
     discipline.steer(estimate(start, 10_000_000_000));
@@ -206,7 +207,7 @@ fn estimates_that_come_often_are_followed() {
     assert!(error < Duration::from_millis(1), "{error:?}");
 }
 
-/// While a clock that is slow by 5 % counts 95, 100 pass: it lacks more than 5 % of what it counts.
+/// A clock that is 5 % slow counts 95 while 100 pass, so it needs a correction of more than 5 %.
 #[test]
 fn oscillator_as_slow_as_declared_is_corrected_in_full() {
     let config = Config {
@@ -217,8 +218,8 @@ fn oscillator_as_slow_as_declared_is_corrected_in_full() {
     assert!(worst <= 10, "{worst} us");
 }
 
-/// Asks a server every `interval`, over a path that takes up to `delay_max` nanoseconds each way, and returns by how
-/// much the display was wrong at worst in the second half of the time.
+/// Queries a server every `interval` seconds, with up to 1 ms of delay each way. Returns the worst
+/// error of the displayed time in the second half of the run.
 fn follow(world: &mut World, discipline: &mut Discipline, interval: u64, delays: &[u32]) -> u64 {
     let mut worst = 0;
     for (round, delay) in delays.iter().enumerate() {
@@ -249,8 +250,8 @@ fn follow(world: &mut World, discipline: &mut Discipline, interval: u64, delays:
 }
 
 proptest! {
-    /// Delays of up to a millisecond each way, and any crystal: within half an hour the display is right to a
-    /// millisecond and the drift known to 1 ppm.
+    /// With any crystal and up to 1 ms of delay each way, the displayed time is within 1 ms after
+    /// half an hour, and the frequency within 1 ppm.
     #[test]
     fn display_converges_and_recovers_the_drift(
         drift in 0..95_000_u32,
@@ -266,7 +267,7 @@ proptest! {
         prop_assert!(discipline.is_settled(Duration::from_millis(2)));
     }
 
-    /// Whatever it is told, by whatever clock.
+    /// This holds for arbitrary estimates and local readings.
     #[test]
     fn displayed_time_never_runs_back(
         config: [u32; 2],
@@ -300,7 +301,7 @@ proptest! {
         }
     }
 
-    /// The display may be asked at any rate, and runs no faster or slower than declared.
+    /// The displayed time stays within the declared rates, however often it is read.
     #[test]
     fn speed_is_within_the_declared_maximum_however_often_it_is_asked(
         offsets in prop::collection::vec(-30_000..30_000_i64, 1..20),
@@ -310,7 +311,8 @@ proptest! {
         let mut now = 0;
         for offset in offsets {
             let before = rarely.now(at(now)).unwrap();
-            // In any order: a local clock that runs back too little to be corrected stands still.
+            // Read in any order. A step back that is too small to count as a correction only stops
+            // the time.
             let mut latest = 0_u64;
             for &reading in &readings {
                 latest = latest.max(reading);
@@ -319,7 +321,7 @@ proptest! {
             now += 16_000_000;
             let after = rarely.now(at(now)).unwrap();
             prop_assert_eq!(often.now(at(now)), Some(after));
-            // 16 s at 100 ppm of drift and 500 ppm of slewing, and what rounding takes.
+            // 16 s at 100 ppm of drift and 500 ppm of slew, plus rounding.
             let shown = after.saturating_since(before).as_micros();
             prop_assert!(shown.abs_diff(16_000_000) <= 9_601, "{shown}");
             for discipline in [&mut often, &mut rarely] {
@@ -340,13 +342,13 @@ fn display_runs_on_after_the_local_clock_was_set_back() {
     assert_eq!([0, SECOND, 2 * SECOND].map(&mut shown), [0, 0, SECOND]);
     let steered = discipline.steer(estimate(3 * SECOND, 24 * HOUR as i64));
     assert_eq!(steered, Steered::Stepped(Duration::from_secs(1)));
-    // From here on it slews again, and does not stand still for an estimate that is behind.
+    // From here on it slews again instead of stopping when an estimate is behind.
     discipline.steer(estimate(4 * SECOND, 24 * HOUR as i64 - 10_000));
     let before = discipline.now(at(4 * SECOND)).unwrap();
     assert!(discipline.now(at(4 * SECOND + 1_000)).unwrap() > before);
 }
 
-/// Slewing would take five years to lose the day.
+/// Slewing by a day would take five years.
 #[test]
 fn display_that_was_read_far_ahead_waits_for_the_truth_and_says_so() {
     let mut discipline = Discipline::new(Config::default());

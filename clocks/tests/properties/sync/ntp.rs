@@ -1,4 +1,4 @@
-//! Packets against their bytes, exchanges against a world with exact time, the filter against a list.
+//! NTP packets, timestamps, exchanges and the clock filter.
 
 use std::time::SystemTime;
 
@@ -14,11 +14,11 @@ use crate::canonical::{comes_back, reading_is_total};
 mod exchange;
 mod filter;
 
-/// 1 January 1970, and 7 February 2036, 06:28:16, when the count comes round.
+/// 1 January 1970, and the era rollover on 7 February 2036 at 06:28:16.
 const UNIX_EPOCH: u64 = 2_208_988_800 << 32;
 const TURN: u64 = 2_085_978_496_000_000;
 
-/// What an honest server would answer to this question.
+/// A correct server's response to this request.
 pub(super) fn answer(question: &Packet, heard: Timestamp, answered: Timestamp) -> Packet {
     Packet {
         header: Header::server(Leap::NoWarning),
@@ -44,7 +44,7 @@ fn question_has_these_bytes() {
     assert_eq!(comes_back(&exchange.question()), bytes);
 }
 
-/// What chronyd 4.3 said on a loopback interface.
+/// A response captured from chronyd 4.3 on a loopback interface.
 #[test]
 fn answer_of_a_real_server_is_read() {
     let bytes = [
@@ -94,7 +94,7 @@ fn known_times_have_known_timestamps() {
     assert_eq!(before.to_bits() >> 32, 0xffff_ffff);
 }
 
-/// History: clients that count from 1900 in 32 bits of seconds show 1900 after 7 February 2036.
+/// A client that ignores eras reports the year 1900 after 7 February 2036.
 #[test]
 fn era_rollover_is_a_second_like_any_other() {
     let pivot = Assumptions::default().pivot;

@@ -5,8 +5,8 @@ use clocks::sync::{Path, TooFast, ptp::Exchange};
 use clocks::{Duration, Instant, WallTime};
 use proptest::prelude::*;
 
-/// What both sides note if the master is `ahead` of a perfect local clock, messages take `there` and `back`, and
-/// switches hold them for `held`, all in nanoseconds.
+/// The timestamps when the master is `ahead` of a perfect local clock, the delays are `there` and
+/// `back`, and the switches' residence time is `held`, all in nanoseconds.
 fn exchange(local: u64, ahead: u64, there: u64, back: u64, held: u32) -> Exchange {
     let held_corrected = i64::from(held) << 16;
     let request_sent = local + there + 40_000;

@@ -1,4 +1,4 @@
-//! Agreement of intervals against all sets of sources, and the estimate against liars who know everything.
+//! The interval algorithms against brute force, and selection against adversarial falsetickers.
 
 use clocks::sync::select::{
     Agreement, Interval, NoAgreement, Source, Standing, enclose, intersection, marzullo, select,
@@ -24,7 +24,7 @@ fn says(offset: i64, error: u64, jitter: u64) -> Source {
     }
 }
 
-/// What all sources of each non-empty set have in common, and how many they are.
+/// The intersection and the size of every non-empty subset of sources that overlaps.
 fn overlaps(sources: &[Interval]) -> Vec<Agreement> {
     let sets = 1..1usize << sources.len();
     sets.filter_map(|set| {
@@ -43,16 +43,17 @@ fn overlaps(sources: &[Interval]) -> Vec<Agreement> {
     .collect()
 }
 
-/// Few values, even ones so that middles are whole: ends that meet are common, and some intervals end before they begin.
+/// Small even endpoints, so that midpoints are integers and ends often coincide. Some intervals are
+/// inverted.
 fn intervals() -> impl Strategy<Value = Vec<Interval>> {
     let interval =
         (0..12i64, -1..8i64).prop_map(|(start, width)| between(start * 2, (start + width) * 2));
     prop::collection::vec(interval, 0..7)
 }
 
-/// The selection as the specification tells it: a walk over all ends and middles in order, up, then down.
+/// The specification's algorithm, which scans the sorted endpoints and midpoints up and then down.
 fn intersection_by_the_book(sources: &[Interval]) -> Option<Interval> {
-    // Starts before middles before ends where they meet.
+    // At equal offsets, starts sort before midpoints, and midpoints before ends.
     let mut edges: Vec<(i64, i32)> = Vec::new();
     for source in sources {
         edges.push((source.earliest.as_micros(), -1));
@@ -109,13 +110,13 @@ proptest! {
 
     #[test]
     fn intersection_is_that_of_a_walk_over_sorted_edges(sources in intervals()) {
-        // The walk takes for granted that intervals begin before they end.
+        // The scan assumes that no interval is inverted.
         let mut sources = sources;
         sources.retain(|source| source.earliest <= source.latest);
         prop_assert_eq!(intersection(&sources), intersection_by_the_book(&sources));
     }
 
-    /// Peers assert that both ends were found; a server can bring about that they were not.
+    /// Other implementations assert that both ends were found, which a server can make false.
     #[test]
     fn odd_input_is_no_panic(ends in prop::collection::vec(any::<(i64, i64)>(), 0..6), liars: usize) {
         let sources: Vec<_> = ends.iter().map(|(start, end)| between(*start, *end)).collect();
@@ -129,7 +130,8 @@ proptest! {
         }
     }
 
-    /// The truth is 0. Some are silent, fewer than half lie as they like, near the truth rather than far from it.
+    /// The true offset is 0. Some sources are silent, and a minority report arbitrary offsets near
+    /// it.
     #[test]
     fn estimate_holds_the_truth_whatever_a_minority_says(
         honest in prop::collection::vec((0..100u64, 0..100u64), 3),
@@ -155,8 +157,8 @@ fn intervals_that_touch_agree() {
     assert_eq!((agreement.interval, agreement.sources), (between(5, 5), 2));
 }
 
-/// The truth is 0. All three overlap, from 1 to 15, because the third one lies with care: who believes that all are honest
-/// since all agree has an estimate without the truth.
+/// The true offset is 0. The third source is wrong, but all three overlap from 1 to 15. Assuming
+/// that they are all correct gives an estimate that excludes the true offset.
 #[test]
 fn three_that_agree_are_not_three_that_are_honest() {
     let sources = [
@@ -190,7 +192,7 @@ fn without_a_majority_there_is_no_estimate() {
     assert_eq!(select(&two, 0), Err(NoAgreement));
     assert_eq!(select(&two, 1), Err(NoAgreement));
     assert_eq!(select(&[None; 3], 0), Err(NoAgreement));
-    // One that speaks, where one may lie, proves nothing.
+    // A single source proves nothing if one source may be wrong.
     assert_eq!(
         select(&[Some(says(0, 1, 1)), None, None], 1),
         Err(NoAgreement)
@@ -199,7 +201,7 @@ fn without_a_majority_there_is_no_estimate() {
     assert_eq!(select(&[], 0), Err(NoAgreement));
 }
 
-/// Honest servers behind ways that differ much, one there, one back: their intervals meet, their middles do not.
+/// Correct servers on paths with opposite asymmetry: the overlap contains neither midpoint.
 #[test]
 fn honest_servers_with_middles_outside_are_believed() {
     let sources = [Some(says(-18, 20, 1)), Some(says(18, 20, 1))];
@@ -215,7 +217,7 @@ fn outliers_are_dropped_while_that_makes_the_rest_steadier() {
     use Standing::{Outlier, Survivor};
     let expected = [Survivor, Survivor, Survivor, Outlier, Outlier];
     assert_eq!(selection.standings, expected);
-    // Nothing is gained where each of them jumps by more than they differ.
+    // No source is dropped if the jitter of each exceeds their spread.
     let jumping = sources.map(|source| {
         source.map(|source| Source {
             jitter: Duration::from_micros(99),
@@ -230,7 +232,7 @@ fn outliers_are_dropped_while_that_makes_the_rest_steadier() {
 #[test]
 fn exact_sources_weigh_more() {
     let sources = [Some(says(0, 10, 1)), Some(says(8, 30, 1))];
-    // One part in four of 8, nearly: weights are rounded down.
+    // Just under a quarter of 8, because weights are rounded down.
     assert_eq!(select(&sources, 0).unwrap().estimate.offset.as_micros(), 1);
     let perfect = [Some(says(0, 0, 0)), Some(says(0, 30, 1))];
     assert_eq!(select(&perfect, 0).unwrap().estimate.error, Duration::ZERO);

@@ -1,4 +1,4 @@
-//! The client in simulated networks, and the laws of the family.
+//! The NTP client in simulated networks, and the invariants that all state machines share.
 
 use clocks::sync::Path;
 use clocks::sync::ntp::{Assumptions, Kiss, Refusal, Short, Timestamp};
@@ -50,7 +50,7 @@ fn faults() -> impl Strategy<Value = Faults> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 
-    /// The judge is in the network: every estimate of an hour holds the truth.
+    /// The simulated network checks that every estimate of an hour covers the true offset.
     #[test]
     fn estimates_hold_the_truth(
         honest in prop::collection::vec(honest(), 3),
@@ -67,7 +67,7 @@ proptest! {
     }
 }
 
-/// Or else the property above would say nothing.
+/// Without estimates, the property above would be vacuous.
 #[test]
 fn bad_networks_give_estimates_too() {
     for seed in 0..10 {
@@ -89,7 +89,7 @@ fn bad_networks_give_estimates_too() {
     }
 }
 
-/// What the judge is worth: where two of three lie alike, it notices.
+/// Shows that the check works: it fails if two of three servers agree on a wrong time.
 #[test]
 #[should_panic(expected = "ns off")]
 fn majority_of_liars_is_noticed_by_the_test() {
@@ -101,7 +101,8 @@ fn majority_of_liars_is_noticed_by_the_test() {
     Network::new(Config::default(), servers, 1).run(100);
 }
 
-/// Each of them overlaps the others; to believe that all three are honest is wrong by little, and wrong.
+/// All intervals overlap, and assuming that all servers are correct would give a slightly wrong
+/// bound.
 #[test]
 fn liar_that_overlaps_is_no_danger() {
     for ahead in (-12_000_000..=12_000_000).step_by(500_000) {
@@ -119,7 +120,8 @@ fn liar_that_overlaps_is_no_danger() {
     }
 }
 
-/// Two liars answer at once, the honest majority only after a while: nobody is believed until then.
+/// Two falsetickers respond at once and the correct majority later. There is no estimate until
+/// then.
 #[test]
 fn first_to_answer_is_not_yet_right() {
     let mut late = Server::honest(MILLI, MILLI);
@@ -150,7 +152,7 @@ fn first_to_answer_is_not_yet_right() {
 #[test]
 fn era_rollover_is_not_noticed() {
     let mut network = Network::new(Config::default(), vec![Server::honest(MILLI, MILLI)], 1);
-    // Ten seconds before the count comes round, on 7 February 2036.
+    // Ten seconds before the era rollover on 7 February 2036.
     network.wall = 2_085_978_486_000_000_000;
     network.run(300);
     assert!(network.estimates.len() >= 5);
@@ -158,8 +160,8 @@ fn era_rollover_is_not_noticed() {
     assert_eq!(network.events, [Event::Synchronised]);
 }
 
-/// The last minute of a day has 61 seconds or 59, or somebody sets all servers. What they said before is still the most
-/// exact, and a second off: whoever goes by the filters alone is wrong until they are full of new answers.
+/// All servers step by a second. Their earlier samples still have the smallest errors, so the
+/// filters alone would stay wrong until new samples had replaced them all.
 #[test]
 fn leap_second_is_followed_at_the_next_answers() {
     for leap in [-1_000_000_000, 1_000_000_000] {
@@ -169,7 +171,7 @@ fn leap_second_is_followed_at_the_next_answers() {
             network.run(20_000);
             network.wall = network.wall.wrapping_add_signed(leap);
             let before = network.estimates.len();
-            // The longest interval, and four answers.
+            // The maximum interval, plus four responses.
             network.run(1_200);
             assert!(network.estimates.len() > before);
             let expected = [Event::Synchronised, Event::Lost, Event::Synchronised];
@@ -178,7 +180,8 @@ fn leap_second_is_followed_at_the_next_answers() {
     }
 }
 
-/// Each of its answers contradicts the one before. It is neither believed nor asked more often for that.
+/// Each response contradicts the previous one. That must cause neither an estimate nor faster
+/// polling.
 #[test]
 fn server_whose_clock_stands_still_is_asked_as_rarely_as_others() {
     let mut stopped = Server::honest(MILLI, MILLI);
@@ -211,7 +214,7 @@ fn asymmetry_within_the_declared_bound_makes_errors_small() {
         let mut network = Network::new(config, servers, 1);
         network.run(600);
         let errors = network.estimates.iter().map(|estimate| estimate.error);
-        // Half of the asymmetry, and what the crystal does between the answers of two servers.
+        // Half of the asymmetry, plus the drift between the responses of two servers.
         assert!(errors.max().unwrap() < Duration::from_micros(1_250));
     }
 }
@@ -234,7 +237,7 @@ fn eight_questions_in_a_row_then_at_the_interval() {
     assert_eq!(network.estimates[0].at.as_micros() / 1_000_000, 6);
 }
 
-/// Near by, more answers mean a smaller error. Far away they only cost.
+/// Frequent polling reduces the error for a nearby server, but not for a distant one.
 #[test]
 fn interval_follows_from_the_errors() {
     let interval = |way| {
@@ -276,7 +279,8 @@ fn server_that_wants_less_is_asked_half_as_often_for_good() {
         kiss: Kiss::Rate,
     };
     assert_eq!(network.events, [kiss]);
-    // Satisfied now. The errors ask for 64 s, the server for twice that.
+    // The server responds normally again. The errors call for 64 s, but its rate limit of 128 s
+    // stays.
     network.servers[0].change = |_| ();
     network.run(10_000);
     let seconds = network.asked.iter().map(|(at, _)| *at);
@@ -299,7 +303,7 @@ fn silent_server_is_asked_less_and_less_until_it_answers() {
     network.faults.lost = 1_000;
     network.run(10_000);
     assert_eq!(network.events, [Event::Unreachable { server: 0 }]);
-    // In the first eight minutes it may only be starting.
+    // For the first eight minutes, the server may just be starting.
     let early = network.asked.iter().filter(|(at, _)| *at < 500).count();
     let later = network.asked.len() - early;
     assert!(early == 40 && later < 15, "{:?}", network.asked);
@@ -316,7 +320,7 @@ fn silent_server_is_asked_less_and_less_until_it_answers() {
     );
 }
 
-/// 15 ppm are a second in 18 hours: by then what the servers said is worth nothing.
+/// 15 ppm add up to a second in 18 hours, after which the samples are unusable.
 #[test]
 fn silence_loses_the_time_once_the_error_is_too_large() {
     let mut network = Network::new(Config::default(), vec![Server::honest(MILLI, MILLI)], 1);

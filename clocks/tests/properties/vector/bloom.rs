@@ -1,4 +1,4 @@
-//! Guesses, and whether they are as doubtful as they say.
+//! Bloom clocks, and their bound on false positives.
 
 use clocks::vector::{Bloom, Exhausted};
 use clocks::{Canonical, Causality, Jitter};
@@ -15,7 +15,7 @@ fn after<const M: usize, const K: usize>(events: std::ops::Range<u64>) -> Bloom<
 }
 
 proptest! {
-    /// What is related is never called concurrent, and so what is called concurrent is.
+    /// Ordered events are never reported as concurrent, so a result of `Concurrent` is certain.
     #[test]
     fn concurrent_is_certain(history in histories(5, 40), start: u64) {
         let next = std::cell::Cell::new(start);
@@ -49,7 +49,8 @@ proptest! {
     }
 }
 
-/// Of concurrent pairs, no larger part is taken for related than the doubt says that one accepts.
+/// The fraction of concurrent pairs that are mistaken for ordered is at most the accepted
+/// `doubt_ppm`.
 #[test]
 fn doubt_is_an_upper_bound() {
     const PAIRS: u64 = 20_000;
@@ -75,8 +76,7 @@ fn doubt_is_an_upper_bound() {
     }
 }
 
-/// Trap: what looks related may not be, so nothing may be dropped for it. Far enough apart, everything looks related,
-/// and the doubt says so.
+/// Distant events always look ordered, and `doubt_ppm` reports that the result is meaningless.
 #[test]
 fn distant_events_look_related_with_complete_doubt() {
     let (lonely, busy) = (after::<16, 2>(1_000..1_001), after::<16, 2>(0..200));
@@ -88,7 +88,7 @@ fn distant_events_look_related_with_complete_doubt() {
     assert_eq!(busy.guess(&lonely).causality, Causality::After);
 }
 
-/// Everybody must choose the same counters for an event, on every machine and in every release.
+/// An event must map to the same counters on every target and in every release.
 #[test]
 fn bytes_are_the_counters() {
     let bytes = comes_back(&after::<4, 2>(0..3));

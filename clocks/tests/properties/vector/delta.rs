@@ -1,4 +1,4 @@
-//! Vectors that send only what is new, against the plain ones.
+//! Differential vector clocks against full ones.
 
 use std::collections::BTreeSet;
 
@@ -14,8 +14,8 @@ fn clock<const N: usize>(place: usize) -> Clock<N> {
     Clock::new(place, Dense::new()).expect("there is a place")
 }
 
-/// The same history over links that keep their order and lose nothing: who receives gets the oldest message on its way
-/// from the same sender.
+/// The same history over lossless FIFO links: each receive gets the sender's oldest message in
+/// flight.
 fn in_order(history: &History) -> History {
     let mut events: Vec<Event> = Vec::new();
     let mut arrived = BTreeSet::new();
@@ -36,8 +36,8 @@ fn in_order(history: &History) -> History {
     History::new(history.processes, events)
 }
 
-/// Delta clocks and plain ones live through a history together; what the former refuse is no event for the latter.
-/// Returns how many messages were received and refused.
+/// Replays a history on differential and full clocks together. A rejected delta is skipped on the
+/// full clock too. Returns the numbers of received and rejected messages.
 fn side_by_side(history: &History) -> Result<(usize, usize), TestCaseError> {
     let mut clocks: Vec<Clock<5>> = (0..history.processes).map(clock).collect();
     let mut plain = vec![Dense::<5>::new(); history.processes];
@@ -83,7 +83,7 @@ fn side_by_side(history: &History) -> Result<(usize, usize), TestCaseError> {
 }
 
 proptest! {
-    /// Trap: deltas need links in order. Where they are, everything is received and every stamp is the plain one.
+    /// On FIFO links every message is accepted, and every timestamp equals the full one.
     #[test]
     fn over_links_in_order_stamps_are_plain_vector_clocks(history in histories(5, 60)) {
         let history = in_order(&history);
@@ -92,7 +92,7 @@ proptest! {
         prop_assert_eq!((received, refused), (arrivals.count(), 0));
     }
 
-    /// Where they are not, the messages that would spoil a stamp are refused.
+    /// On other links, a message that would give a wrong timestamp is rejected.
     #[test]
     fn over_other_links_no_stamp_is_wrong(history in histories(5, 60)) {
         side_by_side(&history)?;
@@ -124,7 +124,8 @@ fn gap_repeat_and_reordering_are_told_apart_and_healed() {
     assert_eq!(bob.clock().counters(), &[4, 2, 0]);
 }
 
-/// Whoever comes back without its clock misses what the next message builds on, and learns from a whole one why.
+/// A receiver that lost its clock first reports a gap, and then detects the loss from a full
+/// vector.
 #[test]
 fn receiver_that_forgot_its_clock_is_told() {
     let (mut alice, mut bob) = (clock::<2>(0), clock::<2>(1));
@@ -159,7 +160,8 @@ fn no_place_changes_nothing() {
     assert_eq!(spent, before);
 }
 
-/// Two of 64 talk, each having heard of all: 512 bytes for every vector, 24 for every delta but the first two.
+/// Two of 64 processes communicate. A full vector is 512 bytes, and each delta after the first two
+/// is 24.
 #[test]
 fn delta_is_shorter_than_the_vector() {
     let known: [u64; 64] = std::array::from_fn(|place| if place == 1 { 0 } else { 9 });

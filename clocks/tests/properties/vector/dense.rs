@@ -24,7 +24,7 @@ fn vectors<const N: usize>() -> impl Strategy<Value = Dense<N>> {
         .prop_map(|counters| Dense::from_counters(counters.try_into().expect("N counters")))
 }
 
-/// The definition, one question at a time.
+/// A naive implementation of the definition.
 fn naive<const N: usize>(a: &Dense<N>, b: &Dense<N>) -> Causality {
     let exceeds = |a: &Dense<N>, b: &Dense<N>| (0..N).any(|place| a.get(place) > b.get(place));
     match (exceeds(a, b), exceeds(b, a)) {
@@ -42,7 +42,7 @@ proptest! {
         judge(&history, &stamps, Dense::causality)?;
     }
 
-    /// Above, below and beside the number of counters that are compared at once.
+    /// The lengths are and are not multiples of the chunk size in which counters are compared.
     #[test]
     fn causality_is_its_definition_at_any_length(
         a in vectors::<19>(), b in vectors::<19>(), c in vectors::<16>(), d in vectors::<16>(),
@@ -101,7 +101,8 @@ fn refuses_and_changes_nothing() {
     assert_eq!(clock, full);
 }
 
-/// A process that starts again at zero repeats stamps that others have seen. It is told at the first message.
+/// A process that restarts from zero reuses timestamps. The first message that it receives reveals
+/// this.
 #[test]
 fn reused_place_without_its_counter_is_noticed() {
     let (mut device, mut server) = (Dense::<2>::new(), Dense::<2>::new());
@@ -116,7 +117,7 @@ fn reused_place_without_its_counter_is_noticed() {
     assert_eq!(device.counters(), &[3, 1]);
 }
 
-/// No message can bring the counter of its receiver to an end.
+/// No message can exhaust the receiver's own counter.
 #[test]
 fn message_cannot_exhaust_its_receiver() {
     let mut clock = Dense::<2>::new();

@@ -1,4 +1,4 @@
-//! What everybody has seen, against the history.
+//! Matrix clocks and stability, against the happens-before oracle.
 
 use clocks::vector::{Dense, Matrix, ObserveError, TickError};
 use clocks::{Canonical, Causality, DecodeError};
@@ -12,7 +12,7 @@ fn matrix<const N: usize>(place: usize) -> Matrix<N> {
     Matrix::new(place).expect("there is a place")
 }
 
-/// The stamp of the last event of `process` that happened before event `index`, or is it.
+/// The timestamp of the last event of `process` in the causal past of event `index`, inclusive.
 fn heard_of(history: &History, stamps: &[Dense<4>], index: usize, process: usize) -> Dense<4> {
     let known = (0..=index).rev().find(|&earlier| {
         history.events[earlier].process == process
@@ -25,7 +25,7 @@ fn heard_of(history: &History, stamps: &[Dense<4>], index: usize, process: usize
 }
 
 proptest! {
-    /// Each row is what its process knew at its last event that one can have heard of: no more, no less.
+    /// Each row is exactly the vector of that process's last event in the causal past.
     #[test]
     fn rows_are_what_others_knew_when_last_heard_of(history in histories(4, 40)) {
         let clocks: Vec<Matrix<4>> = (0..history.processes).map(matrix).collect();
@@ -41,8 +41,8 @@ proptest! {
         }
     }
 
-    /// What is dropped because it is stable is never asked for: everybody has seen it already. With vectors alone one
-    /// learns of it later, but never too early.
+    /// Every process has seen a stable event, so it is safe to drop. With vectors alone, events
+    /// become stable later, but never too early.
     #[test]
     fn everybody_has_seen_what_is_stable(history in histories(3, 60)) {
         let mut whole: Vec<Matrix<3>> = (0..3).map(matrix).collect();
@@ -75,7 +75,7 @@ proptest! {
     }
 }
 
-/// Three replicas that tell each other by turns: after two rounds the first entry can go everywhere.
+/// Three replicas send in a ring. After two rounds the first entry is stable everywhere.
 #[test]
 fn entry_is_stable_once_everybody_was_heard() {
     let mut ring: Vec<Matrix<3>> = (0..3).map(matrix).collect();
@@ -92,7 +92,7 @@ fn entry_is_stable_once_everybody_was_heard() {
     );
 }
 
-/// Messages that carry only a vector tell of their sender, so each has to be heard.
+/// A vector describes only its sender, so every process has to be heard from directly.
 #[test]
 fn vectors_alone_make_an_entry_stable_as_well() {
     let [mut author, mut near, mut far] = [0, 1, 2].map(matrix::<3>);
@@ -105,7 +105,7 @@ fn vectors_alone_make_an_entry_stable_as_well() {
     assert_eq!(author.stable(0), Some(1));
 }
 
-/// Trap: the size grows with the square of the group.
+/// The size is quadratic in the number of processes.
 #[test]
 fn matrix_takes_a_vector_for_each_process_and_a_place() {
     assert_eq!(size_of::<Matrix<8>>(), 512 + 8);
@@ -157,7 +157,7 @@ fn refuses_and_changes_nothing() {
     assert_eq!(clock, spent);
 }
 
-/// What a message claims about its receiver is ignored: it could bring the counter of the receiver to an end.
+/// A message's row for the receiver is ignored, because it could exhaust the receiver's counter.
 #[test]
 fn message_cannot_exhaust_its_receiver() {
     let rows = [[u64::MAX, 0], [0, 1]].map(|row| row.map(u64::to_be_bytes));

@@ -12,7 +12,8 @@ use crate::history::{histories, joins};
 
 type Map = BTreeMap<u8, u64>;
 
-/// Few processes with few events, so that many are the same; more processes than fit into a clock for four.
+/// Small ids and counters, so that many are equal. There are more ids than a clock of four can
+/// hold.
 fn maps() -> impl Strategy<Value = Map> {
     prop::collection::btree_map(0..6_u8, 1..4_u64, 0..=4)
 }
@@ -37,7 +38,7 @@ fn union(a: &Map, b: &Map) -> Map {
 }
 
 proptest! {
-    /// Identifiers that do not come in the order of the processes, and clocks that start without knowing any.
+    /// The ids are not in process order, and the clocks start empty.
     #[test]
     fn stamps_are_related_as_their_events_are(history in histories(5, 40)) {
         let name = |process: usize| ["eve", "dan", "ann", "bob", "cay"][process];
@@ -69,7 +70,8 @@ proptest! {
         }
     }
 
-    /// With too little room nothing changes, wherever it is missing: for the receiver or for whom the message knows.
+    /// A receive changes nothing if a slot is missing, whether for the receiver or for an id in the
+    /// message.
     #[test]
     fn receives_all_or_nothing(a in maps(), b in maps(), receiver in 0..6_u8) {
         let (before, message) = (sparse::<4>(&a), sparse::<4>(&b));
@@ -107,7 +109,7 @@ proptest! {
         let clock = sparse::<4>(&map);
         prop_assert_eq!(comes_back(&clock).len(), 2 + 9 * map.len());
         reading_is_total::<Sparse<u8, 4>>(&noise);
-        // Noise is hardly ever in order; this often is.
+        // Random bytes are rarely a valid encoding, but these often are.
         let likely: Vec<u8> = [0, 2]
             .into_iter()
             .chain(noise.iter().take(2).flat_map(|byte| [*byte, 0, 0, 0, 0, 0, 0, 0, *byte]))
@@ -116,7 +118,7 @@ proptest! {
     }
 }
 
-/// Equal clocks have equal bytes, so bytes that say the same in another way are refused.
+/// Equal clocks must have equal bytes, so any other encoding is rejected.
 #[test]
 fn reads_nothing_out_of_order_double_zero_or_too_large() {
     let read = |entries: &[(u8, u8)]| {

@@ -11,7 +11,7 @@ use crate::canonical::{comes_back, reading_is_total};
 type Vector = VersionVector<u8, 3>;
 type Version = Dotted<u8, 3>;
 
-/// A server that keeps its versions one by one, and all changes it has seen.
+/// A server that stores each version separately, with all updates that it has seen.
 #[derive(Clone, Default)]
 struct Server {
     seen: Vector,
@@ -20,7 +20,7 @@ struct Server {
 }
 
 impl Server {
-    /// What a client sent, through server `id`.
+    /// Applies a client's write at server `id`.
     fn write(&mut self, id: u8, context: &Vector, saw: &BTreeSet<Change>) -> Version {
         self.seen.merge(context).unwrap();
         let change = self.seen.increment(id).unwrap();
@@ -31,7 +31,7 @@ impl Server {
         version
     }
 
-    /// Keeps what is in nobody's past.
+    /// Merges another server's versions, and keeps those that are not superseded.
     fn sync(&mut self, other: &Self) {
         self.seen.merge(&other.seen).unwrap();
         self.history.sync(&other.history);
@@ -54,7 +54,7 @@ impl Server {
 }
 
 proptest! {
-    /// Versions are compared by one look-up each, and histories by all that is in them.
+    /// The single lookup of `Dotted` must agree with a comparison of the complete histories.
     #[test]
     fn versions_are_ordered_as_their_histories(steps in steps(3, 40, true)) {
         let mut servers: [Server; 3] = Default::default();

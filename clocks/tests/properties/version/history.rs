@@ -1,30 +1,30 @@
-//! Replicas that remember every operation they have heard of, each with the complete set of changes that its author had
-//! seen. To synchronise is to unite two sets. Nothing is compressed, so there is nothing to get wrong.
+//! The reference model. A replica keeps every operation, each with the complete set of updates that
+//! its author had seen. A sync is a set union, and nothing is compressed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 
-/// A replica and the number of its change.
+/// A replica id and the counter of its update.
 pub(super) type Change = (u8, u64);
 
-/// Something that was done once, somewhere.
+/// A write or a deletion.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 struct Operation {
-    /// The change that it made and the value that it wrote, if it did.
+    /// The update and its value, if this is a write.
     wrote: Option<(Change, u8)>,
-    /// What it replaced: all that its author had seen.
+    /// The updates that its author had seen, which it replaces.
     saw: BTreeSet<Change>,
 }
 
-/// All operations of one key that a replica has heard of.
+/// All operations on one key that a replica has seen.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(super) struct History {
     operations: BTreeSet<Operation>,
 }
 
 impl History {
-    /// Every change that anybody here has seen or made.
+    /// Every update that these operations made or had seen.
     pub(super) fn seen(&self) -> BTreeSet<Change> {
         let operations = self.operations.iter();
         let changes = operations.flat_map(|operation| {
@@ -77,12 +77,12 @@ impl History {
     }
 }
 
-/// What happens at one of the replicas. Indexes into what was read or sent so far wrap around.
+/// A step at one replica. Indexes into earlier reads and messages wrap around.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
     /// A client reads, and keeps the context.
     Read,
-    /// A client writes this value with a context that some client read somewhere.
+    /// A client writes this value with the context of any earlier read.
     Write(usize, u8),
     /// A client writes without having read.
     WriteBlind(u8),
@@ -90,9 +90,9 @@ pub(super) enum Step {
     Discard(usize),
     /// The replica keeps its greatest value.
     Reconcile,
-    /// The replica sends all it has.
+    /// The replica sends its whole state.
     Send,
-    /// Something that was sent arrives: late, again, or at its sender.
+    /// An earlier message arrives, possibly late, duplicated or at its own sender.
     Receive(usize),
 }
 
@@ -115,7 +115,7 @@ pub(super) fn steps(
     prop::collection::vec((0..replicas, step), 1..=steps_max)
 }
 
-/// One of the things so far, or the default if there are none.
+/// The element at `index` modulo the length, or the default if there is none.
 pub(super) fn pick<T: Clone + Default>(things: &[T], index: usize) -> T {
     let place = index.checked_rem(things.len()).unwrap_or(0);
     things.get(place).cloned().unwrap_or_default()

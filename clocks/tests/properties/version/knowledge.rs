@@ -10,14 +10,14 @@ use crate::history::joins;
 
 type Known = Knowledge<u8, 2>;
 
-/// The first change that is not in the set.
+/// The first counter of `id` that is not in the set.
 fn first_missing(changes: &BTreeSet<(u8, u64)>, id: u8) -> u64 {
     let mut numbers = 1..;
     let missing = numbers.find(|number| !changes.contains(&(id, *number)));
     missing.expect("sets end")
 }
 
-/// Inserts change by change, as they arrive.
+/// Inserts the updates in order of arrival, into both the implementation and the model.
 fn arrive(arrivals: &[(u8, u64)]) -> (Known, BTreeSet<(u8, u64)>) {
     let (mut known, mut changes) = (Known::new(), BTreeSet::new());
     for &(id, counter) in arrivals {
@@ -33,7 +33,7 @@ fn arrive(arrivals: &[(u8, u64)]) -> (Known, BTreeSet<(u8, u64)>) {
     (known, changes)
 }
 
-/// Everything that can be asked is answered as by the set.
+/// Checks that every query agrees with the model.
 fn agrees(known: &Known, changes: &BTreeSet<(u8, u64)>) {
     let mut missing = BTreeSet::new();
     for id in 0..2 {
@@ -55,7 +55,7 @@ fn agrees(known: &Known, changes: &BTreeSet<(u8, u64)>) {
     assert!(listed.eq(missing), "{gaps:?}");
 }
 
-/// Nearly in order, with some lost and some much too early.
+/// Updates that arrive nearly in order, with some lost and some far too early.
 fn arrivals() -> impl Strategy<Value = Vec<(u8, u64)>> {
     let near = prop::collection::vec((0..2_u8, -8..72_i64, any::<bool>()), 0..150);
     near.prop_map(|steps| {
@@ -120,7 +120,7 @@ fn ab_changes(a: &BTreeSet<(u8, u64)>, b: &BTreeSet<(u8, u64)>) -> BTreeSet<(u8,
     a.union(b).copied().collect()
 }
 
-/// The window is full to the last bit, then the first change closes all of it.
+/// The window is full, and then the first update closes the only gap.
 #[test]
 fn last_gap_moves_the_base_over_the_whole_window() {
     let mut known = Known::new();
@@ -152,7 +152,7 @@ fn errors_of_knowledge_change_nothing() {
     assert_eq!(known.insert(dot(2, 1)), Ok(true));
 }
 
-/// Numbers at the end of their range, as only a stranger would send them.
+/// Counters near `u64::MAX`, which only forged input would have.
 #[test]
 fn knowledge_ends_where_numbers_end() {
     let entry = |base: u64, ahead: u64| {

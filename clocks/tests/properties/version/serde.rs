@@ -1,4 +1,5 @@
-//! What comes in through `serde` keeps the rules of its type: canonical bytes, which are checked, read it back.
+//! Deserialized values keep their invariants, as shown by a round trip through the validating
+//! canonical encoding.
 
 use core::fmt::Debug;
 
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::dot;
 use crate::canonical::comes_back;
 
-/// Whether the bytes are a value.
+/// Whether the bytes deserialize. If they do, the value must also round-trip.
 fn is_sound<T>(bytes: &[u8]) -> bool
 where
     T: Canonical + PartialEq + Debug + Serialize + for<'de> Deserialize<'de>,

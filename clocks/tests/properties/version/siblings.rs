@@ -10,11 +10,11 @@ use crate::canonical::{comes_back, reading_is_total};
 
 const REPLICAS: usize = 3;
 
-/// Two current values of each replica, so that the limit is met often.
+/// Two current values per replica, so that the limit is reached often.
 type Set = Siblings<u8, u8, REPLICAS, { 2 * REPLICAS }>;
 type Context = VersionVector<u8, REPLICAS>;
 
-/// Replicas, clients and a network, all twice: as it ships, and by definition.
+/// Replicas, clients and a network, each with both the implementation and the model.
 #[derive(Clone, Default)]
 struct World {
     replicas: [(Set, History); REPLICAS],
@@ -54,14 +54,15 @@ impl World {
         agrees(set, history);
     }
 
-    /// Every set that has come up.
+    /// The sets of all replicas and messages.
     fn sets(&self) -> Vec<Set> {
         let all = self.replicas.iter().chain(&self.sent);
         all.map(|(set, _)| set.clone()).collect()
     }
 }
 
-/// A write is refused exactly if too many values of its replica would stay, and then nothing changes.
+/// Checks that a write fails, and changes nothing, exactly if its replica would have too many
+/// values.
 fn write(
     set: &mut Set,
     history: &mut History,
@@ -84,7 +85,7 @@ fn write(
     }
 }
 
-/// Values, their dots and the context are those of the causal history.
+/// Checks that the values, their dots and the context match the causal history.
 fn agrees(set: &Set, history: &History) {
     let current = history.current();
     let expected = current
@@ -139,7 +140,7 @@ proptest! {
     }
 }
 
-/// All that can happen within six steps of two replicas and a client that remembers its last read.
+/// All runs of six steps with two replicas and a client that remembers its last read.
 #[test]
 fn every_short_run_of_two_replicas_agrees() {
     fn explore(world: &World, steps_left: u8) {
@@ -162,7 +163,7 @@ fn every_short_run_of_two_replicas_agrees() {
     explore(&World::default(), 6);
 }
 
-/// What fits each replica fits all of them together: 3 replicas with 2 values each.
+/// Sets within the per-replica limit can always be merged: here 3 replicas with 2 values each.
 #[test]
 fn full_sets_always_have_room_for_each_other() {
     let mut sets = [0, 1, 2].map(|id| {
@@ -200,7 +201,7 @@ fn one_replica_too_many_is_refused_and_nothing_changes() {
     );
     assert_eq!(ours, before);
 
-    // A larger set reads the bytes of both.
+    // A larger type decodes both sets.
     let larger = |set| Siblings::<u8, u8, 4, 4>::from_bytes(&comes_back(set)).unwrap();
     let mut together = larger(&ours);
     assert_eq!(together.sync(&larger(&fourth)), Ok(()));
@@ -219,7 +220,7 @@ fn used_up_counter_is_refused_and_nothing_changes() {
     assert!(set.event(&claimed, 1, 7).is_ok());
 }
 
-/// Two values that win by turns on different replicas would never come to rest if to choose were to write.
+/// If reconciling were a write, replicas would keep creating new conflicts.
 #[test]
 fn replicas_that_reconcile_agree_without_new_conflicts() {
     let [mut left, mut right] = [0, 1].map(|id| {
@@ -241,7 +242,7 @@ fn replicas_that_reconcile_agree_without_new_conflicts() {
     assert_eq!(left, right);
 }
 
-/// Each replica tells the other that the value which the other kept was replaced.
+/// Each replica reports the value that the other one kept as replaced.
 #[test]
 fn replicas_that_choose_differently_lose_both_values() {
     let mut left = Set::new();
@@ -254,7 +255,7 @@ fn replicas_that_choose_differently_lose_both_values() {
     assert_eq!(left.values().len(), 0);
 }
 
-/// A larger set has room for more replicas, but may have less for each.
+/// A larger type has more replica slots, but may allow fewer values per replica.
 #[test]
 fn larger_set_reads_a_smaller_one_if_each_replica_may_write_as_much() {
     let mut set = Siblings::<u8, u8, 2, 4>::new();
@@ -266,7 +267,7 @@ fn larger_set_reads_a_smaller_one_if_each_replica_may_write_as_much() {
     assert!(Siblings::<u8, u8, 4, 8>::from_bytes(&bytes).is_ok());
 }
 
-/// The same file was on both replicas before there were dots.
+/// Both replicas held the same data before it had dots.
 #[test]
 fn values_from_before_are_one_value() {
     let [mut left, right] = [(); 2].map(|()| {
@@ -299,7 +300,7 @@ fn set_has_golden_bytes() {
     );
 }
 
-/// Sound parts that contradict each other.
+/// The parts are valid individually, but inconsistent with each other.
 #[test]
 fn bytes_of_impossible_sets_are_refused() {
     let read = |seen: &[u8], values: &[&[u8]]| {

@@ -1,4 +1,4 @@
-//! What others have fallen into, each shown to be one, and what there is against it.
+//! Known pitfalls of version vectors, each demonstrated together with its remedy.
 
 use clocks::Causality;
 use clocks::version::{
@@ -10,7 +10,8 @@ use super::dot;
 type Vector = VersionVector<u8, 4>;
 type Set = Siblings<u8, u32, 4, 16>;
 
-/// A key with one version vector for all its values, counted by the server: keeps a value unless the writer had seen all.
+/// A key with a single version vector of server ids. A write keeps the old values unless it has
+/// seen all of them.
 #[derive(Default)]
 struct Plain {
     vector: Vector,
@@ -29,8 +30,8 @@ impl Plain {
     }
 }
 
-/// Two clients write by turns, each with what it got as the answer to its last write: never having seen the last write
-/// of the other, always the one before.
+/// Two clients write in turn, each with the context from its own last write. So each has seen all
+/// of the other's writes but the last.
 #[test]
 fn server_ids_with_plain_vectors_explode_into_siblings() {
     let (mut plain, mut set) = (Plain::default(), Set::new());
@@ -47,7 +48,7 @@ fn server_ids_with_plain_vectors_explode_into_siblings() {
     assert!(set.values().eq(&[98, 99]));
 }
 
-/// The oldest entry is dropped to keep a vector small, and a version no longer descends from its own ancestor.
+/// Pruning the oldest entry makes a version look concurrent with its own ancestor.
 #[test]
 fn pruned_vectors_make_ancestors_look_concurrent() {
     let mut ancestor = VersionVector::<u8, 2>::new();
@@ -57,14 +58,14 @@ fn pruned_vectors_make_ancestors_look_concurrent() {
     pruned.advance(dot(1, 2)).unwrap();
     assert_eq!(ancestor.causality(&pruned), Causality::Concurrent);
 
-    // Here a third replica is refused, and the relation stays.
+    // This crate rejects a third replica instead, which preserves the relation.
     let mut descendant = ancestor.clone();
     descendant.increment(1).unwrap();
     assert_eq!(descendant.advance(dot(2, 1)), Err(Full));
     assert_eq!(ancestor.causality(&descendant), Causality::Before);
 }
 
-/// A replica lost its memory and counts from 1 again. What it writes then looks long known.
+/// A replica loses its state and counts from 1 again, so its writes look like ones already seen.
 #[test]
 fn name_used_again_without_an_epoch_loses_writes() {
     let write = |id: Incarnation<u8>, value: u32| {
@@ -80,7 +81,7 @@ fn name_used_again_without_an_epoch_loses_writes() {
     assert!(peer.values().eq(&[1, 3]));
 }
 
-/// A group of which replica 2 has left after its last change, which 0 has replaced. Replica 1 has not heard of that.
+/// Replica 2 has left, and replica 0 has replaced its last value. Replica 1 has not seen that yet.
 fn group_after_a_leave() -> (Set, Set) {
     let mut left = Set::new();
     left.event(&Vector::new(), 2, 5).unwrap();
@@ -102,7 +103,7 @@ fn replica_retired_too_early_brings_replaced_values_back() {
     assert_eq!(left, right);
 }
 
-/// The agreed end: all ask first, then retire, and do the same to what still arrives.
+/// The documented procedure: confirm with all replicas, retire, and retire in incoming state too.
 #[test]
 fn replica_retired_by_agreement_stays_away() {
     let (mut left, mut right) = group_after_a_leave();
@@ -127,7 +128,7 @@ fn replica_retired_by_agreement_stays_away() {
     assert!(left.values().eq(&[6]));
 }
 
-/// Nothing is left that could tell a late copy of a change from a new one.
+/// After retirement, a late duplicate cannot be told from a new update.
 #[test]
 fn late_change_of_a_retired_replica_looks_new() {
     let last = dot(2, 1);
@@ -138,7 +139,7 @@ fn late_change_of_a_retired_replica_looks_new() {
     assert_eq!(known.insert(last), Ok(true), "so it is to be dropped");
 }
 
-/// A context is as good as whoever sends it: names that nobody has take the places of those that will come.
+/// Contexts are trusted, so forged ids can fill the slots that real replicas need.
 #[test]
 fn made_up_context_takes_all_places() {
     let mut set = Set::new();
@@ -151,7 +152,7 @@ fn made_up_context_takes_all_places() {
     assert_eq!(refused, Err(EventError::NoPlace(1)));
 }
 
-/// Replica 1 as its backup has it, and a peer that has heard of one more write.
+/// Replica 1 as restored from a backup, and a peer that has seen one more write.
 fn backup_and_peer() -> (Set, Set) {
     let mut backup = Set::new();
     backup.event(&Vector::new(), 1, 10).unwrap();
@@ -177,7 +178,7 @@ fn restored_replica_learns_that_it_has_lost_changes() {
     let mut restored = backup.clone();
     assert_eq!(restored.sync_checked(1, &peer), Err(SyncError::RolledBack));
     assert_eq!(restored, backup);
-    // To the peer it merely lags, and under a new id it catches up.
+    // To the peer it only appears to lag, and under a new id it catches up.
     assert_eq!(peer.sync_checked(2, &restored), Ok(()));
     assert_eq!(restored.sync_checked(3, &peer), Ok(()));
     assert_eq!(restored, peer);

@@ -10,7 +10,7 @@ use crate::history::joins;
 
 type Vector = VersionVector<u8, 4>;
 
-/// Copies of a file and the changes in each.
+/// Copies of a file, each with its vector and its set of updates.
 #[derive(Clone, Default)]
 struct Copies {
     vectors: [Vector; 4],
@@ -18,7 +18,7 @@ struct Copies {
 }
 
 impl Copies {
-    /// Replica `at` takes over what `from` has, or changes its copy if that is itself.
+    /// Replica `at` merges from `from`, or makes an update if the two are the same.
     fn step(&mut self, at: usize, from: usize) {
         let id = u8::try_from(at).unwrap();
         if at == from {
@@ -82,7 +82,7 @@ proptest! {
     }
 }
 
-/// What a vector clock would call different: two replicas that have told each other everything.
+/// With vector clocks, two replicas that have exchanged everything would differ.
 #[test]
 fn taking_over_is_no_change() {
     let (mut left, mut right) = (Vector::new(), Vector::new());

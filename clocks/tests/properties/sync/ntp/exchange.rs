@@ -1,8 +1,9 @@
-//! What an exchange finds out, in a world where the truth is known to a nanosecond.
+//! NTP exchanges, checked against a true time with nanosecond resolution.
 
 use super::*;
 
-/// One exchange, times in nanoseconds. The local clock shows `local` when the question leaves and runs `drift_ppb` too fast.
+/// One exchange, in nanoseconds. The local clock reads `local` when the request is sent, and is
+/// fast by `drift_ppb`.
 #[derive(Clone, Copy, Debug)]
 struct World {
     local: u64,
@@ -57,14 +58,14 @@ impl World {
         )
     }
 
-    /// What the local clock shows when the answer comes, and the wall time then, in nanoseconds.
+    /// The local time and the wall time when the response arrives, in nanoseconds.
     fn end(&self) -> (i128, i128) {
         let took = i128::from(self.there + self.held + self.back);
         let shown = took + took * i128::from(self.drift_ppb) / 1_000_000_000;
         (i128::from(self.local) + shown, i128::from(self.wall) + took)
     }
 
-    /// Whether the sample holds the truth, and how far it is off, in nanoseconds.
+    /// Whether the sample covers the true offset, and its actual error in nanoseconds.
     fn check(&self, assumptions: &Assumptions) -> (bool, i128, clocks::sync::ntp::Sample) {
         let (local, wall) = self.end();
         let now = Instant::from_micros((local / 1_000) as u64);
@@ -79,17 +80,17 @@ impl World {
 }
 
 proptest! {
-    /// However unlike the ways are, and without being told about it.
+    /// This holds for any asymmetry, even if it is not declared.
     #[test]
     fn error_holds_the_truth(world in worlds(0..900_000_000)) {
         let (holds, _, sample) = world.check(&Assumptions::default());
         prop_assert!(holds, "{:?}", sample);
-        // And it is not just large: half the delay, the two precisions, drift, and roundings.
+        // The bound is also tight: half the delay, plus both precisions, drift and rounding.
         let bound = (world.there + world.back) / 2_000 + 60;
         prop_assert!(sample.estimate.error.as_micros() <= bound, "{:?}", sample);
     }
 
-    /// Most of a long way is the same for every packet, and known.
+    /// Most of the delay on a long path is constant and can be declared.
     #[test]
     fn declared_path_makes_the_error_smaller_and_still_right(
         world in worlds(0..1_000_000),
@@ -106,13 +107,13 @@ proptest! {
         let world = World { there: world.there + there, back: world.back + back, ..world };
         let (holds, _, sample) = world.check(&declared);
         prop_assert!(holds, "{:?}", sample);
-        // Half of what varies, and half of what is not the same there and back.
+        // Half of the variable delay, plus half of the asymmetry.
         let bound = (2_000_000 + there.abs_diff(back)) / 2_000 + 60;
         prop_assert!(sample.estimate.error.as_micros() <= bound, "{:?}", sample);
     }
 }
 
-/// The judge of the two properties above notices when too little is declared.
+/// Shows that the two properties above fail if too little asymmetry is declared.
 #[test]
 fn undeclared_asymmetry_is_noticed_by_the_test() {
     let world = World {
@@ -140,7 +141,7 @@ const ASKED: Instant = Instant::from_micros(1_000);
 const NOW: Instant = Instant::from_micros(3_000);
 const HEARD: u64 = TURN + 1_000_000;
 
-/// An exchange that took 2 ms, the answer to it, and what is made of the answer once it was changed.
+/// Validates the response of a 2 ms exchange after applying `change` to it, and returns the delay.
 fn judged(change: impl FnOnce(&mut Packet)) -> Result<Duration, Refusal> {
     let exchange = Exchange::new(ASKED, Timestamp::from_bits(5));
     let heard = Timestamp::at(WallTime::from_micros(HEARD));
@@ -155,7 +156,7 @@ fn untouched_answer_is_good() {
     assert_eq!(judged(|_| ()), Ok(Duration::from_millis(2)));
 }
 
-/// Old, doubled and forged answers.
+/// This rejects stale, duplicated and forged responses.
 #[test]
 fn origin_must_match() {
     let bogus = Err(Refusal::Bogus);
@@ -164,7 +165,7 @@ fn origin_must_match() {
         bogus
     );
     assert_eq!(judged(|answer| answer.origin = Timestamp::UNKNOWN), bogus);
-    // A kiss of death that does not match either: else anybody could silence a client.
+    // A kiss-o'-death packet must match too, or an off-path attacker could silence the client.
     let kiss = |answer: &mut Packet| {
         answer.stratum = 0;
         answer.reference_id = *b"DENY";
@@ -226,7 +227,7 @@ fn distance_from_the_reference_counts() {
     assert_eq!(dispersion(1 << 16), Err(Refusal::TooInexact));
 }
 
-/// Peers raise a negative delay to the precision and believe the offset.
+/// Other implementations raise a negative delay to the precision and trust the offset.
 #[test]
 fn negative_delay_is_clamped_within_the_precision_and_refused_beyond() {
     let held = |micros| {
@@ -242,7 +243,7 @@ fn negative_delay_is_clamped_within_the_precision_and_refused_beyond() {
         judged(|answer| answer.transmit = backwards),
         Err(Refusal::Impossible)
     );
-    // A server that counts in ticks of 16 ms may seem to have held the question longer than it did.
+    // A server with 16 ms ticks may appear to have held the request longer than it did.
     let coarse = judged(|answer| {
         answer.precision = -6;
         answer.transmit = Timestamp::at(WallTime::from_micros(HEARD + 15_000));

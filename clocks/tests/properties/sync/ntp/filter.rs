@@ -1,4 +1,4 @@
-//! The filter against a list that is sorted whenever somebody asks.
+//! The clock filter, against a model that sorts its samples for each query.
 
 use clocks::bounded::Drift;
 use clocks::sync::ntp::{Filter, Measure, Sample};
@@ -19,7 +19,7 @@ fn sample(at: u64, offset: i64, error: u64) -> Sample {
     }
 }
 
-/// By the book, with floating-point numbers.
+/// The specification's algorithm, in floating point.
 fn expected(samples: &[Sample], now: u64) -> Option<(Sample, f64, f64)> {
     let mut latest: Vec<_> = samples.iter().rev().take(8).collect();
     let error = |sample: &Sample| {
@@ -64,7 +64,7 @@ proptest! {
     }
 }
 
-/// A queue on the way makes one answer slow and its offset wrong: the others are not moved by it.
+/// Queueing delays one response and skews its offset, which must not affect the result.
 #[test]
 fn slow_answer_changes_nothing() {
     let mut filter = Filter::new();
@@ -76,7 +76,7 @@ fn slow_answer_changes_nothing() {
     assert_eq!(measured.unwrap().sample.estimate.offset.as_micros(), 100);
 }
 
-/// One crystal drifts further in an hour than a queue delays.
+/// In an hour the crystal can drift by more than the queueing delay.
 #[test]
 fn newer_sample_wins_once_the_clock_has_wandered() {
     let mut filter = Filter::new();

@@ -1,4 +1,4 @@
-//! When the local clock, or those of the servers, cannot be trusted any more: how soon there is an estimate again.
+//! How soon there is a new estimate after a disruption of the local clock or of the servers.
 
 use clocks::bounded::{Clock, Drift, Synchronised};
 
@@ -8,7 +8,7 @@ fn way(millis: u64) -> Vec<Server> {
     vec![Server::honest(millis * MILLI, millis * MILLI); 3]
 }
 
-/// The machine slept, and wakes up on a slower path: the last estimate from before is more exact than any that can come.
+/// The client wakes from sleep on a slower path, so its old estimate looks better than any new one.
 #[test]
 fn first_estimate_after_a_new_start_does_not_wait_until_the_old_one_is_worse() {
     for slower in [5, 15, 50] {
@@ -27,8 +27,8 @@ fn first_estimate_after_a_new_start_does_not_wait_until_the_old_one_is_worse() {
     }
 }
 
-/// The only server was set. After the estimate that says so a clock believes neither the old time nor the new one, and the next answers
-/// are less exact.
+/// The only server's clock is stepped. The contradiction makes a bounded clock discard both
+/// estimates, and the following samples have larger errors.
 #[test]
 fn estimate_after_a_contradiction_does_not_wait_until_that_one_is_worse() {
     let mut network = Network::new(Config::default(), way(5)[..1].to_vec(), 1);
@@ -47,13 +47,13 @@ fn estimate_after_a_contradiction_does_not_wait_until_that_one_is_worse() {
         Synchronised::Contradicts
     );
     network.servers = way(50)[..1].to_vec();
-    // Until eight answers have pushed out the more exact ones.
+    // Run until eight new samples have replaced the more accurate ones.
     network.run(1_000);
     let next = network.estimates.get(polled + 1).expect("new answers");
     assert_eq!(clock.synchronise(*next), Synchronised::First);
 }
 
-/// Client and servers are switched on together, and the servers take a while to know the time.
+/// The client and the servers start together, and the servers take a while to synchronise.
 #[test]
 fn servers_that_are_not_ready_at_the_start_are_not_left_for_a_minute() {
     let unready: [fn(&mut clocks::sync::ntp::Packet); 2] = [
@@ -70,7 +70,7 @@ fn servers_that_are_not_ready_at_the_start_are_not_left_for_a_minute() {
             network.run(ready);
             assert!(network.estimates.is_empty());
             network.servers = way(5);
-            // The pause that has begun, and three more answers.
+            // The current retry delay, plus three more responses.
             network.run((ready / 6).max(4) + 7);
             assert!(!network.estimates.is_empty(), "ready after {ready} s");
         }

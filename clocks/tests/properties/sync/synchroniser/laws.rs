@@ -1,4 +1,4 @@
-//! The laws that every machine of the family keeps.
+//! The invariants that all of Quorate's state machines share.
 
 use clocks::sync::ntp::{Packet, Timestamp};
 use clocks::sync::synchroniser::{NoSuchServer, Synchroniser};
@@ -8,7 +8,7 @@ use super::super::ntp::{answer, some_time};
 use super::network::{Machine, SERVERS};
 use super::*;
 
-/// A machine in the middle of its work.
+/// A client that has been running for a while.
 fn busy(seed: u64) -> Network {
     let servers = vec![Server::honest(MILLI, 2 * MILLI); SERVERS];
     let mut network = Network::new(Config::default(), servers, seed);
@@ -25,7 +25,7 @@ fn after(now: Instant, secs: u64) -> Instant {
 }
 
 proptest! {
-    /// Whatever is refused; the network checks the same for every packet of every run.
+    /// The simulated network also checks this for every rejected packet of every run.
     #[test]
     fn no_change_on_error(bytes in prop::collection::vec(any::<u8>(), 0..60), server in 0..9usize, later in 0..9_999u64) {
         let mut network = busy(1);
@@ -51,7 +51,7 @@ proptest! {
                 3 => machine.handle_unreachable(now, server),
                 4 => _ = machine.handle_packet(now, server, &bytes),
                 _ => {
-                    // From a server, which knows the mark of the question.
+                    // Copy the request's nonce, as a server can.
                     if let (Some(Some(origin)), Some(place)) = (asked.get(server), bytes.get_mut(24..32)) {
                         place.copy_from_slice(origin);
                         bytes[0] = 0x24;
@@ -88,7 +88,7 @@ fn no_spin() {
         assert_eq!(machine.poll_transmit(now), None);
         assert!(machine.poll_timeout().is_none_or(|next| next > now));
     }
-    // Nor when somebody configures it to.
+    // It does not spin with a configured interval of zero either.
     let zero = Config {
         interval_min: Duration::ZERO,
         interval_max: Duration::ZERO,
@@ -114,7 +114,7 @@ fn early_timeout_is_a_no_op() {
     network.run(300);
 }
 
-/// After a long sleep each server is asked once, not once for every question that was missed.
+/// After a long sleep each server is polled once, not once for every missed poll.
 #[test]
 fn late_timeout_is_safe() {
     let mut network = busy(3);
@@ -127,7 +127,7 @@ fn late_timeout_is_safe() {
     assert_eq!(network.machine.estimate(), None, "it is eleven days old");
 }
 
-/// A time before the latest one is taken for the latest, where that is the safe side.
+/// A time before the latest one counts as the latest, where that is the safe choice.
 #[test]
 fn time_never_runs_back() {
     let mut machine = Machine::new(Config::default(), [1, 2]);
@@ -137,14 +137,15 @@ fn time_never_runs_back() {
     );
     machine.start(late, 0).unwrap();
     machine.handle_timeout(early);
-    // Due since `late`, and the next one after it.
+    // The request is due at `late`, and the next one after that.
     let question = machine.poll_transmit(early).unwrap();
     assert!(machine.poll_timeout().unwrap() > late);
 
     let question = Packet::from_bytes(&question.packet).unwrap();
     let heard = Timestamp::at(some_time());
     let late = answer(&question, heard, heard);
-    // The answer seems to come before the question. It counts as 4 s under way: too long.
+    // The response appears to precede the request. It counts as a round trip of 4 s, which is too
+    // long.
     let refusal = machine.handle_packet(Instant::ZERO, 0, &late.encode());
     assert_eq!(refusal, Err(Refusal::TooInexact));
 }
@@ -157,7 +158,7 @@ fn deterministic() {
     assert_ne!(one.machine, busy(5).machine);
 }
 
-/// Everything is full: 32 servers, each with eight samples, all due, all with news. Nothing grows beyond that.
+/// The worst case: 32 servers, each with eight samples, a request due and an event pending.
 #[test]
 fn bounded_work() {
     let mut machine = Synchroniser::<32>::new(Config::default(), [1, 2]);
@@ -191,7 +192,7 @@ fn sizes_are_as_documented() {
     assert_eq!(size_of::<Synchroniser<8>>(), 1_520 + 4 * 326);
 }
 
-/// A client that has asked server 0, and the answer.
+/// A client that has sent a request to server 0, and the response.
 fn asked() -> (Machine, [u8; Packet::LEN]) {
     let mut machine = Machine::new(Config::default(), [1, 2]);
     machine.start(Instant::ZERO, 0).unwrap();
@@ -202,7 +203,7 @@ fn asked() -> (Machine, [u8; Packet::LEN]) {
     (machine, answer(&question, heard, heard).encode())
 }
 
-/// A network may double a packet, and an attacker may record one.
+/// The network may duplicate a packet, and an attacker may replay one.
 #[test]
 fn copy_of_an_answer_is_refused() {
     let (mut machine, answer) = asked();
@@ -212,8 +213,8 @@ fn copy_of_an_answer_is_refused() {
     assert_eq!(answered(1), Err(Refusal::Bogus));
 }
 
-/// The question left, the device slept while its clock stood still, the answer came. Whoever begins anew, as one has to
-/// after a sleep, does not believe that it was under way for a moment only.
+/// The device sleeps, with its clock stopped, between the request and the response. The required
+/// restart discards the exchange, whose round trip would look too short.
 #[test]
 fn answer_that_came_through_a_sleep_is_forgotten_with_it() {
     let (mut machine, answer) = asked();
@@ -222,7 +223,7 @@ fn answer_that_came_through_a_sleep_is_forgotten_with_it() {
     assert_eq!(answered, Err(Refusal::Bogus));
 }
 
-/// A driver whose transport is busy for a while has not lost the server.
+/// A request that the driver has not sent yet must not count towards unreachability.
 #[test]
 fn question_that_was_not_sent_is_not_unanswered() {
     let mut machine = Machine::new(Config::default(), [1, 2]);

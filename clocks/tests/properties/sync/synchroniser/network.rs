@@ -1,4 +1,5 @@
-//! A network in which the truth is known: servers, honest and other, ways that differ, and a crystal that wanders.
+//! A simulated network with a known true time, correct and faulty servers, asymmetric paths and a
+//! drifting crystal.
 
 use std::collections::BTreeMap;
 
@@ -12,16 +13,17 @@ pub(super) type Machine = Synchroniser<SERVERS>;
 /// 14 November 2027.
 pub(super) const START: u64 = 1_826_150_400_000_000_000;
 
-/// A server and the ways to it. Times in nanoseconds.
+/// A server and the path to it. Times are in nanoseconds.
 #[derive(Clone, Debug)]
 pub(super) struct Server {
-    /// Shortest and longest, each packet on its own.
+    /// The minimum and maximum delay, between which each packet's delay is drawn.
     pub(super) there: (u64, u64),
     pub(super) back: (u64, u64),
-    /// By how much its clock is ahead, and what it says of that: honest if it says at least as much.
+    /// Its clock error and the dispersion that it reports. It is correct if the dispersion covers
+    /// the error.
     pub(super) ahead: i64,
     pub(super) dispersion: Short,
-    /// What it makes of its answers, in the end.
+    /// A last modification of each response.
     pub(super) change: fn(&mut Packet),
 }
 
@@ -44,14 +46,14 @@ impl Server {
     }
 }
 
-/// What befalls packets: each in so many of a thousand.
+/// The probabilities of packet faults, per thousand.
 #[derive(Clone, Copy, Default, Debug)]
 pub(super) struct Faults {
     pub(super) lost: u64,
     pub(super) doubled: u64,
     pub(super) truncated: u64,
     pub(super) forged: u64,
-    /// Under way for up to half an hour.
+    /// Delayed by up to half an hour.
     pub(super) late: u64,
 }
 
@@ -59,28 +61,28 @@ pub(super) struct Network {
     pub(super) machine: Machine,
     pub(super) servers: Vec<Server>,
     pub(super) faults: Faults,
-    /// The timer of the driver rings up to so much later, in nanoseconds.
+    /// The maximum lateness of the driver's timer, in nanoseconds.
     pub(super) sleepy: u64,
     pub(super) estimates: Vec<Estimate>,
     pub(super) events: Vec<Event>,
     pub(super) refusals: Vec<Refusal>,
-    /// When, on the local clock in seconds, which server was asked.
+    /// The local time in seconds and the server index of each request.
     pub(super) asked: Vec<(u64, usize)>,
     /// Nanoseconds since 1970.
     pub(super) wall: u64,
-    /// The local clock in parts of a thousand-millionth of a nanosecond, which makes drift exact.
+    /// The local clock in attoseconds, which makes drift exact.
     local: u128,
     drift_ppb: i64,
     drift_ppb_max: i64,
-    /// Answers by the time of their arrival.
+    /// The responses in flight, by arrival time.
     answers: BTreeMap<(u64, u64), (usize, Vec<u8>)>,
-    /// Wall time minus local time in nanoseconds, at each local instant at which an answer came.
+    /// The true offset in nanoseconds, at each local instant at which a response arrived.
     truths: BTreeMap<Instant, i128>,
     chance: Jitter,
 }
 
 impl Network {
-    /// Everybody is asked from the start.
+    /// Starts polling all servers.
     pub(super) fn new(config: Config, servers: Vec<Server>, seed: u64) -> Self {
         let mut machine = Machine::new(config, [seed, 1]);
         for server in 0..servers.len() {
@@ -114,7 +116,7 @@ impl Network {
         self.local -= u128::from(secs) * 1_000_000_000_000_000_000;
     }
 
-    /// Lets the machine work for so many seconds of true time, and judges every estimate.
+    /// Runs the client for `secs` seconds of true time, and checks every estimate.
     pub(super) fn run(&mut self, secs: u64) {
         let end = self.wall + secs * 1_000_000_000;
         loop {
@@ -149,7 +151,7 @@ impl Network {
         }
     }
 
-    /// When the driver's timer rings, in true time.
+    /// The true time at which the driver's timer fires.
     fn ring(&mut self) -> Option<u64> {
         let deadline = u128::from(self.machine.poll_timeout()?.as_micros()) * 1_000_000_000_000;
         let speed = (1_000_000_000 + self.drift_ppb) as u128;
@@ -160,7 +162,7 @@ impl Network {
     fn pass(&mut self, nanos: u64) {
         self.local += u128::from(nanos) * (1_000_000_000 + self.drift_ppb) as u128;
         self.wall += nanos;
-        // The crystal warms up, cools down.
+        // The drift varies, as it does with temperature.
         let max = self.drift_ppb_max;
         self.drift_ppb = self.chance.below(2 * max as u64 + 1) as i64 - max;
     }
@@ -196,7 +198,7 @@ impl Network {
         min + self.chance.below(max - min + 1) + late
     }
 
-    /// Takes the question to the server, and answers back.
+    /// Delivers a request to its server, and schedules the responses.
     fn carry(&mut self, transmit: &Transmit) {
         let server = self.servers[transmit.server].clone();
         let question = Packet::from_bytes(&transmit.packet).unwrap();
@@ -220,7 +222,7 @@ impl Network {
             };
             (server.change)(&mut answer);
             if self.happens(self.faults.forged) {
-                // From somebody who does not see the question, and hurries.
+                // An off-path attacker, which does not know the nonce, responds first.
                 let mut forged = answer;
                 forged.origin = Timestamp::from_bits(self.chance.next_u64());
                 forged.transmit = Timestamp::from_bits(1);

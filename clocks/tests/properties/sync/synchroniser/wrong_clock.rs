@@ -17,7 +17,7 @@ fn synchronised(secs: u64) -> Network {
     network
 }
 
-/// The network checks that each estimate holds the truth.
+/// The simulated network checks that each estimate covers the true offset.
 fn has_news_within_ten_seconds(network: &mut Network) -> bool {
     let polled = network.estimates.len();
     network.run(10);
