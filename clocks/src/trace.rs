@@ -44,7 +44,7 @@
 
 mod escape;
 mod history;
-mod place;
+mod layout;
 mod shiviz;
 mod svg;
 mod text;

@@ -7,7 +7,7 @@
 use core::fmt::{self, Display};
 
 use super::escape::{len, short, xml};
-use super::place::{Arrow, LETTER, Places, ROW, SIDE, TOP};
+use super::layout::{Arrow, LETTER, Places, ROW, SIDE, TOP};
 use super::{Event, History, Kind};
 use crate::Causality;
 

@@ -1,6 +1,6 @@
 //! HLC tests: against the paper's algorithm and its bounds, and across crashes.
 
-mod foreign;
+mod conversions;
 mod paper;
 mod persisted;
 mod restarts;

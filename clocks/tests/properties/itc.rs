@@ -2,9 +2,9 @@
 
 mod bytes;
 mod model;
-mod taken_back;
-mod traps;
-mod world;
+mod pitfalls;
+mod reclaim;
+mod simulation;
 
 use clocks::itc::{Events, Stamp};
 use proptest::prelude::*;

@@ -5,10 +5,10 @@ mod history;
 
 mod dotted;
 mod knowledge;
+mod pitfalls;
 #[cfg(feature = "serde")]
 mod serde;
 mod siblings;
-mod traps;
 mod vector;
 
 use std::num::NonZeroU64;

@@ -9,9 +9,9 @@ use proptest::prelude::*;
 
 use network::{Faults, Network, START, Server};
 
-mod anew;
-mod laws;
+mod invariants;
 mod network;
+mod recovery;
 mod wrong_clock;
 
 const MILLI: u64 = 1_000_000;

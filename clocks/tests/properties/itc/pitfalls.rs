@@ -36,7 +36,7 @@ fn come_and_go(by_turns: bool) -> (usize, usize) {
 /// Whether `come_and_go` fits in `stack` bytes. It runs in a child process, because an overflow
 /// aborts.
 fn fits(stack: usize, by_turns: bool) -> bool {
-    let test = "itc::traps::depth_needs_no_recursion";
+    let test = "itc::pitfalls::depth_needs_no_recursion";
     let mut child = Command::new(env::current_exe().unwrap());
     child.args(["--exact", test]).env(STACK, stack.to_string());
     if by_turns {
