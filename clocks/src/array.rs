@@ -36,9 +36,9 @@ impl<'de, T: Deserialize<'de> + Default, const N: usize> Visitor<'de> for Elemen
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<[T; N], A::Error> {
         let mut array = core::array::from_fn(|_| T::default());
-        for (place, element) in array.iter_mut().enumerate() {
+        for (index, element) in array.iter_mut().enumerate() {
             let next = seq.next_element()?;
-            *element = next.ok_or_else(|| A::Error::invalid_length(place, &self))?;
+            *element = next.ok_or_else(|| A::Error::invalid_length(index, &self))?;
         }
         Ok(array)
     }

@@ -138,8 +138,8 @@ impl<const N: usize> Canonical for [u8; N] {
 
     #[inline]
     fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
-        let (place, rest) = buffer.split_first_chunk_mut().ok_or(BufferTooSmall)?;
-        *place = *self;
+        let (chunk, rest) = buffer.split_first_chunk_mut().ok_or(BufferTooSmall)?;
+        *chunk = *self;
         Ok(rest)
     }
 

@@ -52,17 +52,17 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
     /// The counter of `id`.
     #[inline]
     pub(crate) fn get(&self, id: I) -> u64 {
-        let place = self.place(id);
-        place
-            .and_then(|place| self.entries.get(place))
+        let index = self.index(id);
+        index
+            .and_then(|index| self.entries.get(index))
             .map_or(0, |entry| entry.1)
     }
 
     /// Raises the counter of `id` to at least `to`.
     #[inline]
     pub(crate) fn raise(&mut self, id: I, to: u64) -> Result<(), Full> {
-        let place = self.place(id);
-        match place.and_then(|place| self.entries.get_mut(place)) {
+        let index = self.index(id);
+        match index.and_then(|index| self.entries.get_mut(index)) {
             Some(entry) => entry.1 = entry.1.max(to),
             None if to > 0 => self.merge_entries(&[(id, to)])?,
             None => {}
@@ -131,25 +131,25 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
     /// Merges a sorted list of non-zero counters in place, back to front, so that no entry moves
     /// twice.
     fn merge_entries(&mut self, mut others: &[(I, u64)]) -> Result<(), Full> {
-        let Some(&any) = others.first() else {
+        let Some(&filler) = others.first() else {
             return Ok(());
         };
-        let mut unplaced = self.entries.len();
-        let len = unplaced.saturating_add(self.count_missing(others));
-        self.entries.resize(len, any).map_err(|_| Full)?;
-        for place in (0..len).rev() {
+        let mut unmerged = self.entries.len();
+        let len = unmerged.saturating_add(self.count_missing(others));
+        self.entries.resize(len, filler).map_err(|_| Full)?;
+        for index in (0..len).rev() {
             let Some((other, others_rest)) = others.split_last() else {
                 break;
             };
-            let own_place = unplaced.checked_sub(1);
-            let own = own_place.and_then(|own_place| self.entries.get(own_place).copied());
+            let own_index = unmerged.checked_sub(1);
+            let own = own_index.and_then(|own_index| self.entries.get(own_index).copied());
             let entry = match own {
                 Some(own) if own.0 > other.0 => {
-                    unplaced = unplaced.saturating_sub(1);
+                    unmerged = unmerged.saturating_sub(1);
                     own
                 }
                 Some(own) if own.0 == other.0 => {
-                    unplaced = unplaced.saturating_sub(1);
+                    unmerged = unmerged.saturating_sub(1);
                     others = others_rest;
                     (own.0, own.1.max(other.1))
                 }
@@ -158,7 +158,7 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
                     *other
                 }
             };
-            if let Some(slot) = self.entries.get_mut(place) {
+            if let Some(slot) = self.entries.get_mut(index) {
                 *slot = entry;
             }
         }
@@ -166,7 +166,7 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
     }
 
     #[inline]
-    fn place(&self, id: I) -> Option<usize> {
+    fn index(&self, id: I) -> Option<usize> {
         self.entries.binary_search_by(|entry| entry.0.cmp(&id)).ok()
     }
 

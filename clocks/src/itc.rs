@@ -250,6 +250,6 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
 
     /// Builds a decoded stamp. Returns `None` for an empty id, which no valid stamp has.
     fn from_parts(id: Tree<bool, LEAVES>, events: Events<LEAVES>) -> Option<Self> {
-        (!id.is_nobody()).then_some(Self { id, events })
+        (!id.owns_nothing()).then_some(Self { id, events })
     }
 }

@@ -69,7 +69,7 @@ impl Clock {
     /// [`Exhausted`]; nothing changed.
     #[inline]
     pub const fn tick(&mut self) -> Result<u64, Exhausted> {
-        match after(self.last) {
+        match next_local(self.last) {
             Ok(next) => {
                 self.last = next;
                 Ok(next)
@@ -86,7 +86,7 @@ impl Clock {
     /// [`ObserveError`]; nothing changed.
     #[inline]
     pub const fn observe(&mut self, remote: u64) -> Result<u64, ObserveError> {
-        match after_both(self.last, remote, self.accept_ahead) {
+        match next_received(self.last, remote, self.accept_ahead) {
             Ok(next) => {
                 self.last = next;
                 Ok(next)
@@ -105,7 +105,7 @@ impl Clock {
 
 /// The counter of a local or send event. The atomic clock uses this too.
 #[inline]
-pub(crate) const fn after(last: u64) -> Result<u64, Exhausted> {
+pub(crate) const fn next_local(last: u64) -> Result<u64, Exhausted> {
     match last.checked_add(1) {
         Some(next) => Ok(next),
         None => Err(Exhausted),
@@ -114,7 +114,7 @@ pub(crate) const fn after(last: u64) -> Result<u64, Exhausted> {
 
 /// The counter of a receive event.
 #[inline]
-pub(crate) const fn after_both(
+pub(crate) const fn next_received(
     last: u64,
     remote: u64,
     accept_ahead: u64,
@@ -123,7 +123,7 @@ pub(crate) const fn after_both(
     if ahead > accept_ahead {
         return Err(ObserveError::TooFarAhead { ahead });
     }
-    match after(if ahead > 0 { remote } else { last }) {
+    match next_local(if ahead > 0 { remote } else { last }) {
         Ok(next) => Ok(next),
         Err(Exhausted) => Err(ObserveError::Exhausted),
     }

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_time_is_corrected_too() {
+    fn maximum_instant_is_corrected_too() {
         let mut latest = Latest::default();
         assert_eq!(latest.observe(Instant::MAX), Reading::Current);
         assert_eq!(latest.observe(at(2)), Reading::Behind);

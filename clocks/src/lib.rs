@@ -96,7 +96,7 @@ mod causality;
     not(all(feature = "vector", feature = "version")),
     allow(
         dead_code,
-        reason = "each of the two asks something that the other does not"
+        reason = "each of the two modules uses methods that the other does not"
     )
 )]
 mod counters;
@@ -143,7 +143,7 @@ pub use tick::Tick32;
 pub use timer::{TimerKey, TimerTable};
 pub use wall::WallTime;
 
-/// The README's program is a test.
+/// Runs the README's examples as doctests.
 #[cfg(all(doctest, feature = "hybrid", feature = "vector"))]
 #[doc = include_str!("../README.md")]
 pub struct Readme;

@@ -145,7 +145,7 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
         self.set |= bit(index);
         let earliest = (self.earliest_deadline, usize::from(self.earliest));
         if was_empty || (deadline, index) <= earliest {
-            self.note_earliest(index, deadline);
+            self.cache_earliest(index, deadline);
         } else if index == earliest.1 {
             self.search();
         }
@@ -217,10 +217,10 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
             }
         }
         let (index, deadline) = earliest.unwrap_or((0, Instant::ZERO));
-        self.note_earliest(index, deadline);
+        self.cache_earliest(index, deadline);
     }
 
-    fn note_earliest(&mut self, index: usize, deadline: Instant) {
+    fn cache_earliest(&mut self, index: usize, deadline: Instant) {
         // The index is below `COUNT`, which is at most 32.
         self.earliest = u8::try_from(index).unwrap_or(0);
         self.earliest_deadline = deadline;

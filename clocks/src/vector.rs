@@ -40,7 +40,7 @@
 //! bob.tick(1)?;
 //! let answer = bob.clone();
 //!
-//! assert!(!is_next(&answer, 1, &carol)); // she keeps it until the question has come
+//! assert!(!is_next(&answer, 1, &carol)); // Carol holds it until the question arrives
 //! carol.merge(&question);
 //! assert!(is_next(&answer, 1, &carol));
 //! # Ok::<(), clocks::vector::TickError>(())

@@ -24,9 +24,13 @@ fn explore(preemptions: usize, model: impl Fn() + Sync + Send + 'static) {
 }
 
 /// Checks the model with both storages.
-fn explore_both(preemptions: usize, wide: fn(Arc<World<Word64>>), narrow: fn(Arc<World<Words32>>)) {
-    explore(preemptions, move || wide(World::new()));
-    explore(preemptions, move || narrow(World::new()));
+fn explore_both(
+    preemptions: usize,
+    wide: fn(Arc<SharedState<Word64>>),
+    narrow: fn(Arc<SharedState<Words32>>),
+) {
+    explore(preemptions, move || wide(SharedState::new()));
+    explore(preemptions, move || narrow(SharedState::new()));
 }
 
 trait Shared: Storage + Send + Sync + 'static {}
@@ -34,13 +38,13 @@ trait Shared: Storage + Send + Sync + 'static {}
 impl<S: Storage + Send + Sync + 'static> Shared for S {}
 
 /// The shared state: an HLC, the physical clock and a message slot.
-struct World<S> {
+struct SharedState<S> {
     clock: AtomicHlc<12, S>,
     wall: AtomicU64,
     message: AtomicU64,
 }
 
-impl<S: Shared> World<S> {
+impl<S: Shared> SharedState<S> {
     fn new() -> Arc<Self> {
         let limits = Limits {
             accept_ahead: Duration::from_micros(100),
@@ -68,54 +72,54 @@ impl<S: Shared> World<S> {
     }
 
     fn last(&self) -> Time {
-        self.clock.last().expect("few are here")
+        self.clock.last().expect("not crowded")
     }
 }
 
 #[test]
 fn stamps_are_unique_and_rise_in_each_thread() {
-    fn model<S: Shared>(world: Arc<World<S>>) {
+    fn model<S: Shared>(state: Arc<SharedState<S>>) {
         let there = thread::spawn({
-            let world = world.clone();
-            move || [world.tick(), world.tick()]
+            let state = state.clone();
+            move || [state.tick(), state.tick()]
         });
-        let [first, second] = [world.tick(), world.tick()];
+        let [first, second] = [state.tick(), state.tick()];
         let there = there.join().expect("ticks");
         assert!(first < second && there[0] < there[1]);
         assert!(!there.contains(&first) && !there.contains(&second));
-        assert_eq!(world.last(), second.max(there[1]));
+        assert_eq!(state.last(), second.max(there[1]));
     }
     explore_both(PREEMPTIONS, model::<Word64>, model::<Words32>);
 }
 
 /// The timestamp is passed through a relaxed atomic, which does not synchronise.
 #[test]
-fn what_a_thread_stamps_is_after_every_stamp_that_reached_it() {
-    fn model<S: Shared>(world: Arc<World<S>>) {
+fn timestamp_is_after_every_one_that_reached_its_thread() {
+    fn model<S: Shared>(state: Arc<SharedState<S>>) {
         let sender = thread::spawn({
-            let world = world.clone();
-            move || world.message.store(world.tick().bits(), Ordering::Relaxed)
+            let state = state.clone();
+            move || state.message.store(state.tick().bits(), Ordering::Relaxed)
         });
-        world.tick();
-        let received = Time::from_bits(world.message.load(Ordering::Relaxed));
-        assert!(world.tick() > received);
+        state.tick();
+        let received = Time::from_bits(state.message.load(Ordering::Relaxed));
+        assert!(state.tick() > received);
         sender.join().expect("sends");
     }
     explore_both(PREEMPTIONS, model::<Word64>, model::<Words32>);
 }
 
 #[test]
-fn the_later_stamp_has_seen_what_led_to_the_earlier_one() {
-    fn model<S: Shared>(world: Arc<World<S>>) {
+fn later_timestamp_synchronises_with_the_earlier_one() {
+    fn model<S: Shared>(state: Arc<SharedState<S>>) {
         let cause = thread::spawn({
-            let world = world.clone();
+            let state = state.clone();
             move || {
-                world.message.store(7, Ordering::Relaxed);
-                world.tick()
+                state.message.store(7, Ordering::Relaxed);
+                state.tick()
             }
         });
-        let effect = world.tick();
-        let seen = world.message.load(Ordering::Relaxed);
+        let effect = state.tick();
+        let seen = state.message.load(Ordering::Relaxed);
         let cause = cause.join().expect("ticks");
         assert!(effect < cause || seen == 7);
     }
@@ -124,18 +128,18 @@ fn the_later_stamp_has_seen_what_led_to_the_earlier_one() {
 
 #[test]
 fn observing_never_takes_the_clock_back() {
-    fn model<S: Shared>(world: Arc<World<S>>) {
+    fn model<S: Shared>(state: Arc<SharedState<S>>) {
         let remote = Time::from_bits(((1 << 20) + 50) << 12);
         let observer = thread::spawn({
-            let world = world.clone();
-            move || world.clock.observe(world.now(), remote)
+            let state = state.clone();
+            move || state.clock.observe(state.now(), remote)
         });
-        let before = world.tick();
-        let after = [world.last(), world.last()];
+        let before = state.tick();
+        let after = [state.last(), state.last()];
         assert!(before <= after[0] && after[0] <= after[1]);
         let received = observer.join().expect("observes").expect("is accepted");
         assert!(received > remote && received != before);
-        assert_eq!(world.last(), received.max(before));
+        assert_eq!(state.last(), received.max(before));
     }
     explore_both(PREEMPTIONS, model::<Word64>, model::<Words32>);
 }
@@ -145,12 +149,12 @@ fn observing_never_takes_the_clock_back() {
 /// thread cannot resume.
 #[test]
 fn interrupt_handlers_complete_wherever_they_interrupt() {
-    fn model<S: Shared>(world: Arc<World<S>>) {
+    fn model<S: Shared>(state: Arc<SharedState<S>>) {
         let handlers = [(); 2].map(|()| {
-            let world = world.clone();
-            thread::spawn(move || world.tick())
+            let state = state.clone();
+            thread::spawn(move || state.tick())
         });
-        let interrupted = world.tick();
+        let interrupted = state.tick();
         let [first, second] = handlers.map(|handler| handler.join().expect("ticks"));
         assert!(first != second && first != interrupted && second != interrupted);
     }
@@ -158,16 +162,16 @@ fn interrupt_handlers_complete_wherever_they_interrupt() {
 }
 
 #[test]
-fn lamport_numbers_are_given_once() {
+fn lamport_counters_are_unique() {
     fn model<S: Shared>() {
         let start = u64::from(u32::MAX) - 1;
         let clock = Arc::new(AtomicLamport::<S>::new(1));
-        clock.resume_after(start).expect("nobody else is here");
+        clock.resume_after(start).expect("not crowded");
         let there = thread::spawn({
             let clock = clock.clone();
-            move || [(); 2].map(|()| clock.tick().expect("there are more"))
+            move || [(); 2].map(|()| clock.tick().expect("not exhausted"))
         });
-        let here = [(); 2].map(|()| clock.tick().expect("there are more"));
+        let here = [(); 2].map(|()| clock.tick().expect("not exhausted"));
         let mut numbers = [here, there.join().expect("ticks")].concat();
         numbers.sort_unstable();
         assert!(numbers.into_iter().eq(start + 1..=start + 4));
@@ -178,10 +182,10 @@ fn lamport_numbers_are_given_once() {
 
 /// A copy of the [`Words32`] algorithm with one planted bug, to show that the model checker finds
 /// it.
-struct Double {
+struct Mutant {
     fault: Fault,
     /// The claimed and fresh bits.
-    roles: AtomicU32,
+    states: AtomicU32,
     /// Both halves of a value are kept equal, so that a torn read is visible.
     slots: [[AtomicU32; 2]; 3],
 }
@@ -200,23 +204,23 @@ enum Fault {
     Waits,
 }
 
-impl Double {
+impl Mutant {
     fn change<T>(&self, change: impl Fn(u32, u32) -> (u32, u32, T)) -> T {
         let order = match self.fault {
             Fault::NoAcquire => Ordering::Release,
             Fault::NoRelease => Ordering::Acquire,
             _ => Ordering::AcqRel,
         };
-        let mut roles = self.roles.load(Ordering::Relaxed);
+        let mut states = self.states.load(Ordering::Relaxed);
         loop {
-            let (claimed, fresh, answer) = change(roles >> 16, roles & 0xffff);
+            let (claimed, fresh, answer) = change(states >> 16, states & 0xffff);
             let new = claimed << 16 | fresh;
             match self
-                .roles
-                .compare_exchange(roles, new, order, Ordering::Relaxed)
+                .states
+                .compare_exchange(states, new, order, Ordering::Relaxed)
             {
                 Ok(_) => return answer,
-                Err(newer) => roles = newer,
+                Err(newer) => states = newer,
             }
         }
     }
@@ -240,8 +244,8 @@ impl Double {
         let slot = |bit: u32| &self.slots[bit.trailing_zeros() as usize];
         let own = self.claim();
         loop {
-            let in_force = self.change(|claimed, fresh| (claimed, fresh | own, fresh & !claimed));
-            let next = [0, 1].map(|half| slot(in_force)[half].load(Ordering::Relaxed) + 1);
+            let current = self.change(|claimed, fresh| (claimed, fresh | own, fresh & !claimed));
+            let next = [0, 1].map(|half| slot(current)[half].load(Ordering::Relaxed) + 1);
             for (half, value) in slot(own).iter().zip(next) {
                 half.store(value, Ordering::Relaxed);
             }
@@ -266,47 +270,51 @@ impl Double {
 fn explore_with(fault: Fault) {
     explore(PREEMPTIONS, move || {
         let word = || AtomicU32::new(0);
-        let double = Arc::new(Double {
+        let mutant = Arc::new(Mutant {
             fault,
-            roles: AtomicU32::new(1),
+            states: AtomicU32::new(1),
             slots: [(); 3].map(|()| [word(), word()]),
         });
         let there = thread::spawn({
-            let double = double.clone();
-            move || double.tick()
+            let mutant = mutant.clone();
+            move || mutant.tick()
         });
-        let here = [double.tick(), double.tick()];
+        let here = [mutant.tick(), mutant.tick()];
         let mut numbers = [here[0], here[1], there.join().expect("ticks")];
         numbers.sort_unstable();
-        assert_eq!(numbers, [[1, 1], [2, 2], [3, 3]], "numbers of no clock");
+        assert_eq!(
+            numbers,
+            [[1, 1], [2, 2], [3, 3]],
+            "torn or duplicate values"
+        );
     });
 }
 
 #[test]
-fn the_double_is_sound() {
+fn copy_without_a_bug_passes() {
     explore_with(Fault::None);
 }
 
 #[test]
-#[should_panic(expected = "numbers of no clock")]
+#[should_panic(expected = "torn or duplicate values")]
 fn missing_acquire_is_refuted() {
     explore_with(Fault::NoAcquire);
 }
 
 #[test]
-#[should_panic(expected = "numbers of no clock")]
+#[should_panic(expected = "torn or duplicate values")]
 fn missing_release_is_refuted() {
     explore_with(Fault::NoRelease);
 }
 
 #[test]
-#[should_panic(expected = "numbers of no clock")]
-fn a_change_that_others_do_not_notice_is_refuted() {
+#[should_panic(expected = "torn or duplicate values")]
+fn commit_that_leaves_other_slots_fresh_is_refuted() {
     explore_with(Fault::OthersStayFresh);
 }
 
 #[test]
 #[should_panic(expected = "exceeded maximum number of branches")]
-fn waiting_is_refuted() {
+fn blocking_is_refuted() {
     explore_with(Fault::Waits);
 }

@@ -29,9 +29,9 @@ impl Number for Guarded {
     #[inline]
     fn advance<E>(&self, next: impl Fn(u64) -> Result<u64, E>) -> Result<u64, Refused<E>> {
         critical_section::with(|section| {
-            let place = self.0.borrow(section);
-            let new = next(place.get()).map_err(Refused::Clock)?;
-            place.set(new);
+            let value = self.0.borrow(section);
+            let new = next(value.get()).map_err(Refused::Clock)?;
+            value.set(new);
             Ok(new)
         })
     }
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn steps_are_taken_or_refused() {
+    fn update_is_applied_or_fails_without_change() {
         let clock = Guarded::ZERO;
         assert_eq!(clock.advance(|last| Ok::<_, ()>(last + 7)), Ok(7));
         assert_eq!(clock.advance(Err), Err(Refused::Clock(7)));

@@ -1,7 +1,7 @@
 //! The atomic Lamport clock.
 
 use super::{Crowded, Native, Refused, Storage};
-use crate::lamport::{Exhausted, ObserveError, after, after_both};
+use crate::lamport::{Exhausted, ObserveError, next_local, next_received};
 
 /// A [`lamport::Clock`](crate::lamport::Clock) that threads and interrupt handlers share.
 ///
@@ -46,7 +46,7 @@ impl<S: Storage> AtomicLamport<S> {
     /// [`Refused`]; nothing changed.
     #[inline]
     pub fn tick(&self) -> Result<u64, Refused<Exhausted>> {
-        self.last.advance(after)
+        self.last.advance(next_local)
     }
 
     /// Advances the clock past `remote`, the counter of a received message, and returns the new
@@ -58,7 +58,7 @@ impl<S: Storage> AtomicLamport<S> {
     #[inline]
     pub fn observe(&self, remote: u64) -> Result<u64, Refused<ObserveError>> {
         self.last
-            .advance(|last| after_both(last, remote, self.accept_ahead))
+            .advance(|last| next_received(last, remote, self.accept_ahead))
     }
 
     /// Makes all future counters greater than `last`. Call it after a restart, before using the

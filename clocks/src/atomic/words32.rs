@@ -96,14 +96,14 @@ impl Slot {
 }
 
 /// A slot, identified by a mask with one bit set.
-type Bit = u32;
+type SlotMask = u32;
 
 /// The state of all slots: the fresh bits in the lower half, and the claimed bits in the upper
 /// half.
 #[derive(Clone, Copy)]
-struct Roles(u32);
+struct SlotStates(u32);
 
-impl Roles {
+impl SlotStates {
     /// The initial state, in which the first slot is current.
     const NEW: Self = Self(1);
 
@@ -123,7 +123,7 @@ impl Roles {
     }
 
     #[inline]
-    const fn in_force(self) -> Bit {
+    const fn current(self) -> SlotMask {
         self.fresh() & !self.claimed()
     }
 
@@ -141,26 +141,26 @@ impl Roles {
 
     /// Marks the slot claimed and fresh. It stays fresh until another writer commits.
     #[inline]
-    const fn renew(self, own: Bit) -> (Self, Claim) {
+    const fn renew(self, own: SlotMask) -> (Self, Claim) {
         let roles = Self::new(self.claimed() | own, self.fresh() | own);
-        let in_force = self.in_force();
-        (roles, Claim { own, in_force })
+        let current = self.current();
+        (roles, Claim { own, current })
     }
 
     /// Makes the claimed slot current, or renews the claim if another writer has committed first.
     #[inline]
-    const fn install(self, own: Bit) -> (Self, Option<Claim>) {
+    const fn install(self, own: SlotMask) -> (Self, Option<Claim>) {
         self.release(own, own)
     }
 
     /// Frees the claimed slot, or renews the claim if another writer has committed first.
     #[inline]
-    const fn withdraw(self, own: Bit) -> (Self, Option<Claim>) {
+    const fn withdraw(self, own: SlotMask) -> (Self, Option<Claim>) {
         self.release(own, self.fresh() & !own)
     }
 
     #[inline]
-    const fn release(self, own: Bit, fresh: u32) -> (Self, Option<Claim>) {
+    const fn release(self, own: SlotMask, fresh: u32) -> (Self, Option<Claim>) {
         if self.fresh() & own == 0 {
             let (roles, claim) = self.renew(own);
             return (roles, Some(claim));
@@ -172,13 +172,13 @@ impl Roles {
 /// A writer's own slot, and the slot that was current when the claim was made or renewed.
 #[derive(Clone, Copy)]
 struct Claim {
-    own: Bit,
-    in_force: Bit,
+    own: SlotMask,
+    current: SlotMask,
 }
 
 impl Words32 {
     #[inline]
-    fn slot(&self, slot: Bit) -> &Slot {
+    fn slot(&self, slot: SlotMask) -> &Slot {
         let [first, ..] = &self.slots;
         // Every mask has a slot, so the fallback is unreachable.
         self.slots
@@ -188,15 +188,15 @@ impl Words32 {
 
     /// Applies `change` to the slot states in a CAS loop, and returns its second result.
     #[inline]
-    fn change<T>(&self, change: impl Fn(Roles) -> (Roles, T)) -> T {
+    fn change<T>(&self, change: impl Fn(SlotStates) -> (SlotStates, T)) -> T {
         let mut roles = self.roles.load(Ordering::Relaxed);
         loop {
-            let (Roles(new), answer) = change(Roles(roles));
+            let (SlotStates(new), result) = change(SlotStates(roles));
             let exchanged =
                 self.roles
                     .compare_exchange_weak(roles, new, Ordering::AcqRel, Ordering::Relaxed);
             match exchanged {
-                Ok(_) => return answer,
+                Ok(_) => return result,
                 Err(newer) => roles = newer,
             }
         }
@@ -208,25 +208,25 @@ impl Storage for Words32 {}
 impl Number for Words32 {
     #[cfg(not(loom))]
     const ZERO: Self = Self {
-        roles: AtomicU32::new(Roles::NEW.0),
+        roles: AtomicU32::new(SlotStates::NEW.0),
         slots: [const { Slot::new() }; SLOTS],
     };
 
     #[cfg(loom)]
     fn zero() -> Self {
         Self {
-            roles: AtomicU32::new(Roles::NEW.0),
+            roles: AtomicU32::new(SlotStates::NEW.0),
             slots: core::array::from_fn(|_| Slot::new()),
         }
     }
 
     #[inline]
     fn advance<E>(&self, next: impl Fn(u64) -> Result<u64, E>) -> Result<u64, Refused<E>> {
-        let mut claim = self.change(Roles::claim).ok_or(Refused::Crowded)?;
+        let mut claim = self.change(SlotStates::claim).ok_or(Refused::Crowded)?;
         loop {
-            let Claim { own, in_force } = claim;
-            let answer = next(self.slot(in_force).read());
-            let renewed = match answer {
+            let Claim { own, current } = claim;
+            let result = next(self.slot(current).read());
+            let renewed = match result {
                 Ok(number) => {
                     self.slot(own).write(number);
                     self.change(|roles| roles.install(own))
@@ -234,7 +234,7 @@ impl Number for Words32 {
                 Err(_) => self.change(|roles| roles.withdraw(own)),
             };
             match renewed {
-                None => return answer.map_err(Refused::Clock),
+                None => return result.map_err(Refused::Clock),
                 Some(renewed) => claim = renewed,
             }
         }
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn one_too_many_is_refused_and_disturbs_nobody() {
+    fn call_beyond_the_limit_fails_and_affects_no_other() {
         let clock = Words32::ZERO;
         let innermost = || {
             assert_eq!(clock.load(), Err(Crowded));
@@ -298,7 +298,7 @@ mod tests {
 
     /// The ABA case: after two updates, the same slot is current and the word has its old value.
     #[test]
-    fn changes_that_lead_back_to_the_same_roles_are_noticed() {
+    fn aba_on_the_slot_states_is_detected() {
         for interruptions in 1..=2 * SLOTS as u64 {
             let clock = Words32::ZERO;
             let innermost = || {
@@ -311,12 +311,12 @@ mod tests {
     }
 
     #[test]
-    fn refusals_give_the_slot_back() {
+    fn failed_update_frees_its_slot() {
         let clock = Words32::ZERO;
         for _ in 0..=SLOTS {
             assert_eq!(clock.advance(|_| Err("no")), Err(Refused::Clock("no")));
         }
-        assert_eq!(clock.roles.load(Ordering::Relaxed), Roles::NEW.0);
+        assert_eq!(clock.roles.load(Ordering::Relaxed), SlotStates::NEW.0);
     }
 
     #[test]
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn it_takes_as_much_as_its_page_says() {
+    fn size_is_as_documented() {
         assert_eq!(size_of::<Words32>(), 132);
     }
 }

@@ -115,7 +115,7 @@ impl Clock {
         }
         let seen = self.seen.now();
         let interval = self.estimate()?.carried_to(seen, self.drift).interval();
-        Ok(interval.begun_earlier(seen.saturating_since(local)))
+        Ok(interval.extend_back(seen.saturating_since(local)))
     }
 
     /// The local instant at which `stamp` will definitely have passed, or `None` if it already has
@@ -144,7 +144,10 @@ impl Clock {
         let missing = i128::from(stamp.as_micros()) - earliest;
         let until = u64::try_from(missing.max(0))
             .ok()
-            .and_then(|missing| self.drift.outlast(Duration::from_micros(missing)))
+            .and_then(|missing| {
+                self.drift
+                    .local_duration_exceeding(Duration::from_micros(missing))
+            })
             .filter(|wait| *wait <= self.validity)
             .and_then(|wait| estimate.at.checked_add(wait))
             // A clock that went back must first catch up.

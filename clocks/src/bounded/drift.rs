@@ -3,7 +3,7 @@
 use crate::Duration;
 
 /// A drift of 50 %. At or above this, the error is treated as unbounded.
-const PPB_USELESS: u32 = 500_000_000;
+const PPB_UNBOUNDED: u32 = 500_000_000;
 
 /// The maximum rate error of a local clock, as given in the oscillator's data sheet.
 ///
@@ -33,7 +33,7 @@ impl Drift {
     /// At 500,000,000 or more, which allows half speed, [`growth`](Drift::growth) is unbounded.
     #[must_use]
     pub const fn from_ppb(ppb: u32) -> Self {
-        if ppb >= PPB_USELESS {
+        if ppb >= PPB_UNBOUNDED {
             return Self {
                 ppb,
                 rate: u32::MAX,
@@ -62,7 +62,7 @@ impl Drift {
     #[must_use]
     pub const fn growth(self, elapsed: Duration) -> Duration {
         let elapsed = elapsed.as_micros();
-        if self.ppb >= PPB_USELESS && elapsed > 0 {
+        if self.ppb >= PPB_UNBOUNDED && elapsed > 0 {
             return Duration::MAX;
         }
         // Two products of 32-bit factors cannot overflow, and a microcontroller computes them in
@@ -75,21 +75,21 @@ impl Drift {
 
     /// The shortest local duration that guarantees more than `duration` of true time, or `None` if
     /// there is none.
-    pub(super) const fn outlast(self, duration: Duration) -> Option<Duration> {
-        if self.ppb >= PPB_USELESS {
+    pub(super) const fn local_duration_exceeding(self, duration: Duration) -> Option<Duration> {
+        if self.ppb >= PPB_UNBOUNDED {
             return None;
         }
-        // A local duration x is at least x * sure / 2^32 of true time. Solving for x needs up to 96
-        // bits, so use long division in two steps.
-        let sure = (1 << 32) - self.rate as u64;
+        // A local duration x is at least x * min_speed / 2^32 of true time. Solving for x needs up
+        // to 96 bits, so use long division in two steps.
+        let min_speed = (1 << 32) - self.rate as u64;
         let Some(target) = duration.as_micros().checked_add(1) else {
             return None;
         };
-        let (whole, rest) = (target / sure, target % sure);
+        let (whole, rest) = (target / min_speed, target % min_speed);
         if whole >> 32 != 0 {
             return None;
         }
-        match (whole << 32).checked_add((rest << 32).div_ceil(sure)) {
+        match (whole << 32).checked_add((rest << 32).div_ceil(min_speed)) {
             Some(micros) => Some(Duration::from_micros(micros)),
             None => None,
         }

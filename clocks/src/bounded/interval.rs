@@ -100,7 +100,7 @@ impl Interval {
 
     /// Moves the start back by `by` and keeps the end.
     #[inline]
-    pub(super) const fn begun_earlier(self, by: Duration) -> Self {
+    pub(super) const fn extend_back(self, by: Duration) -> Self {
         Self {
             earliest: self.earliest.saturating_sub(by),
             latest: self.latest,

@@ -155,7 +155,7 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
     /// [`Refused`]; nothing changed.
     #[inline]
     pub fn tick(&mut self, now: WallTime) -> Result<Time<LOGICAL>, Refused<TickError>> {
-        self.below_the_bound(|clock| clock.tick(now))
+        self.within_durable_bound(|clock| clock.tick(now))
     }
 
     /// As [`Clock::tick_run`].
@@ -169,7 +169,7 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         now: WallTime,
         count: NonZeroU32,
     ) -> Result<Run<LOGICAL>, Refused<RunError>> {
-        self.below_the_bound(|clock| clock.tick_run(now, count))
+        self.within_durable_bound(|clock| clock.tick_run(now, count))
     }
 
     /// As [`Clock::observe`].
@@ -183,7 +183,7 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         now: WallTime,
         remote: Time<LOGICAL>,
     ) -> Result<Time<LOGICAL>, Refused<ObserveError>> {
-        self.below_the_bound(|clock| clock.observe(now, remote))
+        self.within_durable_bound(|clock| clock.observe(now, remote))
     }
 
     /// Returns the next bound to store, if a write is due.
@@ -201,8 +201,8 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
     pub fn poll_persist(&mut self, now: WallTime) -> Option<Write<'_, LOGICAL>> {
         // No timestamp exists beyond the horizon, and such a bound would block every later
         // incarnation.
-        let is_sound = now <= Time::<LOGICAL>::HORIZON;
-        if !is_sound || now < self.due(now.min(self.minted.wall()))? {
+        let is_in_range = now <= Time::<LOGICAL>::HORIZON;
+        if !is_in_range || now < self.due(now.min(self.minted.wall()))? {
             return None;
         }
         let last = now
@@ -330,7 +330,7 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
     /// Runs `mint` on a copy of the clock, and keeps the copy only if it is within the durable
     /// bound.
     #[inline]
-    fn below_the_bound<T, E>(
+    fn within_durable_bound<T, E>(
         &mut self,
         mint: impl FnOnce(&mut Clock<LOGICAL>) -> Result<T, E>,
     ) -> Result<T, Refused<E>> {

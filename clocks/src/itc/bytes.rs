@@ -7,7 +7,7 @@
 
 use core::mem;
 
-use super::tree::{Incoming, Tree};
+use super::tree::{Decoder, Tree};
 use super::{Events, Stamp};
 use crate::{BufferTooSmall, Canonical, DecodeError};
 
@@ -94,7 +94,7 @@ impl<V: Value, const LEAVES: usize> Canonical for Tree<V, LEAVES> {
 
     fn take(bytes: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
         let mut bits = Reader::new(bytes);
-        let mut tree = Incoming::new();
+        let mut tree = Decoder::new();
         let mut before = V::default();
         while !tree.is_complete() {
             let mut opens = 0_u8;
@@ -161,10 +161,10 @@ impl<'a> Writer<'a> {
         self.held = (self.held << count) | u16::from(bits);
         self.held_count = self.held_count.saturating_add(count);
         if let Some(count) = self.held_count.checked_sub(8) {
-            let (place, left) = mem::take(&mut self.left)
+            let (slot, left) = mem::take(&mut self.left)
                 .split_first_mut()
                 .ok_or(BufferTooSmall)?;
-            [_, *place] = (self.held >> count).to_be_bytes();
+            [_, *slot] = (self.held >> count).to_be_bytes();
             self.left = left;
             self.held_count = count;
         }

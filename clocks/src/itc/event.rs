@@ -9,14 +9,14 @@ use super::walk::{Depths, Stack, overlay};
 
 /// The minimum and maximum event counter within one leaf of the id.
 #[derive(Clone, Copy)]
-struct Piece {
+struct CounterRange {
     lowest: u64,
     highest: u64,
     /// The last leaf of the event tree that overlaps this leaf of the id.
     leaf: usize,
 }
 
-impl Piece {
+impl CounterRange {
     const UNSEEN: Self = Self {
         lowest: u64::MAX,
         highest: 0,
@@ -26,7 +26,7 @@ impl Piece {
 
 /// A subtree of the id that the left-to-right pass has completed.
 #[derive(Clone, Copy, Default)]
-struct Part {
+struct Subtree {
     /// The number of consecutive ancestors, from its parent up, in whose left half it lies.
     opens: u8,
     /// Its leaf index, if it is a single leaf that the id owns.
@@ -47,61 +47,61 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
     /// The new counters for the parts that `id` owns, with zeros elsewhere. Returns `None` if it
     /// was enough to increment one existing leaf in place.
     fn count(&mut self, id: &Tree<bool, LEAVES>) -> Result<Option<Self>, EventError> {
-        let mut pieces = [Piece::UNSEEN; LEAVES];
-        self.survey(id, &mut pieces);
-        fill(id, &mut pieces);
-        let mut owned = pieces.iter().zip(id.values()).filter(|(_, owned)| **owned);
-        if owned.all(|(piece, _)| piece.highest == piece.lowest) {
-            let (new_leaves, place) = self.cheapest(id, &pieces);
-            let Some(piece) = pieces.get_mut(place) else {
+        let mut ranges = [CounterRange::UNSEEN; LEAVES];
+        self.find_ranges(id, &mut ranges);
+        fill(id, &mut ranges);
+        let mut owned = ranges.iter().zip(id.values()).filter(|(_, owned)| **owned);
+        if owned.all(|(range, _)| range.highest == range.lowest) {
+            let (new_leaves, index) = self.cheapest(id, &ranges);
+            let Some(range) = ranges.get_mut(index) else {
                 return Ok(None);
             };
-            piece.highest = piece.highest.checked_add(1).ok_or(EventError::Exhausted)?;
+            range.highest = range.highest.checked_add(1).ok_or(EventError::Exhausted)?;
             if new_leaves == 0 {
-                if let Some(counter) = self.values_mut().get_mut(piece.leaf) {
-                    *counter = piece.highest;
+                if let Some(counter) = self.values_mut().get_mut(range.leaf) {
+                    *counter = range.highest;
                 }
                 return Ok(None);
             }
         }
         let mut counted = Self::empty();
-        for ((opens, owned), piece) in id.leaves().zip(&pieces) {
-            counted.push(opens, if owned { piece.highest } else { 0 })?;
+        for ((opens, owned), range) in id.leaves().zip(&ranges) {
+            counted.push(opens, if owned { range.highest } else { 0 })?;
         }
         Ok(Some(counted))
     }
 
     /// Computes the range of counters within each leaf of the id.
-    fn survey(&self, id: &Tree<bool, LEAVES>, pieces: &mut [Piece; LEAVES]) {
-        let places = id.opens().iter().copied().zip(0_usize..);
+    fn find_ranges(&self, id: &Tree<bool, LEAVES>, ranges: &mut [CounterRange; LEAVES]) {
+        let indexes = id.opens().iter().copied().zip(0_usize..);
         let leaves = self.leaves().zip(0_usize..);
         let leaves = leaves.map(|((opens, value), leaf)| (opens, (value, leaf)));
-        for (_, (place, (value, leaf))) in overlay(places, leaves) {
-            if let Some(piece) = pieces.get_mut(place) {
-                piece.lowest = piece.lowest.min(value);
-                piece.highest = piece.highest.max(value);
-                piece.leaf = leaf;
+        for (_, (index, (value, leaf))) in overlay(indexes, leaves) {
+            if let Some(range) = ranges.get_mut(index) {
+                range.lowest = range.lowest.min(value);
+                range.highest = range.highest.max(value);
+                range.leaf = leaf;
             }
         }
     }
 
     /// Chooses the owned leaf to `grow`, as in the paper: the one that adds the fewest leaves, then
     /// the shallowest, then the rightmost. Returns the number of new leaves and the leaf's index.
-    fn cheapest(&self, id: &Tree<bool, LEAVES>, pieces: &[Piece; LEAVES]) -> (u8, usize) {
+    fn cheapest(&self, id: &Tree<bool, LEAVES>, ranges: &[CounterRange; LEAVES]) -> (u8, usize) {
         let mut leaf_depths = [0; LEAVES];
         let mut depths = Depths::<LEAVES>::new();
         for (depth, opens) in leaf_depths.iter_mut().zip(self.opens()) {
             *depth = depths.next(*opens);
         }
         let mut depths = Depths::<LEAVES>::new();
-        let costs = id.leaves().zip(pieces).enumerate();
-        let costs = costs.filter_map(|(place, ((opens, owned), piece))| {
+        let costs = id.leaves().zip(ranges).enumerate();
+        let costs = costs.filter_map(|(index, ((opens, owned), range))| {
             let depth = depths.next(opens);
-            let leaf_depth = *leaf_depths.get(piece.leaf)?;
-            owned.then_some((depth.saturating_sub(leaf_depth), depth, Reverse(place)))
+            let leaf_depth = *leaf_depths.get(range.leaf)?;
+            owned.then_some((depth.saturating_sub(leaf_depth), depth, Reverse(index)))
         });
-        let (new_leaves, _, Reverse(place)) = costs.min().unwrap_or_default();
-        (new_leaves, place)
+        let (new_leaves, _, Reverse(index)) = costs.min().unwrap_or_default();
+        (new_leaves, index)
     }
 }
 
@@ -111,32 +111,32 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
 /// If the id owns one child of a node, that child becomes a single leaf. Its value is the greater
 /// of its own maximum and its sibling's minimum. Owned parts of the sibling are left out of that
 /// minimum, because they are raised to the minimum of the rest themselves.
-fn fill<const LEAVES: usize>(id: &Tree<bool, LEAVES>, pieces: &mut [Piece; LEAVES]) {
-    let mut waiting = Stack::<Part, LEAVES>::new();
-    for ((opens, owned), place) in id.leaves().zip(0..=u8::MAX) {
-        let piece = pieces.get(usize::from(place));
-        let lowest = piece.map_or(u64::MAX, |piece| piece.lowest);
-        let mut part = Part {
+fn fill<const LEAVES: usize>(id: &Tree<bool, LEAVES>, ranges: &mut [CounterRange; LEAVES]) {
+    let mut waiting = Stack::<Subtree, LEAVES>::new();
+    for ((opens, owned), index) in id.leaves().zip(0..=u8::MAX) {
+        let range = ranges.get(usize::from(index));
+        let lowest = range.map_or(u64::MAX, |range| range.lowest);
+        let mut subtree = Subtree {
             opens,
-            owned: owned.then_some(place),
+            owned: owned.then_some(index),
             lowest: if owned { u64::MAX } else { lowest },
         };
-        while part.opens == 0
+        while subtree.opens == 0
             && let Some(left) = waiting.pop()
         {
             // At most one child is owned, because two owned children would be a single leaf.
-            for (half, other) in [(left, part), (part, left)] {
-                let place = half.owned.map(usize::from);
-                if let Some(piece) = place.and_then(|place| pieces.get_mut(place)) {
-                    piece.highest = piece.highest.max(other.lowest);
+            for (half, other) in [(left, subtree), (subtree, left)] {
+                let index = half.owned.map(usize::from);
+                if let Some(range) = index.and_then(|index| ranges.get_mut(index)) {
+                    range.highest = range.highest.max(other.lowest);
                 }
             }
-            part = Part {
+            subtree = Subtree {
                 opens: left.opens.saturating_sub(1),
                 owned: None,
-                lowest: left.lowest.min(part.lowest),
+                lowest: left.lowest.min(subtree.lowest),
             };
         }
-        waiting.push(part);
+        waiting.push(subtree);
     }
 }

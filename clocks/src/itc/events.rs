@@ -39,15 +39,15 @@ impl<const LEAVES: usize> Events<LEAVES> {
     #[inline]
     #[must_use]
     pub fn causality(&self, other: &Self) -> Causality {
-        let (mut left_news, mut right_news) = (false, false);
+        let (mut left_ahead, mut right_ahead) = (false, false);
         for (_, (left, right)) in overlay(self.0.leaves(), other.0.leaves()) {
-            left_news |= left > right;
-            right_news |= right > left;
-            if left_news && right_news {
+            left_ahead |= left > right;
+            right_ahead |= right > left;
+            if left_ahead && right_ahead {
                 break;
             }
         }
-        Causality::from_news(left_news, right_news)
+        Causality::from_news(left_ahead, right_ahead)
     }
 
     /// Merges the events of `other` into this history.

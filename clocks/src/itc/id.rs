@@ -6,7 +6,7 @@ use super::{Full, JoinError};
 
 impl<const LEAVES: usize> Tree<bool, LEAVES> {
     /// Whether the id owns no part of the interval.
-    pub(super) fn is_nobody(&self) -> bool {
+    pub(super) fn owns_nothing(&self) -> bool {
         self.values() == [false]
     }
 
@@ -28,7 +28,7 @@ impl<const LEAVES: usize> Tree<bool, LEAVES> {
         };
         let first = owned().next().map_or(0, |(leaf, _)| leaf);
         let last = owned().next_back().map_or(0, |(leaf, _)| leaf);
-        let cut = self.highest_right_half(first, last);
+        let cut = self.split_point(first, last);
 
         let (mut left, mut right) = (Self::empty(), Self::empty());
         for (leaf, (opens, owned)) in self.leaves().enumerate() {
@@ -51,14 +51,16 @@ impl<const LEAVES: usize> Tree<bool, LEAVES> {
     ///
     /// The shallower a right child is, the fewer subtrees are pending where it starts. Right
     /// children nested in it can have the same count, but they start later.
-    fn highest_right_half(&self, first: usize, last: usize) -> usize {
-        let mut parts = 1_usize;
+    fn split_point(&self, first: usize, last: usize) -> usize {
+        let mut pending = 1_usize;
         let mut highest = (usize::MAX, first);
         for (leaf, opens) in self.opens().iter().enumerate() {
             if leaf > first && leaf <= last {
-                highest = highest.min((parts, leaf));
+                highest = highest.min((pending, leaf));
             }
-            parts = parts.saturating_add(usize::from(*opens)).saturating_sub(1);
+            pending = pending
+                .saturating_add(usize::from(*opens))
+                .saturating_sub(1);
         }
         highest.1
     }

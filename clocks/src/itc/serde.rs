@@ -7,7 +7,7 @@ use core::marker::PhantomData;
 use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 
-use super::tree::{Incoming, Tree};
+use super::tree::{Decoder, Tree};
 use super::{Events, Stamp};
 
 impl<V, const LEAVES: usize> Serialize for Tree<V, LEAVES>
@@ -41,7 +41,7 @@ where
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut leaves: A) -> Result<Self::Value, A::Error> {
-        let mut tree = Incoming::new();
+        let mut tree = Decoder::new();
         while let Some((opens, value)) = leaves.next_element()? {
             tree.push(opens, value).map_err(A::Error::custom)?;
         }

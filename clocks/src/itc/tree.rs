@@ -178,31 +178,31 @@ where
 }
 
 /// Builds a tree from untrusted input, and validates each leaf.
-pub(super) struct Incoming<V, const LEAVES: usize> {
+pub(super) struct Decoder<V, const LEAVES: usize> {
     tree: Tree<V, LEAVES>,
     /// The number of subtrees still to be read.
-    parts: usize,
+    pending: usize,
 }
 
-impl<V: Copy + Default + PartialEq, const LEAVES: usize> Incoming<V, LEAVES> {
+impl<V: Copy + Default + PartialEq, const LEAVES: usize> Decoder<V, LEAVES> {
     pub(super) fn new() -> Self {
         Self {
             tree: Tree::empty(),
-            parts: 1,
+            pending: 1,
         }
     }
 
     pub(super) fn is_complete(&self) -> bool {
-        self.parts == 0
+        self.pending == 0
     }
 
     /// Appends a leaf. Fails if the tree is complete, would not fit, or would not be in normal
     /// form.
     pub(super) fn push(&mut self, opens: u8, value: V) -> Result<(), DecodeError> {
-        let parts = self.parts.checked_sub(1).ok_or(DecodeError::TooLong)?;
-        let parts = parts.saturating_add(usize::from(opens));
+        let pending = self.pending.checked_sub(1).ok_or(DecodeError::TooLong)?;
+        let pending = pending.saturating_add(usize::from(opens));
         let len = self.tree.len.saturating_add(1);
-        if len.saturating_add(parts) > LEAVES {
+        if len.saturating_add(pending) > LEAVES {
             return Err(DecodeError::Capacity);
         }
         self.tree
@@ -211,7 +211,7 @@ impl<V: Copy + Default + PartialEq, const LEAVES: usize> Incoming<V, LEAVES> {
         if self.tree.len != len {
             return Err(DecodeError::NotCanonical);
         }
-        self.parts = parts;
+        self.pending = pending;
         Ok(())
     }
 

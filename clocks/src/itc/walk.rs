@@ -52,19 +52,19 @@ where
                 };
                 Some((left_opens.max(right_opens), (left, right)))
             }
-            Wider::Left(left, parts) => {
+            Wider::Left(left, pending) => {
                 let (opens, right) = self.rights.next()?;
-                self.wider = match parts_after(parts, opens) {
+                self.wider = match pending_after(pending, opens) {
                     0 => Wider::Neither,
-                    parts => Wider::Left(left, parts),
+                    pending => Wider::Left(left, pending),
                 };
                 Some((opens, (left, right)))
             }
-            Wider::Right(right, parts) => {
+            Wider::Right(right, pending) => {
                 let (opens, left) = self.lefts.next()?;
-                self.wider = match parts_after(parts, opens) {
+                self.wider = match pending_after(pending, opens) {
                     0 => Wider::Neither,
-                    parts => Wider::Right(right, parts),
+                    pending => Wider::Right(right, pending),
                 };
                 Some((opens, (left, right)))
             }
@@ -75,8 +75,8 @@ where
 /// The number of pending subtrees after a leaf. The leaf completes one, and each node that it opens
 /// adds a right child. This never exceeds the number of remaining leaves, so it fits in a `u8`.
 #[inline]
-fn parts_after(parts: u8, opens: u8) -> u8 {
-    parts.saturating_sub(1).saturating_add(opens)
+fn pending_after(pending: u8, opens: u8) -> u8 {
+    pending.saturating_sub(1).saturating_add(opens)
 }
 
 /// Computes the depth of each leaf in a left-to-right pass.
@@ -133,8 +133,8 @@ impl<T: Copy + Default, const LEAVES: usize> Stack<T, LEAVES> {
 
     #[inline]
     pub(super) fn push(&mut self, item: T) {
-        if let Some(place) = self.items.get_mut(self.len) {
-            *place = item;
+        if let Some(slot) = self.items.get_mut(self.len) {
+            *slot = item;
             self.len = self.len.saturating_add(1);
         }
     }

@@ -98,12 +98,12 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
     ///
     /// [`Full`] if the round already has `N` other clocks. Nothing changed.
     pub fn handle_answer(&mut self, member: I, ahead: Offset) -> Result<(), Full> {
-        let place = self
+        let slot = self
             .clocks
             .iter_mut()
-            .find(|place| place.is_none_or(|(id, _)| id == member))
+            .find(|slot| slot.is_none_or(|(id, _)| id == member))
             .ok_or(Full)?;
-        *place = Some((member, ahead));
+        *slot = Some((member, ahead));
         Ok(())
     }
 

@@ -42,10 +42,10 @@ const BILLION: u32 = 1_000_000_000;
 
 /// The extra fractional bits of the stored frequency, without which small corrections would be
 /// lost.
-const FINER: u32 = 32;
+const EXTRA_BITS: u32 = 32;
 
 /// A fixed-point time in units of 2^-32 µs. 2^64 µs take 96 bits, so it cannot overflow.
-type Position = u128;
+type FixedTime = u128;
 
 /// A rate relative to the local clock, in units of 2^-32. Its magnitude is below 1/2.
 type Rate = i64;
@@ -127,12 +127,12 @@ struct Running {
     local: Latest,
     /// Set when the local clock is corrected. A displayed time that is ahead then stops instead of
     /// slewing.
-    waits: bool,
+    is_paused: bool,
     /// The instants of the first estimate and of the last one.
     started: Instant,
     estimated: Instant,
-    model: Position,
-    shown: Position,
+    model: FixedTime,
+    displayed: FixedTime,
     /// The frequency correction, as a [`Rate`] with [`EXTRA_BITS`] more fractional bits.
     frequency: i64,
     /// The distance of the displayed time from the last estimate before that was applied, or `None`
@@ -178,14 +178,14 @@ impl Discipline {
     /// The estimate's error is ignored, so pass only the best of several that were made together.
     pub fn steer(&mut self, estimate: Estimate) -> Steered {
         let Some(running) = &mut self.running else {
-            let start = position(estimate.offset.wall(estimate.at));
+            let start = fixed_time(estimate.offset.wall(estimate.at));
             self.running = Some(Running {
                 local: Latest::new(estimate.at),
-                waits: false,
+                is_paused: false,
                 started: estimate.at,
                 estimated: estimate.at,
                 model: start,
-                shown: start,
+                displayed: start,
                 frequency: 0,
                 difference: None,
             });
@@ -197,31 +197,31 @@ impl Discipline {
         // An estimate may be old, so do not let its instant look like a correction of the local
         // clock.
         running.run_to(estimate.at.max(running.local.now()), self.slew);
-        let step_min = length(self.step_min);
+        let step_min = fixed_duration(self.step_min);
         // The past cannot be changed, so extrapolate the estimate to the latest local instant.
         let lag = running.local.now().saturating_since(estimate.at);
-        let found = position(estimate.offset.wall(estimate.at));
-        let found = advance(found, lag, running.rate());
+        let measured = fixed_time(estimate.offset.wall(estimate.at));
+        let measured = advance(measured, lag, running.rate());
 
-        let difference = wall(found.abs_diff(running.shown)).as_micros();
+        let difference = wall(measured.abs_diff(running.displayed)).as_micros();
         running.difference = Some(Duration::from_micros(difference));
         // In the worst case, the drift and the frequency correction are both maximal and add up.
         let elapsed = estimate.at.saturating_since(running.estimated).as_micros();
         let drifted = u128::from(elapsed) * u128::from(2 * self.drift_max.unsigned_abs());
-        if found.abs_diff(running.model) > drifted + step_min {
-            running.model = found;
+        if measured.abs_diff(running.model) > drifted + step_min {
+            running.model = measured;
         } else {
-            running.learn(found, elapsed, self.time_constant, self.drift_max);
+            running.correct_model(measured, elapsed, self.time_constant, self.drift_max);
         }
         running.estimated = estimate.at;
-        running.waits &= running.shown > running.model;
+        running.is_paused &= running.displayed > running.model;
 
-        let behind = running.model.saturating_sub(running.shown);
+        let behind = running.model.saturating_sub(running.displayed);
         if behind <= step_min {
             return Steered::Slewing;
         }
-        let jump = wall(running.model).saturating_since(wall(running.shown));
-        running.shown = running.model;
+        let jump = wall(running.model).saturating_since(wall(running.displayed));
+        running.displayed = running.model;
         Steered::Stepped(jump)
     }
 
@@ -238,7 +238,7 @@ impl Discipline {
     pub fn now(&mut self, local: Instant) -> Option<WallTime> {
         let running = self.running.as_mut()?;
         running.run_to(local, self.slew);
-        Some(wall(running.shown))
+        Some(wall(running.displayed))
     }
 
     /// The correction that was still to be slewed when the time was last read. It is positive if
@@ -246,8 +246,8 @@ impl Discipline {
     #[must_use]
     pub fn remaining(&self) -> Offset {
         self.running.as_ref().map_or(Offset::default(), |running| {
-            let shown = Instant::from_micros(wall(running.shown).as_micros());
-            Offset::between(shown, wall(running.model))
+            let displayed = Instant::from_micros(wall(running.displayed).as_micros());
+            Offset::between(displayed, wall(running.model))
         })
     }
 
@@ -256,7 +256,7 @@ impl Discipline {
     pub fn frequency_ppb(&self) -> i32 {
         let frequency = self.running.as_ref().map_or(0, |running| running.frequency);
         // At most a quarter, which is 250,000,000 ppb.
-        let ppb = (i128::from(frequency) * 1_000_000_000) >> (32 + FINER);
+        let ppb = (i128::from(frequency) * 1_000_000_000) >> (32 + EXTRA_BITS);
         i32::try_from(ppb).unwrap_or(0)
     }
 
@@ -283,35 +283,41 @@ impl Running {
         let elapsed = local.saturating_since(self.local.now());
         if let Reading::Corrected { .. } = self.local.observe(local) {
             (self.started, self.estimated) = (local, local);
-            (self.waits, self.difference) = (true, None);
+            (self.is_paused, self.difference) = (true, None);
         }
         let rate = self.rate();
         let model = advance(self.model, elapsed, rate);
         // Slewing ends when the two times meet. Both operands of `min` and `max` only grow with
         // time, so the displayed time is monotonic.
-        self.shown = match self.shown.cmp(&self.model) {
+        self.displayed = match self.displayed.cmp(&self.model) {
             Ordering::Equal => model,
-            Ordering::Less => advance(self.shown, elapsed, rate + slew).min(model),
-            Ordering::Greater if self.waits => self.shown.max(model),
-            Ordering::Greater => advance(self.shown, elapsed, rate - slew).max(model),
+            Ordering::Less => advance(self.displayed, elapsed, rate + slew).min(model),
+            Ordering::Greater if self.is_paused => self.displayed.max(model),
+            Ordering::Greater => advance(self.displayed, elapsed, rate - slew).max(model),
         };
         self.model = model;
     }
 
-    /// One step of the controller: corrects the model's time and frequency towards `found`.
-    fn learn(&mut self, found: Position, elapsed: u64, constant: Duration, drift_max: Rate) {
+    /// One step of the controller: corrects the model's time and frequency towards `measured`.
+    fn correct_model(
+        &mut self,
+        measured: FixedTime,
+        elapsed: u64,
+        constant: Duration,
+        drift_max: Rate,
+    ) {
         let age = self.estimated.saturating_since(self.started).as_micros();
         let age = age.saturating_add(elapsed);
         let constant = constant.as_micros().min(age / 8).max(1);
         // `r` from the module documentation, in units of 2^-32, with as much precision as fits.
         let bits = constant.leading_zeros().min(32);
-        let share = (elapsed.min(constant) << bits).checked_div(constant >> (32 - bits));
-        let share = share.map_or(0, |share| share.min(1 << 32));
+        let gain = (elapsed.min(constant) << bits).checked_div(constant >> (32 - bits));
+        let gain = gain.map_or(0, |gain| gain.min(1 << 32));
 
-        let ahead = found < self.model;
-        let difference = found.abs_diff(self.model);
-        let part = ((difference >> 16) * u128::from(share)) >> 16;
-        self.model = if ahead {
+        let is_ahead = measured < self.model;
+        let difference = measured.abs_diff(self.model);
+        let part = ((difference >> 16) * u128::from(gain)) >> 16;
+        self.model = if is_ahead {
             self.model.saturating_sub(part)
         } else {
             self.model.saturating_add(part)
@@ -321,9 +327,9 @@ impl Running {
         // longer.
         let slope = u64::try_from(difference).unwrap_or(u64::MAX) / elapsed.max(constant);
         let slope = slope.min(RATE_MAX.unsigned_abs());
-        let correction = (slope * share / 4).cast_signed();
-        let correction = if ahead { -correction } else { correction };
-        let frequency_max = drift_max << FINER;
+        let correction = (slope * gain / 4).cast_signed();
+        let correction = if is_ahead { -correction } else { correction };
+        let frequency_max = drift_max << EXTRA_BITS;
         // `clamp` would link in a panic for the case of a negative maximum.
         let frequency = self.frequency + correction;
         self.frequency = frequency.max(-frequency_max).min(frequency_max);
@@ -331,12 +337,12 @@ impl Running {
 
     #[inline]
     const fn rate(&self) -> Rate {
-        self.frequency >> FINER
+        self.frequency >> EXTRA_BITS
     }
 }
 
 /// The time `from`, advanced by `elapsed` of local time with the correction `rate`.
-fn advance(from: Position, elapsed: Duration, rate: Rate) -> Position {
+fn advance(from: FixedTime, elapsed: Duration, rate: Rate) -> FixedTime {
     let elapsed = elapsed.as_micros();
     // The rate's magnitude is below 1/2, so neither product overflows and time always advances.
     let size = rate.unsigned_abs();
@@ -351,18 +357,18 @@ fn advance(from: Position, elapsed: Duration, rate: Rate) -> Position {
 }
 
 #[inline]
-fn position(time: WallTime) -> Position {
+fn fixed_time(time: WallTime) -> FixedTime {
     u128::from(time.as_micros()) << 32
 }
 
 #[inline]
-fn length(duration: Duration) -> Position {
+fn fixed_duration(duration: Duration) -> FixedTime {
     u128::from(duration.as_micros()) << 32
 }
 
 #[inline]
-fn wall(position: Position) -> WallTime {
-    WallTime::from_micros(u64::try_from(position >> 32).unwrap_or(u64::MAX))
+fn wall(fixed_time: FixedTime) -> WallTime {
+    WallTime::from_micros(u64::try_from(fixed_time >> 32).unwrap_or(u64::MAX))
 }
 
 /// `parts / whole` as a rate, rounded down and capped at [`RATE_MAX`].

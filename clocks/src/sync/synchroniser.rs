@@ -47,7 +47,7 @@ use crate::sync::select::{Source, Standing, select};
 use crate::{Canonical, Duration, Estimate, Instant, Latest, Reading, TimerKey, TimerTable};
 
 pub use event::Event;
-use event::News;
+use event::PendingEvents;
 use server::Server;
 
 /// The poll intervals and the assumptions of a [`Synchroniser`].
@@ -79,9 +79,9 @@ impl Default for Config {
 
 /// The key of the timer for a server's next request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Question<const SERVERS: usize>(usize);
+struct PollTimer<const SERVERS: usize>(usize);
 
-impl<const SERVERS: usize> TimerKey for Question<SERVERS> {
+impl<const SERVERS: usize> TimerKey for PollTimer<SERVERS> {
     const COUNT: usize = SERVERS;
 
     fn index(self) -> usize {
@@ -196,14 +196,14 @@ pub struct Synchroniser<const SERVERS: usize> {
     latest: Latest,
     servers: [Option<Server>; SERVERS],
     standings: [Standing; SERVERS],
-    timers: TimerTable<Question<SERVERS>, SERVERS>,
+    timers: TimerTable<PollTimer<SERVERS>, SERVERS>,
     /// A bitmap of the servers with a request due.
     due: u32,
     estimate: Option<Estimate>,
     /// The estimate that `poll_estimate` returned last. Its error is set to the maximum once it is
     /// no longer trusted.
     polled: Option<Estimate>,
-    news: News<SERVERS>,
+    news: PendingEvents<SERVERS>,
 }
 
 impl<const SERVERS: usize> Synchroniser<SERVERS> {
@@ -222,7 +222,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
             due: 0,
             estimate: None,
             polled: None,
-            news: News::new(),
+            news: PendingEvents::new(),
         }
     }
 
@@ -239,7 +239,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         let slot = self.servers.get_mut(server).ok_or(NoSuchServer)?;
         *slot = Some(Server::new(&self.config));
         let now = self.advance(now);
-        self.timers.set(Question(server), now);
+        self.timers.set(PollTimer(server), now);
         self.forget(now, server);
         Ok(())
     }
@@ -253,7 +253,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         if let Some(slot) = self.servers.get_mut(server) {
             *slot = None;
             let now = self.advance(now);
-            self.timers.clear(Question(server));
+            self.timers.clear(PollTimer(server));
             self.forget(now, server);
         }
     }
@@ -264,8 +264,8 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         if self.timers.next().is_none_or(|next| now < next) {
             return;
         }
-        self.move_on(now);
-        while let Some(Question(index)) = self.timers.pop_expired(now) {
+        self.record_time(now);
+        while let Some(PollTimer(index)) = self.timers.pop_expired(now) {
             let Some(Some(server)) = self.servers.get_mut(index) else {
                 continue;
             };
@@ -304,7 +304,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
                 if let Some(wait) = slot.on_sample(now, sample, &self.config) {
                     self.set_timer(server, now, wait);
                 }
-                self.move_on(now);
+                self.record_time(now);
                 self.news.reachable(server);
                 self.reselect(now);
             }
@@ -419,11 +419,11 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
 
     fn advance(&mut self, now: Instant) -> Instant {
         let now = self.check_clock(now);
-        self.move_on(now);
+        self.record_time(now);
         now
     }
 
-    fn move_on(&mut self, now: Instant) {
+    fn record_time(&mut self, now: Instant) {
         if now > self.latest.now() {
             self.latest = Latest::new(now);
         }
@@ -437,7 +437,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
             for (index, server) in self.servers.iter_mut().enumerate() {
                 if let Some(server) = server {
                     server.restart(&self.config);
-                    self.timers.set(Question(index), now);
+                    self.timers.set(PollTimer(index), now);
                 }
             }
             (self.due, self.polled) = (0, None);
@@ -449,13 +449,13 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     /// Sets a server's poll timer, or clears it if the deadline overflows.
     fn set_timer(&mut self, server: usize, now: Instant, wait: Duration) {
         match now.checked_add(wait) {
-            Some(deadline) => self.timers.set(Question(server), deadline),
-            None => self.timers.clear(Question(server)),
+            Some(deadline) => self.timers.set(PollTimer(server), deadline),
+            None => self.timers.clear(PollTimer(server)),
         }
     }
 
     fn on_kiss(&mut self, now: Instant, server: usize, kiss: Kiss) {
-        self.move_on(now);
+        self.record_time(now);
         if let Kiss::Deny | Kiss::Restrict = kiss {
             self.stop(now, server);
         } else if let Some(Some(slot)) = self.servers.get_mut(server)
@@ -497,7 +497,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         let standings = self.standings.iter().enumerate();
         let liars = standings.filter(|(_, standing)| **standing == Standing::Liar);
         self.news
-            .lying(liars.fold(0, |liars, (server, _)| liars | bit(server)));
+            .falsetickers(liars.fold(0, |liars, (server, _)| liars | bit(server)));
     }
 }
 

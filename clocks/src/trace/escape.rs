@@ -3,37 +3,37 @@
 use core::fmt::{self, Display, Write};
 
 /// A writer that passes each character to a closure.
-pub(super) struct Letters<F>(pub(super) F);
+pub(super) struct CharWriter<F>(pub(super) F);
 
-impl<F: FnMut(char) -> fmt::Result> Write for Letters<F> {
-    fn write_str(&mut self, words: &str) -> fmt::Result {
-        words.chars().try_for_each(&mut self.0)
+impl<F: FnMut(char) -> fmt::Result> Write for CharWriter<F> {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        text.chars().try_for_each(&mut self.0)
     }
 }
 
-/// Whether `letter` is a control character or a line or paragraph separator.
-pub(super) fn is_break(letter: char) -> bool {
-    letter.is_control() || matches!(letter, '\u{2028}' | '\u{2029}')
+/// Whether `ch` is a control character or a line or paragraph separator.
+pub(super) fn is_break(ch: char) -> bool {
+    ch.is_control() || matches!(ch, '\u{2028}' | '\u{2029}')
 }
 
 /// The number of characters in the formatted value.
-pub(super) fn len(words: impl Display) -> usize {
+pub(super) fn len(text: impl Display) -> usize {
     let mut len = 0;
     // Counting cannot fail. If the value's `Display` fails, the count so far is used.
     let _ = write!(
-        Letters(|_| {
+        CharWriter(|_| {
             len += 1;
             Ok(())
         }),
-        "{words}"
+        "{text}"
     );
     len
 }
 
 /// The text on one line, truncated to `len_max` characters.
-pub(super) fn short(words: impl Display, len_max: usize) -> impl Display {
+pub(super) fn truncate(text: impl Display, len_max: usize) -> impl Display {
     fmt::from_fn(move |f| {
-        let is_long = len(&words) > len_max;
+        let is_long = len(&text) > len_max;
         let room = if is_long {
             len_max.saturating_sub(1)
         } else {
@@ -41,25 +41,25 @@ pub(super) fn short(words: impl Display, len_max: usize) -> impl Display {
         };
         let mut at = 0;
         write!(
-            Letters(|letter: char| {
+            CharWriter(|ch: char| {
                 at += 1;
-                match letter {
+                match ch {
                     _ if at > room => Ok(()),
-                    _ if is_break(letter) => f.write_char(' '),
-                    _ => f.write_char(letter),
+                    _ if is_break(ch) => f.write_char(' '),
+                    _ => f.write_char(ch),
                 }
             }),
-            "{words}"
+            "{text}"
         )?;
         f.write_str(if is_long && len_max > 0 { "…" } else { "" })
     })
 }
 
 /// The text, escaped for XML content or an attribute.
-pub(super) fn xml(words: impl Display) -> impl Display {
+pub(super) fn xml(text: impl Display) -> impl Display {
     fmt::from_fn(move |f| {
         write!(
-            Letters(|letter| match letter {
+            CharWriter(|ch| match ch {
                 '&' => f.write_str("&amp;"),
                 '<' => f.write_str("&lt;"),
                 '>' => f.write_str("&gt;"),
@@ -67,10 +67,10 @@ pub(super) fn xml(words: impl Display) -> impl Display {
                 '\'' => f.write_str("&apos;"),
                 // XML cannot represent these.
                 '\u{fffe}' | '\u{ffff}' => f.write_char(char::REPLACEMENT_CHARACTER),
-                _ if is_break(letter) => f.write_char(' '),
-                _ => f.write_char(letter),
+                _ if is_break(ch) => f.write_char(' '),
+                _ => f.write_char(ch),
             }),
-            "{words}"
+            "{text}"
         )
     })
 }

@@ -6,7 +6,7 @@
 
 use core::fmt::{self, Display, Write};
 
-use super::escape::{Letters, is_break};
+use super::escape::{CharWriter, is_break};
 
 /// One ShiViz log entry, for logging events as they happen without a recorder.
 ///
@@ -25,7 +25,7 @@ pub fn shiviz_entry<'a>(
     clock: impl IntoIterator<Item = (&'a str, u64)> + Clone,
 ) -> impl Display {
     fmt::from_fn(move |f| {
-        words(&what, f)?;
+        label(&what, f)?;
         f.write_char('\n')?;
         name(process, "", f)?;
         f.write_str(" {")?;
@@ -40,27 +40,27 @@ pub fn shiviz_entry<'a>(
     })
 }
 
-fn words(what: impl Display, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+fn label(what: impl Display, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let (mut spaces, mut is_after_space) = (0, false);
     write!(
-        Letters(|letter| {
-            let letter = if is_break(letter) { ' ' } else { letter };
-            if letter == '{' && is_after_space && spaces == 1 {
+        CharWriter(|ch| {
+            let ch = if is_break(ch) { ' ' } else { ch };
+            if ch == '{' && is_after_space && spaces == 1 {
                 f.write_char(' ')?;
             }
-            is_after_space = letter == ' ';
+            is_after_space = ch == ' ';
             spaces += u32::from(is_after_space);
-            f.write_char(letter)
+            f.write_char(ch)
         }),
         "{what}"
     )
 }
 
 fn name(name: &str, escape: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    name.chars().try_for_each(|letter| match letter {
-        '"' | '\\' => write!(f, "{escape}{letter}"),
+    name.chars().try_for_each(|ch| match ch {
+        '"' | '\\' => write!(f, "{escape}{ch}"),
         '\u{feff}' => f.write_char('_'),
-        _ if letter.is_whitespace() || letter.is_control() => f.write_char('_'),
-        _ => f.write_char(letter),
+        _ if ch.is_whitespace() || ch.is_control() => f.write_char('_'),
+        _ => f.write_char(ch),
     })
 }

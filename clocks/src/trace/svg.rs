@@ -6,8 +6,8 @@
 
 use core::fmt::{self, Display};
 
-use super::escape::{len, short, xml};
-use super::layout::{Arrow, LETTER, Places, ROW, SIDE, TOP};
+use super::escape::{len, truncate, xml};
+use super::layout::{Arrow, CHAR_WIDTH, Layout, ROW, SIDE, TOP};
 use super::{Event, History, Kind};
 use crate::Causality;
 
@@ -36,41 +36,41 @@ pub(super) fn draw<W: Display, const N: usize>(
     chosen: Option<usize>,
     f: &mut fmt::Formatter<'_>,
 ) -> fmt::Result {
-    let sheet = Sheet {
+    let sheet = Canvas {
         history,
         chosen: chosen.and_then(|chosen| history.events.get(chosen)),
-        places: Places::of(history),
+        layout: Layout::of(history),
     };
     sheet.head(f)?;
     for (lane, name) in history.names.iter().enumerate() {
         sheet.lane(lane, name, f)?;
     }
-    for (place, event) in history.events.iter().enumerate() {
-        if let Some(arrow) = sheet.places.arrow(history, place) {
+    for (index, event) in history.events.iter().enumerate() {
+        if let Some(arrow) = sheet.layout.arrow(history, index) {
             sheet.arrow(event, &arrow, f)?;
         }
     }
-    for (place, event) in history.events.iter().enumerate() {
+    for (index, event) in history.events.iter().enumerate() {
         if event.process < N {
-            sheet.event(place, event, f)?;
+            sheet.event(index, event, f)?;
         }
     }
     f.write_str("</svg>\n")
 }
 
-struct Sheet<'a, W, const N: usize> {
+struct Canvas<'a, W, const N: usize> {
     history: &'a History<'a, W, N>,
     chosen: Option<&'a Event<W, N>>,
-    places: Places,
+    layout: Layout,
 }
 
-impl<W: Display, const N: usize> Sheet<'_, W, N> {
+impl<W: Display, const N: usize> Canvas<'_, W, N> {
     fn relation(&self, event: &Event<W, N>) -> Option<Causality> {
         self.chosen.map(|chosen| event.causality(chosen))
     }
 
     fn head(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (width, height) = (self.places.width, self.places.height);
+        let (width, height) = (self.layout.width, self.layout.height);
         writeln!(
             f,
             "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" \
@@ -95,25 +95,25 @@ impl<W: Display, const N: usize> Sheet<'_, W, N> {
         )?;
         if self.chosen.is_some() {
             let mut x = SIDE;
-            for (relation, words) in LEGEND {
+            for (relation, label) in LEGEND {
                 mark(Some(relation), (x, 20), f)?;
                 let (colour, _) = colours(Some(relation));
                 writeln!(
                     f,
-                    "<text x=\"{}\" y=\"24\" fill=\"{colour}\">{words}</text>",
+                    "<text x=\"{}\" y=\"24\" fill=\"{colour}\">{label}</text>",
                     x + 13
                 )?;
-                x += 30 + i64::try_from(words.len()).unwrap_or(0) * LETTER;
+                x += 30 + i64::try_from(label.len()).unwrap_or(0) * CHAR_WIDTH;
             }
         }
         Ok(())
     }
 
     fn lane(&self, lane: usize, name: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (x, bottom) = (self.places.x(lane), self.places.height - 10);
+        let (x, bottom) = (self.layout.x(lane), self.layout.height - 10);
         let (mut past, mut future) = (TOP, bottom);
-        for (place, event) in self.history.events.iter().enumerate() {
-            let y = self.places.y(place);
+        for (index, event) in self.history.events.iter().enumerate() {
+            let y = self.layout.y(index);
             match self.relation(event) {
                 _ if event.process != lane => {}
                 Some(Causality::Before) => past = y + ROW / 2,
@@ -122,7 +122,7 @@ impl<W: Display, const N: usize> Sheet<'_, W, N> {
                 Some(Causality::Concurrent) | None => {}
             }
         }
-        let width = self.places.gap - 4;
+        let width = self.layout.gap - 4;
         for (from, to, relation) in [
             (TOP, past, Causality::Before),
             (past, future, Causality::Concurrent),
@@ -139,7 +139,7 @@ impl<W: Display, const N: usize> Sheet<'_, W, N> {
                 )?;
             }
         }
-        let name = xml(short(name, self.places.letters));
+        let name = xml(truncate(name, self.layout.chars));
         let (x, y) = (x - 14, TOP - 10);
         writeln!(
             f,
@@ -174,16 +174,16 @@ impl<W: Display, const N: usize> Sheet<'_, W, N> {
         f.write_str("/>\n")
     }
 
-    fn event(&self, place: usize, event: &Event<W, N>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn event(&self, index: usize, event: &Event<W, N>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let relation = self.relation(event);
         let (colour, tint) = colours(relation);
         mark(
             relation,
-            (self.places.x(event.process), self.places.y(place)),
+            (self.layout.x(event.process), self.layout.y(index)),
             f,
         )?;
-        let words = short(&event.what, self.places.letters);
-        let (x, y) = self.places.label(self.history, place, len(&words));
+        let label = truncate(&event.what, self.layout.chars);
+        let (x, y) = self.layout.label(self.history, index, len(&label));
         let weight = if relation == Some(Causality::Equal) {
             "bold"
         } else {
@@ -193,7 +193,7 @@ impl<W: Display, const N: usize> Sheet<'_, W, N> {
             f,
             "<text x=\"{x}\" y=\"{y}\" font-weight=\"{weight}\" fill=\"{colour}\" stroke=\"{tint}\" \
              stroke-width=\"4\" stroke-linejoin=\"round\" paint-order=\"stroke\">{}</text>",
-            xml(words)
+            xml(label)
         )
     }
 }

@@ -2,7 +2,7 @@
 
 use core::fmt::{self, Display, Write};
 
-use super::escape::{Letters, len, short};
+use super::escape::{CharWriter, len, truncate};
 use super::{Event, History, Kind};
 
 /// The width of the diagram, in columns.
@@ -21,15 +21,15 @@ pub(super) fn draw<W: Display, const N: usize>(
         .map_or(0, |gap| gap.min(GAP_MAX));
     let mut line = Line::new(gap);
     for (lane, name) in history.names.iter().enumerate() {
-        line.put(line.lane(lane), short(name, gap.saturating_sub(1)))?;
+        line.put(line.lane(lane), truncate(name, gap.saturating_sub(1)))?;
     }
     writeln!(f, "{line}")?;
-    for (place, event) in history.events.iter().enumerate() {
+    for (index, event) in history.events.iter().enumerate() {
         if event.process < N {
             let mut line = Line::new(gap);
-            line.put(0, format_args!("{place:>width$}", width = MARGIN - 2))?;
+            line.put(0, format_args!("{index:>width$}", width = MARGIN - 2))?;
             (0..N).try_for_each(|lane| line.put(line.lane(lane), '│'))?;
-            line.event(history, place, event)?;
+            line.event(history, index, event)?;
             writeln!(f, "{line}")?;
         }
     }
@@ -38,14 +38,14 @@ pub(super) fn draw<W: Display, const N: usize>(
 
 /// A buffer for one line. Text that does not fit is cut off.
 struct Line {
-    letters: [char; WIDTH],
+    chars: [char; WIDTH],
     gap: usize,
 }
 
 impl Line {
     const fn new(gap: usize) -> Self {
         Self {
-            letters: [' '; WIDTH],
+            chars: [' '; WIDTH],
             gap,
         }
     }
@@ -56,30 +56,30 @@ impl Line {
     }
 
     fn put(&mut self, at: usize, words: impl Display) -> fmt::Result {
-        let mut places = self.letters.iter_mut().skip(at);
-        let put = |letter| {
-            if let Some(place) = places.next() {
-                *place = letter;
+        let mut slots = self.chars.iter_mut().skip(at);
+        let put = |ch| {
+            if let Some(slot) = slots.next() {
+                *slot = ch;
             }
             Ok(())
         };
-        write!(Letters(put), "{words}")
+        write!(CharWriter(put), "{words}")
     }
 
     fn event<W: Display, const N: usize>(
         &mut self,
         history: &History<'_, W, N>,
-        place: usize,
+        index: usize,
         event: &Event<W, N>,
     ) -> fmt::Result {
         let at = self.lane(event.process);
-        let is_lost = event.kind == Kind::Send && !history.arrives(place);
+        let is_lost = event.kind == Kind::Send && !history.arrives(index);
         let mut words = (at + 2, self.gap.saturating_sub(3));
         if let Kind::Receive { from, .. } = event.kind
             && from < N
             && from != event.process
         {
-            let source = fmt::from_fn(|f| match history.sent(place) {
+            let source = fmt::from_fn(|f| match history.sent(index) {
                 Some(sent) => write!(f, "{sent}"),
                 None => f.write_char('?'),
             });
@@ -93,14 +93,14 @@ impl Line {
         }
         self.put(at, if is_lost { '○' } else { '●' })?;
         let (at, len_max) = words;
-        self.put(at - 1, format_args!(" {} ", short(&event.what, len_max)))
+        self.put(at - 1, format_args!(" {} ", truncate(&event.what, len_max)))
     }
 
     /// Draws an arrow between two columns, with the send event's number at its tail.
     fn arrow(&mut self, from: usize, to: usize, source: impl Display) -> fmt::Result {
         for at in from.min(to)..from.max(to) {
-            if let Some(place) = self.letters.get_mut(at) {
-                *place = if *place == '│' { '┼' } else { '─' };
+            if let Some(slot) = self.chars.get_mut(at) {
+                *slot = if *slot == '│' { '┼' } else { '─' };
             }
         }
         if from < to {
@@ -115,15 +115,11 @@ impl Line {
 
 impl Display for Line {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let blank = self
-            .letters
-            .iter()
-            .rev()
-            .take_while(|letter| **letter == ' ');
-        let len = WIDTH - blank.count();
-        self.letters
+        let trailing = self.chars.iter().rev().take_while(|ch| **ch == ' ');
+        let len = WIDTH - trailing.count();
+        self.chars
             .iter()
             .take(len)
-            .try_for_each(|letter| f.write_char(*letter))
+            .try_for_each(|ch| f.write_char(*ch))
     }
 }

@@ -93,8 +93,8 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
     /// [`Exhausted`]; nothing changed.
     pub fn tick(&mut self, event: u64) -> Result<(), Exhausted> {
         self.check_room(event)?;
-        for place in Self::places(event) {
-            if let Some(counter) = self.counters.get_mut(place) {
+        for index in Self::indexes(event) {
+            if let Some(counter) = self.counters.get_mut(index) {
                 *counter = counter.saturating_add(1);
             }
         }
@@ -150,18 +150,18 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
     fn doubt_ppm(differ: u64) -> u32 {
         let all = M.max(1) as u64;
         let exceeded = differ.saturating_add(K as u64).min(all);
-        let chance = (0..K).fold(1_000_000, |ppm: u64, _| (ppm * exceeded).div_ceil(all));
-        u32::try_from(chance).unwrap_or(1_000_000)
+        let probability = (0..K).fold(1_000_000, |ppm: u64, _| (ppm * exceeded).div_ceil(all));
+        u32::try_from(probability).unwrap_or(1_000_000)
     }
 
     /// The indexes of the counters that an event increments. They may repeat.
-    fn places(event: u64) -> impl Iterator<Item = usize> {
+    fn indexes(event: u64) -> impl Iterator<Item = usize> {
         let mut draws = Jitter::new(event);
         (0..K).filter_map(move |_| usize::try_from(draws.below(M as u64)).ok())
     }
 
     fn check_room(&self, event: u64) -> Result<(), Exhausted> {
-        let mut counters = Self::places(event).filter_map(|place| self.counters.get(place));
+        let mut counters = Self::indexes(event).filter_map(|index| self.counters.get(index));
         let has_room = counters.all(|counter| (u32::MAX - counter) as usize >= K);
         has_room.then_some(()).ok_or(Exhausted)
     }

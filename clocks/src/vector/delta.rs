@@ -121,8 +121,8 @@ impl<const N: usize> Clock<N> {
         let mut news = [0; N];
         let known = self.clock.counters().iter().zip(&self.updated);
         for (place, (new, (counter, updated))) in news.iter_mut().zip(known).enumerate() {
-            let is_news = place == self.place || (*updated > since && place != to);
-            *new = if is_news { *counter } else { 0 };
+            let is_changed = place == self.place || (*updated > since && place != to);
+            *new = if is_changed { *counter } else { 0 };
         }
         let news = Dense::from_counters(news);
         Ok(Delta { since, news })

@@ -124,19 +124,19 @@ impl<const N: usize> Dense<N> {
         let (other_chunks, other_rest) = other.counters.as_chunks::<CHUNK>();
         let (mut left, mut right) = (false, false);
         for (own, theirs) in chunks.iter().zip(other_chunks) {
-            news(own, theirs, &mut left, &mut right);
+            compare(own, theirs, &mut left, &mut right);
             if left & right {
                 return Causality::Concurrent;
             }
         }
-        news(rest, other_rest, &mut left, &mut right);
+        compare(rest, other_rest, &mut left, &mut right);
         Causality::from_news(left, right)
     }
 }
 
 /// Sets `left` or `right` if that side has a greater counter, without branching.
 #[inline]
-fn news(own: &[u64], theirs: &[u64], left: &mut bool, right: &mut bool) {
+fn compare(own: &[u64], theirs: &[u64], left: &mut bool, right: &mut bool) {
     for (own, theirs) in own.iter().zip(theirs) {
         *left |= own > theirs;
         *right |= own < theirs;
@@ -164,10 +164,10 @@ impl<const N: usize> Canonical for Dense<N> {
 
     #[inline]
     fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
-        let (places, rest) = buffer
+        let (encoded, rest) = buffer
             .split_at_mut_checked(Self::LEN_MAX)
             .ok_or(BufferTooSmall)?;
-        for (place, counter) in places.as_chunks_mut().0.iter_mut().zip(&self.counters) {
+        for (place, counter) in encoded.as_chunks_mut().0.iter_mut().zip(&self.counters) {
             *place = counter.to_be_bytes();
         }
         Ok(rest)
@@ -175,11 +175,11 @@ impl<const N: usize> Canonical for Dense<N> {
 
     #[inline]
     fn take(bytes: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
-        let (places, rest) = bytes
+        let (encoded, rest) = bytes
             .split_at_checked(Self::LEN_MAX)
             .ok_or(DecodeError::TooShort)?;
         let mut clock = Self::new();
-        for (counter, place) in clock.counters.iter_mut().zip(places.as_chunks().0) {
+        for (counter, place) in clock.counters.iter_mut().zip(encoded.as_chunks().0) {
             *counter = u64::from_be_bytes(*place);
         }
         Ok((clock, rest))

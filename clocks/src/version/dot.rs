@@ -53,7 +53,7 @@ impl<I: Canonical> Canonical for Dot<I> {
 /// let mut seen = VersionVector::<_, 4>::new();
 /// seen.increment(before)?;
 /// let first_since = VersionVector::<_, 4>::new().increment(after)?;
-/// assert!(!seen.includes(first_since)); // as a plain 7 it would look like the change from before
+/// assert!(!seen.includes(first_since)); // without the epoch, it would look already seen
 /// # Ok::<(), clocks::version::IncrementError>(())
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

@@ -36,7 +36,7 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 /// known.insert(change(1))?;
 /// known.insert(change(4))?;
 /// assert!(known.gaps().eq([('a', 2..=3)]));
-/// assert!(!known.insert(change(4))?); // came twice
+/// assert!(!known.insert(change(4))?); // a duplicate
 /// known.insert(change(3))?;
 /// known.insert(change(2))?;
 /// assert_eq!(known.get('a'), 4);
@@ -98,8 +98,8 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
         }
         let more = known.with(dot.counter.get());
         let more = more.ok_or(InsertError::TooFarAhead)?;
-        let place = self.place(dot.id);
-        if let Some(entry) = place.and_then(|place| self.entries.get_mut(place)) {
+        let index = self.index(dot.id);
+        if let Some(entry) = index.and_then(|index| self.entries.get_mut(index)) {
             entry.1 = more;
             return Ok(true);
         }
@@ -173,15 +173,15 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
     }
 
     #[inline]
-    fn place(&self, id: I) -> Option<usize> {
+    fn index(&self, id: I) -> Option<usize> {
         self.entries.binary_search_by(|entry| entry.0.cmp(&id)).ok()
     }
 
     #[inline]
     fn known(&self, id: I) -> Known {
-        let place = self.place(id);
-        place
-            .and_then(|place| self.entries.get(place))
+        let index = self.index(id);
+        index
+            .and_then(|index| self.entries.get(index))
             .map_or(Known::NOTHING, |entry| entry.1)
     }
 
@@ -206,7 +206,7 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
     fn push(&mut self, id: I, base: u64, ahead: u64) -> Result<(), DecodeError> {
         let known = Known { base, ahead };
         let in_order = self.entries.last().is_none_or(|last| last.0 < id);
-        if !in_order || !known.is_sound() {
+        if !in_order || !known.is_valid() {
             return Err(DecodeError::NotCanonical);
         }
         let pushed = self.entries.push((id, known));
@@ -243,7 +243,7 @@ impl Known {
     #[inline]
     fn with(self, counter: u64) -> Option<Self> {
         let ahead = self.ahead | self.bit(counter)?;
-        Some(Self { ahead, ..self }.settled())
+        Some(Self { ahead, ..self }.normalised())
     }
 
     fn merged(self, other: Self) -> Self {
@@ -253,7 +253,7 @@ impl Known {
             (other, self)
         };
         let ahead = high.ahead | low.ahead_of(high.base);
-        Self { ahead, ..high }.settled()
+        Self { ahead, ..high }.normalised()
     }
 
     /// Whether this is a superset of `other`.
@@ -282,7 +282,7 @@ impl Known {
     }
 
     /// Whether the entry is non-empty and normalised, and has no update beyond `u64::MAX`.
-    fn is_sound(self) -> bool {
+    fn is_valid(self) -> bool {
         let highest = u64::BITS.saturating_sub(self.ahead.leading_zeros());
         self != Self::NOTHING
             && self.ahead & 1 == 0
@@ -292,8 +292,8 @@ impl Known {
     /// The mask of an update, or `None` if it is outside the window.
     #[inline]
     fn bit(self, counter: u64) -> Option<u64> {
-        let place = counter.checked_sub(self.base)?.checked_sub(1)?;
-        1_u64.checked_shl(u32::try_from(place).ok()?)
+        let index = counter.checked_sub(self.base)?.checked_sub(1)?;
+        1_u64.checked_shl(u32::try_from(index).ok()?)
     }
 
     /// The window relative to `base`, which must be at least `self.base`.
@@ -304,7 +304,7 @@ impl Known {
 
     /// Advances the base over the updates that follow it without a gap.
     #[inline]
-    fn settled(self) -> Self {
+    fn normalised(self) -> Self {
         let run = self.ahead.trailing_ones();
         Self {
             base: self.base.saturating_add(run.into()),

@@ -302,7 +302,7 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
         // A replica's values are adjacent, so it has too many if the value `PER_REPLICA` positions
         // back is also its own.
         let first = self.values.len().checked_sub(Self::PER_REPLICA);
-        let first = first.and_then(|place| self.values.get(place));
+        let first = first.and_then(|index| self.values.get(index));
         if first.is_some_and(|(own, _)| own.id == dot.id) {
             return Err(DecodeError::Capacity);
         }

@@ -30,7 +30,7 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 /// let mut phone = laptop.clone();
 /// assert_eq!(phone.causality(&laptop), Causality::Equal);
 /// phone.increment("phone")?;
-/// assert_eq!(phone.causality(&laptop), Causality::After); // the laptop can just take it over
+/// assert_eq!(phone.causality(&laptop), Causality::After); // no conflict
 /// laptop.increment("laptop")?;
 /// assert_eq!(phone.causality(&laptop), Causality::Concurrent); // a conflict
 /// # Ok::<(), clocks::version::IncrementError>(())

@@ -40,7 +40,7 @@ fn calls() -> impl Strategy<Value = Vec<Call>> {
 }
 
 /// Checks that both clocks return the same result and have the same state after each call.
-fn hlc_is_as_the_plain_clock<S: Storage>(start: u64, calls: &[Call]) {
+fn check_hlc_matches_plain<S: Storage>(start: u64, calls: &[Call]) {
     let start = Time::from_bits(start);
     let mut plain = hybrid::Clock::<4>::restore(LIMITS, start);
     let shared = AtomicHlc::<4, S>::new(LIMITS);
@@ -67,7 +67,7 @@ fn hlc_is_as_the_plain_clock<S: Storage>(start: u64, calls: &[Call]) {
 }
 
 /// `None` is a tick, and `Some` observes that counter.
-fn lamport_is_as_the_plain_clock<S: Storage>(start: u64, calls: &[Option<u64>]) {
+fn check_lamport_matches_plain<S: Storage>(start: u64, calls: &[Option<u64>]) {
     let mut plain = lamport::Clock::restore(100, start);
     let shared = AtomicLamport::<S>::new(100);
     shared.resume_after(start).unwrap();
@@ -85,28 +85,28 @@ fn lamport_is_as_the_plain_clock<S: Storage>(start: u64, calls: &[Option<u64>]) 
 
 proptest! {
     #[test]
-    fn shared_hybrid_clock_says_what_the_plain_one_says(
+    fn atomic_hlc_matches_the_plain_clock(
         start in prop_oneof![Just(0), (1_u64 << 32) - 99..1 << 32, Just(u64::MAX)],
         calls in calls(),
     ) {
-        hlc_is_as_the_plain_clock::<Word64>(start, &calls);
-        hlc_is_as_the_plain_clock::<Words32>(start, &calls);
+        check_hlc_matches_plain::<Word64>(start, &calls);
+        check_hlc_matches_plain::<Words32>(start, &calls);
     }
 
     #[test]
-    fn shared_lamport_clock_says_what_the_plain_one_says(
+    fn atomic_lamport_matches_the_plain_clock(
         is_near_the_end: bool,
         calls in prop::collection::vec(prop::option::of(0..250_u64), 1..60),
     ) {
         let start = if is_near_the_end { u64::MAX - 200 } else { u64::from(u32::MAX) - 100 };
         let calls: Vec<_> = calls.into_iter().map(|call| call.map(|by| start.saturating_add(by))).collect();
-        lamport_is_as_the_plain_clock::<Word64>(start, &calls);
-        lamport_is_as_the_plain_clock::<Words32>(start, &calls);
+        check_lamport_matches_plain::<Word64>(start, &calls);
+        check_lamport_matches_plain::<Words32>(start, &calls);
     }
 }
 
 #[test]
-fn an_older_start_does_not_take_the_clock_back() {
+fn resuming_from_an_older_counter_does_not_go_back() {
     let clock: AtomicLamport = AtomicLamport::new(1);
     clock.resume_after(9).unwrap();
     clock.resume_after(5).unwrap();
@@ -117,7 +117,7 @@ const THREADS: usize = 4;
 const ROUNDS: u64 = 5_000;
 
 /// Checks that each counter is issued exactly once, and that each thread's counters increase.
-fn threads_share_the_numbers<S: Storage + Sync>() {
+fn check_lamport_threads<S: Storage + Sync>() {
     // Start so that the upper half changes during the run.
     let all = THREADS as u64 * ROUNDS;
     let start = u64::from(u32::MAX) - all / 2;
@@ -135,7 +135,7 @@ fn threads_share_the_numbers<S: Storage + Sync>() {
 }
 
 /// Threads with different physical clocks issue timestamps and observe each other's.
-fn threads_share_the_times<S: Storage + Sync>() {
+fn check_hlc_threads<S: Storage + Sync>() {
     let wide = Duration::from_secs(1_000);
     let clock = AtomicHlc::<12, S>::new(Limits {
         accept_ahead: wide,
@@ -170,14 +170,14 @@ fn threads_share_the_times<S: Storage + Sync>() {
 
 #[test]
 fn threads_get_no_stamp_twice() {
-    threads_share_the_numbers::<Word64>();
-    threads_share_the_numbers::<Words32>();
-    threads_share_the_times::<Word64>();
-    threads_share_the_times::<Words32>();
+    check_lamport_threads::<Word64>();
+    check_lamport_threads::<Words32>();
+    check_hlc_threads::<Word64>();
+    check_hlc_threads::<Words32>();
 }
 
 #[test]
-fn shared_clocks_take_as_much_as_their_page_says() {
+fn sizes_are_as_documented() {
     assert_eq!(size_of::<AtomicLamport<Word64>>(), 8 + 8);
     assert_eq!(size_of::<AtomicHlc<12, Word64>>(), 8 + 16);
     // Rounded up to the alignment of the limits.

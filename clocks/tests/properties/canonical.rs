@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 /// Checks that a value round-trips, that truncated and extended input is rejected, and that a short
 /// buffer is an error. Returns the encoding.
-pub(crate) fn comes_back<T: Canonical + PartialEq + core::fmt::Debug>(value: &T) -> Vec<u8> {
+pub(crate) fn round_trip<T: Canonical + PartialEq + core::fmt::Debug>(value: &T) -> Vec<u8> {
     let mut buffer = vec![0; T::LEN_MAX];
     let bytes = value
         .to_bytes(&mut buffer)
@@ -22,27 +22,27 @@ pub(crate) fn comes_back<T: Canonical + PartialEq + core::fmt::Debug>(value: &T)
 }
 
 /// Checks that the input either is rejected or is the encoding of the decoded value.
-pub(crate) fn reading_is_total<T: Canonical + PartialEq + core::fmt::Debug>(bytes: &[u8]) {
+pub(crate) fn check_decoding<T: Canonical + PartialEq + core::fmt::Debug>(bytes: &[u8]) {
     if let Ok(value) = T::from_bytes(bytes) {
-        assert_eq!(comes_back(&value), bytes);
+        assert_eq!(round_trip(&value), bytes);
     }
 }
 
 proptest! {
     #[test]
     fn bytes_sort_as_numbers_do(a: u64, b: u64, c: u16, d: u16) {
-        prop_assert_eq!(comes_back(&a).cmp(&comes_back(&b)), a.cmp(&b));
-        prop_assert_eq!(comes_back(&c).cmp(&comes_back(&d)), c.cmp(&d));
+        prop_assert_eq!(round_trip(&a).cmp(&round_trip(&b)), a.cmp(&b));
+        prop_assert_eq!(round_trip(&c).cmp(&round_trip(&d)), c.cmp(&d));
         let (a, b) = (WallTime::from_micros(a), WallTime::from_micros(b));
-        prop_assert_eq!(comes_back(&a).cmp(&comes_back(&b)), a.cmp(&b));
+        prop_assert_eq!(round_trip(&a).cmp(&round_trip(&b)), a.cmp(&b));
     }
 
     #[test]
     fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..20)) {
-        reading_is_total::<u8>(&bytes);
-        reading_is_total::<u128>(&bytes);
-        reading_is_total::<[u8; 6]>(&bytes);
-        reading_is_total::<WallTime>(&bytes);
-        reading_is_total::<core::net::SocketAddrV4>(&bytes);
+        check_decoding::<u8>(&bytes);
+        check_decoding::<u128>(&bytes);
+        check_decoding::<[u8; 6]>(&bytes);
+        check_decoding::<WallTime>(&bytes);
+        check_decoding::<core::net::SocketAddrV4>(&bytes);
     }
 }

@@ -123,7 +123,7 @@ pub(crate) fn histories(processes_max: usize, events_max: usize) -> impl Strateg
 }
 
 /// Checks that merging is commutative, associative and idempotent.
-pub(crate) fn joins<Clock: PartialEq + std::fmt::Debug>(
+pub(crate) fn check_semilattice<Clock: PartialEq + std::fmt::Debug>(
     [a, b, c]: [&Clock; 3],
     merged: impl Fn(&Clock, &Clock) -> Clock,
 ) -> Result<(), TestCaseError> {
@@ -136,7 +136,7 @@ pub(crate) fn joins<Clock: PartialEq + std::fmt::Debug>(
 
 /// Process 0 sends a message to process 1, and process 2 has an unrelated event.
 #[test]
-fn oracle_knows_a_chain_and_a_stranger() {
+fn oracle_detects_ordered_and_concurrent_events() {
     let event = |process, kind| Event { process, kind };
     let history = History::new(
         3,

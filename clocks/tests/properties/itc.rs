@@ -17,9 +17,9 @@ proptest! {
     fn stamps_are_related_as_their_events_are(history in histories(5, 40)) {
         let mut members = vec![Stamp::<8>::seed()];
         while members.len() < history.processes {
-            let host = members.len() / 2;
-            let guest = members[host].fork().unwrap();
-            members.push(guest);
+            let parent = members.len() / 2;
+            let child = members[parent].fork().unwrap();
+            members.push(child);
         }
         let mut stamps: Vec<Events<8>> = Vec::new();
         for event in &history.events {

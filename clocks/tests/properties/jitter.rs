@@ -46,7 +46,7 @@ fn power_of_two_takes_a_single_draw() {
 /// A chi-squared test with `bound - 1` degrees of freedom. The threshold is ten standard deviations
 /// above the mean, which a uniform generator does not reach.
 #[test]
-fn numbers_below_a_bound_are_even() {
+fn numbers_below_a_bound_are_uniform() {
     let draws_per_value = 1_000;
     for bound in [2u64, 3, 5, 7, 10, 64, 100, 129] {
         let mut counts = vec![0i64; bound as usize];
@@ -69,7 +69,7 @@ fn numbers_below_a_bound_are_even() {
 
 /// Reducing modulo the bound would draw the lowest third twice as often as the others.
 #[test]
-fn numbers_below_a_large_bound_are_even() {
+fn numbers_below_a_large_bound_are_uniform() {
     let bound = u64::MAX / 4 * 3;
     let mut jitter = Jitter::new(9);
     let low = (0..30_000)
@@ -93,7 +93,7 @@ fn members_with_neighbouring_seeds_differ_in_a_range_of_one_millisecond() {
 }
 
 #[test]
-fn two_members_part_within_a_few_draws_even_in_a_range_of_two_microseconds() {
+fn two_members_diverge_within_a_few_draws_in_a_range_of_two_microseconds() {
     let (min, max) = (Duration::from_micros(7), Duration::from_micros(9));
     for seed in 0..1_000 {
         let (mut one, mut other) = (Jitter::new(seed), Jitter::new(seed + 1));

@@ -4,7 +4,7 @@ use clocks::lamport::{Clock, Exhausted, ObserveError, Stamp};
 use clocks::{Canonical, Causality};
 use proptest::prelude::*;
 
-use crate::canonical::{comes_back, reading_is_total};
+use crate::canonical::{check_decoding, round_trip};
 use crate::history::{self, History, Kind};
 
 fn stamps(history: &History) -> Vec<Stamp<u8>> {
@@ -40,12 +40,12 @@ proptest! {
     fn bytes_sort_as_stamps_do(a: (u64, u16), b: (u64, u16), same: bool) {
         let a = Stamp { counter: a.0, id: a.1 };
         let b = Stamp { counter: if same { a.counter } else { b.0 }, id: b.1 };
-        prop_assert_eq!(comes_back(&a).cmp(&comes_back(&b)), a.cmp(&b));
+        prop_assert_eq!(round_trip(&a).cmp(&round_trip(&b)), a.cmp(&b));
     }
 
     #[test]
     fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..12)) {
-        reading_is_total::<Stamp<u16>>(&bytes);
+        check_decoding::<Stamp<u16>>(&bytes);
     }
 }
 
@@ -55,7 +55,7 @@ fn stamp_has_these_bytes() {
         counter: 0x0102,
         id: 7_u16,
     };
-    assert_eq!(comes_back(&stamp), [0, 0, 0, 0, 0, 0, 1, 2, 0, 7]);
+    assert_eq!(round_trip(&stamp), [0, 0, 0, 0, 0, 0, 1, 2, 0, 7]);
     assert_eq!(Stamp::<[u8; 8]>::LEN_MAX, 16);
 }
 
@@ -85,7 +85,7 @@ fn smaller_number_does_not_mean_before() {
 
 /// At 50 events per millisecond, a 32-bit counter would wrap after a day and reverse the order.
 #[test]
-fn counting_goes_on_where_32_bits_end() {
+fn counter_continues_beyond_32_bits() {
     let last = u64::from(u32::MAX);
     let mut clock = Clock::restore(0, last);
     assert_eq!(clock.tick(), Ok(last + 1));
@@ -93,7 +93,7 @@ fn counting_goes_on_where_32_bits_end() {
 }
 
 #[test]
-fn numbers_end_with_an_error_and_do_not_start_again() {
+fn exhausted_counter_fails_and_does_not_wrap() {
     let mut clock = Clock::restore(u64::MAX, u64::MAX - 1);
     assert_eq!(clock.tick(), Ok(u64::MAX));
     let before = clock.clone();
@@ -126,7 +126,7 @@ fn one_message_cannot_use_up_the_clock() {
 
 /// Each small step is accepted, and in the end a correct process's message is rejected.
 #[test]
-fn one_liar_can_part_two_honest_clocks() {
+fn byzantine_sender_can_separate_two_correct_clocks() {
     let (mut misled, mut other) = (Clock::new(1_000), Clock::new(1_000));
     misled.observe(1_000).unwrap();
     let honest = misled.observe(2_000).unwrap();

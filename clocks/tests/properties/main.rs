@@ -13,7 +13,7 @@ mod canonical;
 ))]
 mod faults;
 /// The happens-before oracle for all clocks.
-#[allow(dead_code, reason = "with few features few judge by it")]
+#[allow(dead_code, reason = "only some features use the oracle")]
 mod history;
 #[cfg(feature = "hybrid")]
 mod hybrid;

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 proptest! {
     #[test]
-    fn offset_leads_from_local_to_wall_time(local: u64, wall: u64, other: i64) {
+    fn offset_converts_local_to_wall_time(local: u64, wall: u64, other: i64) {
         let offset = Offset::between(Instant::from_micros(local), WallTime::from_micros(wall));
         let exact = i128::from(wall) - i128::from(local);
         let clamped = exact.clamp(-i128::from(i64::MAX), i128::from(i64::MAX));

@@ -30,11 +30,11 @@ fn instants_and_durations_are_plain_microseconds() {
 /// Types with derived implementations. Those that validate their input have their own tests.
 #[cfg(all(feature = "lamport", feature = "vector", feature = "sync"))]
 #[test]
-fn values_come_back_from_a_format() {
+fn values_round_trip_through_serde() {
     use clocks::sync::{Path, cristian, discipline, ntp, ptp, synchroniser};
     use clocks::{Causality, Estimate, Offset, WallTime, bounded, hybrid, lamport, vector};
 
-    fn comes_back<T>(value: T)
+    fn round_trip<T>(value: T)
     where
         T: Serialize + for<'de> Deserialize<'de> + PartialEq + fmt::Debug,
     {
@@ -43,42 +43,42 @@ fn values_come_back_from_a_format() {
         assert_eq!(postcard::from_bytes(bytes), Ok(value));
     }
 
-    comes_back(WallTime::from_micros(300));
-    comes_back(Causality::Concurrent);
-    comes_back(lamport::Stamp {
+    round_trip(WallTime::from_micros(300));
+    round_trip(Causality::Concurrent);
+    round_trip(lamport::Stamp {
         counter: 300,
         id: 7_u16,
     });
-    comes_back(hybrid::Limits {
+    round_trip(hybrid::Limits {
         accept_ahead: Duration::from_micros(1),
         mint_ahead: Duration::MAX,
     });
-    comes_back(hybrid::Jump::Back(Duration::from_secs(1)));
+    round_trip(hybrid::Jump::Back(Duration::from_secs(1)));
     let mut bloom = vector::Bloom::<4, 2>::new();
     bloom.tick(1).unwrap();
-    comes_back(bloom.guess(&vector::Bloom::new()));
-    comes_back(bloom);
+    round_trip(bloom.guess(&vector::Bloom::new()));
+    round_trip(bloom);
     let mut sender = vector::delta::Clock::<3>::new(1, vector::Dense::new()).unwrap();
-    comes_back(sender.send(0).unwrap());
+    round_trip(sender.send(0).unwrap());
 
     let estimate = Estimate {
         at: Instant::from_micros(5),
         offset: Offset::from_micros(-300),
         error: Duration::from_micros(7),
     };
-    comes_back(estimate);
-    comes_back(bounded::Drift::from_ppb(50_000));
-    comes_back(bounded::Unknown::Disrupted);
-    comes_back(Path {
+    round_trip(estimate);
+    round_trip(bounded::Drift::from_ppb(50_000));
+    round_trip(bounded::Unknown::Disrupted);
+    round_trip(Path {
         delay_min: Duration::from_micros(1),
         asymmetry_max: Duration::from_micros(2),
     });
-    comes_back(cristian::Exchange {
+    round_trip(cristian::Exchange {
         sent: Instant::ZERO,
         server: estimate.interval(),
         received: Instant::MAX,
     });
-    comes_back(ptp::Exchange {
+    round_trip(ptp::Exchange {
         sync_sent_nanos: 1,
         sync_received_nanos: 2,
         sync_correction: -3,
@@ -86,15 +86,15 @@ fn values_come_back_from_a_format() {
         request_received_nanos: 5,
         request_correction: -6,
     });
-    comes_back(ntp::Packet {
+    round_trip(ntp::Packet {
         header: ntp::Header::CLIENT,
         ..ntp::Packet::default()
     });
-    comes_back(ntp::Sample {
+    round_trip(ntp::Sample {
         estimate,
         delay: Duration::ZERO,
     });
-    comes_back(ntp::Kiss::Other(*b"STEP"));
-    comes_back(discipline::Config::default());
-    comes_back(synchroniser::Config::default());
+    round_trip(ntp::Kiss::Other(*b"STEP"));
+    round_trip(discipline::Config::default());
+    round_trip(synchroniser::Config::default());
 }

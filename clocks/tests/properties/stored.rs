@@ -10,15 +10,15 @@ use clocks::{
     version,
 };
 
-const SPECIMENS: &str = include_str!("../specimens/stamps.txt");
+const FIXTURES: &str = include_str!("../specimens/stamps.txt");
 
 /// The stored fixtures by name, and the current encodings of the same values.
-struct Shelf {
+struct Fixtures {
     stored: BTreeMap<&'static str, Vec<u8>>,
     made: Vec<String>,
 }
 
-impl Shelf {
+impl Fixtures {
     fn open() -> Self {
         let line = |line: &'static str| {
             let (name, digits) = line.split_once(": ").expect("a name");
@@ -26,13 +26,13 @@ impl Shelf {
             (name, (0..digits.len()).step_by(2).map(byte).collect())
         };
         Self {
-            stored: SPECIMENS.lines().map(line).collect(),
+            stored: FIXTURES.lines().map(line).collect(),
             made: Vec::new(),
         }
     }
 
     /// Checks that the named fixture decodes to `value`, and that `value` encodes to it.
-    fn hold<T: Canonical + PartialEq + Debug>(&mut self, name: &str, value: &T) {
+    fn check<T: Canonical + PartialEq + Debug>(&mut self, name: &str, value: &T) {
         let mut buffer = [0; 512];
         let bytes = value.to_bytes(&mut buffer).expect("room");
         let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -48,8 +48,12 @@ impl Shelf {
             std::fs::write(path, self.made.join("\n") + "\n").expect("a file to write");
             return;
         }
-        assert!(self.stored.is_empty(), "not looked at: {:?}", self.stored);
-        assert_eq!(self.made.len(), SPECIMENS.lines().count());
+        assert!(
+            self.stored.is_empty(),
+            "unchecked fixtures: {:?}",
+            self.stored
+        );
+        assert_eq!(self.made.len(), FIXTURES.lines().count());
     }
 }
 
@@ -65,11 +69,11 @@ fn hybrid_times() -> [hybrid::Time; 2] {
 
 #[test]
 fn what_the_first_release_stored_means_the_same() {
-    let mut shelf = Shelf::open();
+    let mut fixtures = Fixtures::open();
     let wall = WallTime::from_micros(1_790_000_000_000_000);
-    shelf.hold("wall time", &wall);
-    shelf.hold("last wall time", &WallTime::from_micros(u64::MAX));
-    shelf.hold(
+    fixtures.check("wall time", &wall);
+    fixtures.check("last wall time", &WallTime::from_micros(u64::MAX));
+    fixtures.check(
         "lamport stamp",
         &lamport::Stamp {
             counter: 0x0102_0304_0506,
@@ -77,8 +81,8 @@ fn what_the_first_release_stored_means_the_same() {
         },
     );
     let [first, second] = hybrid_times();
-    shelf.hold("hybrid time", &second);
-    shelf.hold(
+    fixtures.check("hybrid time", &second);
+    fixtures.check(
         "hybrid stamp",
         &hybrid::Stamp {
             time: second,
@@ -86,66 +90,66 @@ fn what_the_first_release_stored_means_the_same() {
         },
     );
     let around = bounded::Interval::around(wall, Duration::from_millis(3));
-    shelf.hold("interval", &around);
+    fixtures.check("interval", &around);
     let stamp = bounded::Stamp::new(first, around).expect("not in the future");
-    shelf.hold("bounded stamp", &stamp);
-    vectors(&mut shelf);
-    versions(&mut shelf);
-    trees(&mut shelf);
-    shelf.hold("ntp timestamp", &sync::ntp::Timestamp::at(wall));
-    shelf.close();
+    fixtures.check("bounded stamp", &stamp);
+    vectors(&mut fixtures);
+    versions(&mut fixtures);
+    trees(&mut fixtures);
+    fixtures.check("ntp timestamp", &sync::ntp::Timestamp::at(wall));
+    fixtures.close();
 }
 
-fn vectors(shelf: &mut Shelf) {
+fn vectors(fixtures: &mut Fixtures) {
     let counters = [1, 0x0203, 0, u64::MAX - 1];
-    shelf.hold("dense vector", &vector::Dense::from_counters(counters));
+    fixtures.check("dense vector", &vector::Dense::from_counters(counters));
     let mut sparse = vector::Sparse::<u64, 8>::new();
     for process in [9, 4, 9, 70_000, 4, 9] {
         sparse.tick(process).expect("room");
     }
-    shelf.hold("sparse vector", &sparse);
+    fixtures.check("sparse vector", &sparse);
     let mut matrix = vector::Matrix::<3>::new(1).expect("a member");
     matrix.tick().expect("room");
-    shelf.hold("matrix", &matrix);
+    fixtures.check("matrix", &matrix);
     let mut bloom = vector::Bloom::<16, 3>::new();
     for event in 0..10 {
         bloom.tick(event).expect("room");
     }
-    shelf.hold("bloom clock", &bloom);
+    fixtures.check("bloom clock", &bloom);
     let known = vector::Dense::from_counters([7, 0x0102, 0]);
     let sender = vector::delta::Clock::<3>::new(1, known);
     let delta = sender.expect("a member").send(2);
-    shelf.hold("delta", &delta.expect("another member"));
+    fixtures.check("delta", &delta.expect("another member"));
 }
 
-fn versions(shelf: &mut Shelf) {
+fn versions(fixtures: &mut Fixtures) {
     let mut past = version::VersionVector::<u16, 4>::new();
     for replica in [3, 1, 3, 0x0102] {
         past.increment(replica).expect("room");
     }
-    shelf.hold("version vector", &past);
+    fixtures.check("version vector", &past);
     let dot = past.clone().increment(3).expect("room");
-    shelf.hold("dot", &dot);
+    fixtures.check("dot", &dot);
     let dotted = version::Dotted::new(dot, past.clone());
-    shelf.hold("dotted version", &dotted.expect("the next dot"));
+    fixtures.check("dotted version", &dotted.expect("the next dot"));
     let mut siblings = version::Siblings::<u16, u32, 1, 3>::new();
     let nothing = version::VersionVector::new();
     for value in [70_000, 5, 6] {
         siblings.event(&nothing, 3, value).expect("room");
     }
-    shelf.hold("siblings", &siblings);
+    fixtures.check("siblings", &siblings);
     let mut source = version::VersionVector::<u16, 1>::new();
     let dots = [(); 5].map(|()| source.increment(5).expect("room"));
     let mut knowledge = version::Knowledge::<u16, 2>::new();
     for known in [0, 1, 3, 4] {
         knowledge.insert(dots[known]).expect("room");
     }
-    shelf.hold("knowledge with a gap", &knowledge);
+    fixtures.check("knowledge with a gap", &knowledge);
 }
 
-fn trees(shelf: &mut Shelf) {
+fn trees(fixtures: &mut Fixtures) {
     let mut left = itc::Stamp::<16>::seed();
-    shelf.hold("seed of interval trees", &left);
+    fixtures.check("seed of interval trees", &left);
     let mut right = left.fork().expect("room");
     let mut third = right.fork().expect("room");
     for _ in 0..2 {
@@ -154,15 +158,15 @@ fn trees(shelf: &mut Shelf) {
     }
     right.event().expect("room");
     right.receive(left.peek()).expect("room");
-    shelf.hold("interval tree stamp", &right);
-    shelf.hold("interval tree events", third.peek());
+    fixtures.check("interval tree stamp", &right);
+    fixtures.check("interval tree events", third.peek());
 }
 
 /// Without these cases, a decoder that skips part of its input would pass the test above.
 #[test]
-fn a_damaged_specimen_is_refused_by_name() {
-    let shelf = Shelf::open();
-    let stored = |name: &str| shelf.stored[name].clone();
+fn damaged_fixture_is_rejected_with_the_right_error() {
+    let fixtures = Fixtures::open();
+    let stored = |name: &str| fixtures.stored[name].clone();
     let [dense, sparse] = ["dense vector", "sparse vector"].map(stored);
     let cut = vector::Dense::<4>::from_bytes(&dense[1..]);
     assert_eq!(cut, Err(DecodeError::TooShort));

@@ -156,7 +156,7 @@ fn declared(path: &Path, module: &str, names: &mut Vec<[String; 2]>) {
         // Unit structs are errors and have no size.
         for structure in structures.filter(|rest| !rest.ends_with(';') || rest.contains('(')) {
             let name = structure
-                .split(|letter: char| !letter.is_alphanumeric())
+                .split(|ch: char| !ch.is_alphanumeric())
                 .next()
                 .unwrap();
             names.push([format!("{module}{name}"), format!("{inner}{name}")]);

@@ -73,7 +73,7 @@ fn observation_once_per_wrap_period_is_enough() {
 
 /// This is the limit that the documentation warns of.
 #[test]
-fn wrap_that_nobody_observed_is_lost() {
+fn unobserved_wrap_is_lost() {
     let mut clock = clock(1_000_000);
     assert_eq!(clock.observe(7), Instant::from_micros(7));
     assert_eq!(clock.observe(shown((1 << 32) + 7)), Instant::from_micros(7));

@@ -141,9 +141,9 @@ fn tables_with_other_deadlines_have_other_hashes() {
 
 /// An incorrect key, with indexes outside the table and an incomplete `from_index`.
 #[derive(Clone, Copy)]
-struct Liar(usize);
+struct BrokenKey(usize);
 
-impl TimerKey for Liar {
+impl TimerKey for BrokenKey {
     const COUNT: usize = 3;
 
     fn index(self) -> usize {
@@ -157,15 +157,15 @@ impl TimerKey for Liar {
 
 #[test]
 fn broken_key_loses_timers_but_neither_panics_nor_spins() {
-    let mut table = TimerTable::<Liar, 3>::new();
+    let mut table = TimerTable::<BrokenKey, 3>::new();
     for index in [3, usize::MAX] {
-        table.set(Liar(index), at(0));
-        table.clear(Liar(index));
-        assert!(!table.is_set(Liar(index)));
+        table.set(BrokenKey(index), at(0));
+        table.clear(BrokenKey(index));
+        assert!(!table.is_set(BrokenKey(index)));
     }
     assert_eq!(table.next(), None);
     for index in 0..3 {
-        table.set(Liar(index), at(0));
+        table.set(BrokenKey(index), at(0));
     }
     assert_eq!(table.pop_expired(at(0)).map(|key| key.0), Some(2));
     assert_eq!(table.next(), None);

@@ -63,7 +63,7 @@ fn recorded<W: Clone>(history: &history::History, what: &W) -> Vec<Event<W, 4>> 
 
 /// A sensor reports to a logger through a relay. `UPDATE=1 cargo test -p clocks --features trace
 /// happens_before` regenerates `happens_before.svg` from these events.
-fn story() -> Vec<Event<&'static str, 3>> {
+fn example() -> Vec<Event<&'static str, 3>> {
     stamped([
         (0, None, false, "wakes"),
         (2, None, false, "starts a log"),
@@ -79,12 +79,12 @@ fn story() -> Vec<Event<&'static str, 3>> {
     ])
 }
 
-const PLACES: [&str; 3] = ["sensor", "relay", "logger"];
+const PROCESSES: [&str; 3] = ["sensor", "relay", "logger"];
 
 #[test]
 fn text_shows_lanes_labels_and_where_a_message_comes_from() {
-    let events = story();
-    let text = History::new(PLACES, &events).text().to_string();
+    let events = example();
+    let text = History::new(PROCESSES, &events).text().to_string();
     let expected = "
      sensor                         relay                          logger
   0  ● wakes                        │                              │
@@ -104,7 +104,7 @@ fn text_shows_lanes_labels_and_where_a_message_comes_from() {
 
 #[test]
 fn the_picture_of_happens_before_is_up_to_date() {
-    let svg = History::new(PLACES, &story()).svg(Some(5)).to_string();
+    let svg = History::new(PROCESSES, &example()).svg(Some(5)).to_string();
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("happens_before.svg");
     if std::env::var_os("UPDATE").is_some() {
         fs::write(&path, &svg).unwrap();
@@ -112,7 +112,7 @@ fn the_picture_of_happens_before_is_up_to_date() {
     let found = fs::read_to_string(&path).unwrap_or_default();
     assert!(
         found == svg,
-        "{} is out of date; UPDATE=1 rewrites it, and the picture wants to be looked at",
+        "{} is out of date; UPDATE=1 rewrites it; check the new picture",
         path.display()
     );
 }
@@ -120,13 +120,13 @@ fn the_picture_of_happens_before_is_up_to_date() {
 #[test]
 fn a_full_recorder_forgets_the_oldest() {
     let mut recorder = Recorder::<_, 3, 8>::new();
-    for event in story() {
+    for event in example() {
         recorder.record(event);
     }
     assert_eq!(recorder.forgotten(), 3);
-    assert_eq!(recorder.events(), &story()[3..]);
+    assert_eq!(recorder.events(), &example()[3..]);
     // The send event of the first message was dropped.
-    let history = History::new(PLACES, recorder.events());
+    let history = History::new(PROCESSES, recorder.events());
     assert!(history.text().to_string().contains("├?──"));
     let dashed = "stroke-dasharray";
     assert_eq!(history.svg(None).to_string().matches(dashed).count(), 1);
@@ -140,8 +140,8 @@ fn an_event_is_as_large_as_the_documentation_says() {
 
 #[cfg(feature = "serde")]
 #[test]
-fn events_travel_to_who_draws_them() {
-    for event in story() {
+fn events_round_trip_through_serde() {
+    for event in example() {
         let mut buffer = [0; 64];
         let bytes = postcard::to_slice(&event, &mut buffer).unwrap();
         assert_eq!(postcard::from_bytes(bytes), Ok(event));
@@ -152,16 +152,16 @@ fn events_travel_to_who_draws_them() {
 struct Full(usize);
 
 impl Write for Full {
-    fn write_str(&mut self, words: &str) -> fmt::Result {
-        self.0 = self.0.checked_sub(words.len()).ok_or(fmt::Error)?;
+    fn write_str(&mut self, label: &str) -> fmt::Result {
+        self.0 = self.0.checked_sub(label.len()).ok_or(fmt::Error)?;
         Ok(())
     }
 }
 
 #[test]
 fn errors_of_the_writer_are_passed_on() {
-    let events = story();
-    let history = History::new(PLACES, &events);
+    let events = example();
+    let history = History::new(PROCESSES, &events);
     let outputs: [&dyn fmt::Display; 3] =
         [&history.text(), &history.svg(Some(5)), &history.shiviz()];
     for output in outputs {
@@ -213,8 +213,8 @@ fn compare(a: &BTreeMap<String, u64>, b: &BTreeMap<String, u64>) -> Causality {
 }
 
 #[test]
-fn words_that_look_like_a_clock_are_no_event() {
-    let mut events = story();
+fn label_that_looks_like_a_clock_is_not_parsed_as_one() {
+    let mut events = example();
     for (event, what) in events.iter_mut().zip([
         "set {\"a\":1}",
         " {\"a\":1}",
@@ -233,8 +233,8 @@ fn words_that_look_like_a_clock_are_no_event() {
     let read = shiviz(&log);
     assert_eq!(read.len(), events.len(), "{log}");
     for ((what, host, clock), event) in read.iter().zip(&events) {
-        let letters = |words: &str| words.replace(|c: char| c.is_whitespace(), "");
-        assert_eq!(letters(what), letters(event.what));
+        let without_spaces = |label: &str| label.replace(|c: char| c.is_whitespace(), "");
+        assert_eq!(without_spaces(what), without_spaces(event.what));
         assert_eq!(host, ["_a_b\"_{", "\\", "ü"][event.process]);
         assert_eq!(clock[host], event.stamp.counters()[event.process]);
     }
@@ -254,7 +254,7 @@ fn texts(svg: &str) -> Vec<(i64, i64, String)> {
 
 proptest! {
     #[test]
-    fn concurrent_pairs_are_those_of_the_judge(history in history::histories(4, 30)) {
+    fn concurrent_pairs_match_the_oracle(history in history::histories(4, 30)) {
         let events = recorded(&history, &"");
         let found: Vec<_> = History::new(NAMES, &events).concurrent().collect();
         let mut expected: Vec<_> = history
@@ -266,7 +266,7 @@ proptest! {
     }
 
     #[test]
-    fn clocks_of_a_log_say_what_the_judge_says(
+    fn clocks_in_a_shiviz_log_match_the_oracle(
         history in history::histories(4, 20),
         what: String,
     ) {
@@ -280,19 +280,19 @@ proptest! {
     }
 
     #[test]
-    fn events_of_several_recorders_find_an_order(history in history::histories(4, 20)) {
+    fn arrange_respects_causality(history in history::histories(4, 20)) {
         let mut events = recorded(&history, &"");
         events.sort_by_key(|event| event.process);
         arrange(&mut events);
-        for (place, event) in events.iter().enumerate() {
-            for earlier in &events[..place] {
+        for (index, event) in events.iter().enumerate() {
+            for earlier in &events[..index] {
                 prop_assert_ne!(event.causality(earlier), Causality::Before);
             }
         }
     }
 
     #[test]
-    fn words_do_not_change_the_grammar_of_a_picture(
+    fn labels_cannot_inject_svg_markup(
         history in history::histories(4, 10),
         what: String,
     ) {
@@ -311,7 +311,7 @@ proptest! {
     }
 
     #[test]
-    fn every_message_has_its_arrow_and_no_words_stand_on_words(
+    fn every_message_has_an_arrow_and_labels_do_not_overlap(
         history in history::histories(4, 30),
         chosen in 0..30_usize,
     ) {
@@ -322,11 +322,11 @@ proptest! {
         // The time axis has one more arrowhead.
         prop_assert_eq!(svg.matches("marker-end").count(), arrivals + 1);
         let texts = texts(&svg);
-        for (place, (x, y, words)) in texts.iter().enumerate() {
-            for (other_x, other_y, _) in &texts[..place] {
-                let width = 6 * i64::try_from(words.chars().count()).unwrap();
+        for (index, (x, y, label)) in texts.iter().enumerate() {
+            for (other_x, other_y, _) in &texts[..index] {
+                let width = 6 * i64::try_from(label.chars().count()).unwrap();
                 let is_apart = (other_y - y).abs() >= 14 || other_x - x > width || x > other_x;
-                prop_assert!(is_apart, "{words:?} at {x} {y} and {other_x} {other_y}");
+                prop_assert!(is_apart, "{label:?} at {x} {y} and {other_x} {other_y}");
             }
         }
     }

@@ -33,7 +33,7 @@ fn stamps<Clock: Clone>(
 }
 
 /// Checks that timestamps are related exactly as their events are.
-fn judge<Clock>(
+fn check_causality<Clock>(
     history: &History,
     stamps: &[Clock],
     causality: impl Fn(&Clock, &Clock) -> Causality,

@@ -17,7 +17,7 @@ use clocks::version::{Dot, Incarnation};
 use clocks::{Canonical, DecodeError};
 use proptest::prelude::*;
 
-use crate::canonical::{comes_back, reading_is_total};
+use crate::canonical::{check_decoding, round_trip};
 
 /// The dot of update `counter` of replica `id`.
 fn dot<I>(id: I, counter: u64) -> Dot<I> {
@@ -29,13 +29,13 @@ proptest! {
     #[test]
     fn dots_sort_as_their_bytes(a: (u16, u32, u64), b: (u16, u32, u64)) {
         let [a, b] = [a, b].map(|(id, epoch, counter)| dot(Incarnation { id, epoch }, counter.max(1)));
-        prop_assert_eq!(comes_back(&a).cmp(&comes_back(&b)), a.cmp(&b));
+        prop_assert_eq!(round_trip(&a).cmp(&round_trip(&b)), a.cmp(&b));
     }
 
     #[test]
     fn any_bytes_are_a_dot_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..20)) {
-        reading_is_total::<Dot<u8>>(&bytes);
-        reading_is_total::<Dot<Incarnation<u16>>>(&bytes);
+        check_decoding::<Dot<u8>>(&bytes);
+        check_decoding::<Dot<Incarnation<u16>>>(&bytes);
     }
 }
 
@@ -49,7 +49,7 @@ fn dot_has_golden_bytes() {
         4,
     );
     assert_eq!(
-        comes_back(&change),
+        round_trip(&change),
         [1, 2, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4]
     );
     let zeroth = Dot::<u8>::from_bytes(&[7, 0, 0, 0, 0, 0, 0, 0, 0]);

@@ -110,20 +110,20 @@ impl Exchange {
         assumptions: &Assumptions,
     ) -> Result<Sample, Refusal> {
         self.check(answer)?;
-        let held = answer
+        let processing = answer
             .transmit
             .since(answer.receive)
             .ok_or(Refusal::Impossible)?;
         let elapsed = now.saturating_since(self.asked_at);
-        let inexact = precision(answer.precision).saturating_add(assumptions.precision);
+        let imprecision = precision(answer.precision).saturating_add(assumptions.precision);
 
         // Neither packet can arrive before it was sent, which bounds the offset on both sides.
-        let heard = i128::from(answer.receive.wall(assumptions.pivot).as_micros());
-        let answered = heard.saturating_add(i128::from(held.as_micros()));
-        let sure = i128::from(assumptions.path.one_way_min().as_micros())
-            .saturating_sub(i128::from(inexact.as_micros()));
-        let latest = heard - i128::from(self.asked_at.as_micros()) - sure;
-        let earliest = answered - i128::from(now.as_micros()) + sure;
+        let server_received = i128::from(answer.receive.wall(assumptions.pivot).as_micros());
+        let server_sent = server_received.saturating_add(i128::from(processing.as_micros()));
+        let delay_min = i128::from(assumptions.path.one_way_min().as_micros())
+            .saturating_sub(i128::from(imprecision.as_micros()));
+        let latest = server_received - i128::from(self.asked_at.as_micros()) - delay_min;
+        let earliest = server_sent - i128::from(now.as_micros()) + delay_min;
         let drift = assumptions.drift;
         let mut estimate = path::estimate((self.asked_at, now), (earliest, latest), drift)
             .map_err(|_| Refusal::Impossible)?;
@@ -140,7 +140,9 @@ impl Exchange {
         }
         Ok(Sample {
             estimate,
-            delay: elapsed.saturating_sub(held).max(assumptions.precision),
+            delay: elapsed
+                .saturating_sub(processing)
+                .max(assumptions.precision),
         })
     }
 
@@ -156,11 +158,11 @@ impl Exchange {
         if answer.stratum == 0 {
             return Err(Refusal::Kiss(Kiss::from(answer.reference_id)));
         }
-        let knows = answer.stratum < 16
+        let is_synchronised = answer.stratum < 16
             && answer.header.leap() != Leap::Unsynchronised
             && answer.receive != Timestamp::UNKNOWN
             && answer.transmit != Timestamp::UNKNOWN;
-        if knows {
+        if is_synchronised {
             Ok(())
         } else {
             Err(Refusal::Unsynchronised)

@@ -66,8 +66,8 @@ impl Filter {
     /// Adds a sample, and drops the oldest if there are already eight.
     pub fn insert(&mut self, sample: Sample) {
         let mut pushed = sample;
-        for place in &mut self.samples {
-            mem::swap(place, &mut pushed);
+        for slot in &mut self.samples {
+            mem::swap(slot, &mut pushed);
         }
         if usize::from(self.taken) < STAGES {
             self.taken += 1;
@@ -91,9 +91,9 @@ impl Filter {
             }
             // Insert the error in sorted order, and drop the largest.
             let mut pushed = error;
-            for place in &mut errors {
-                if pushed < *place {
-                    mem::swap(place, &mut pushed);
+            for slot in &mut errors {
+                if pushed < *slot {
+                    mem::swap(slot, &mut pushed);
                 }
             }
         }

@@ -17,7 +17,7 @@ const MICROS_PER_SEC: u64 = 1_000_000;
 /// use clocks::WallTime;
 /// use clocks::sync::ntp::Timestamp;
 ///
-/// let built = WallTime::from_micros(1_767_225_600_000_000); // 1 January 2026: nothing here runs earlier
+/// let built = WallTime::from_micros(1_767_225_600_000_000); // 1 January 2026, the build date
 /// let after_the_turn = Timestamp::from_bits(5 << 32);
 /// assert_eq!(after_the_turn.wall(built).as_micros(), 2_085_978_501_000_000); // 7 February 2036, 06:28:21
 /// ```

@@ -89,7 +89,7 @@ impl core::error::Error for NoAgreement {}
 /// };
 /// let selection = select(&[says(100, 10), says(5_000, 3), None, says(106, 10)], 1).unwrap();
 /// assert_eq!(selection.estimate.offset.as_micros(), 103);
-/// assert_eq!(selection.estimate.error.as_micros(), 7); // what both have in common ends at 96 and at 110
+/// assert_eq!(selection.estimate.error.as_micros(), 7); // their overlap is 96 to 110
 /// assert_eq!(selection.standings[1], Standing::Liar);
 /// ```
 pub fn select<const N: usize>(
@@ -97,15 +97,15 @@ pub fn select<const N: usize>(
     liars_max: usize,
 ) -> Result<Selection<N>, NoAgreement> {
     let mut intervals = [Interval::default(); N];
-    let mut speaking = 0;
-    for (place, source) in intervals.iter_mut().zip(sources.iter().flatten()) {
-        *place = source.estimate.into();
-        speaking += 1;
+    let mut present = 0;
+    for (slot, source) in intervals.iter_mut().zip(sources.iter().flatten()) {
+        *slot = source.estimate.into();
+        present += 1;
     }
-    let intervals = intervals.get(..speaking).ok_or(NoAgreement)?;
+    let intervals = intervals.get(..present).ok_or(NoAgreement)?;
     let truth = enclose(intervals, liars_max).ok_or(NoAgreement)?;
     let overlap = intersection(intervals)
-        .or_else(|| enclose(intervals, speaking.saturating_sub(1) / 2))
+        .or_else(|| enclose(intervals, present.saturating_sub(1) / 2))
         .ok_or(NoAgreement)?;
 
     let mut standings = array::from_fn(|index| match sources.get(index) {
@@ -132,8 +132,8 @@ pub fn select<const N: usize>(
 }
 
 fn standing(source: &Source, overlap: Interval, truth: Interval) -> Standing {
-    let said = Interval::from(source.estimate);
-    if said.latest < truth.earliest || truth.latest < said.earliest {
+    let reported = Interval::from(source.estimate);
+    if reported.latest < truth.earliest || truth.latest < reported.earliest {
         Standing::Liar
     } else if overlap.contains(source.estimate.offset) {
         Standing::Survivor
@@ -174,8 +174,8 @@ fn farthest(sources: &[Option<Source>], standings: &[Standing]) -> Option<usize>
     let others = u64::try_from(survivors.clone().count())
         .ok()?
         .saturating_sub(1);
-    let steadiest = survivors.map(|(_, source)| source.jitter).min()?;
-    (spread > square(steadiest).saturating_mul(others)).then_some(farthest)
+    let jitter_min = survivors.map(|(_, source)| source.jitter).min()?;
+    (spread > square(jitter_min).saturating_mul(others)).then_some(farthest)
 }
 
 fn square(duration: Duration) -> u64 {

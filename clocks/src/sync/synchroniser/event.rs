@@ -45,62 +45,62 @@ pub enum Event {
 /// Bitmaps of the servers for which a condition holds, and of those for which it was reported.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-struct Marks {
-    so: u32,
-    told: u32,
+struct Condition {
+    active: u32,
+    reported: u32,
 }
 
-impl Marks {
+impl Condition {
     /// Updates the condition. Where it has ended, it is reported again if it recurs.
-    fn set(&mut self, so: u32) {
-        self.so = so;
-        self.told &= so;
+    fn set(&mut self, active: u32) {
+        self.active = active;
+        self.reported &= active;
     }
 
     fn next(&mut self) -> Option<usize> {
-        let untold = self.so & !self.told;
-        let server = usize::try_from(untold.trailing_zeros()).ok()?;
-        self.told |= bit(server);
-        (untold != 0).then_some(server)
+        let unreported = self.active & !self.reported;
+        let server = usize::try_from(unreported.trailing_zeros()).ok()?;
+        self.reported |= bit(server);
+        (unreported != 0).then_some(server)
     }
 }
 
 /// The pending events. They are derived from state, so there is no queue that could overflow.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub(super) struct News<const SERVERS: usize> {
-    unreachable: Marks,
-    lying: Marks,
+pub(super) struct PendingEvents<const SERVERS: usize> {
+    unreachable: Condition,
+    falsetickers: Condition,
     /// The latest unreported kiss code of each server.
     kisses: [Option<Kiss>; SERVERS],
-    told_synchronised: bool,
+    reported_synchronised: bool,
 }
 
-impl<const SERVERS: usize> News<SERVERS> {
+impl<const SERVERS: usize> PendingEvents<SERVERS> {
     pub(super) fn new() -> Self {
         Self {
-            unreachable: Marks::default(),
-            lying: Marks::default(),
+            unreachable: Condition::default(),
+            falsetickers: Condition::default(),
             kisses: array::from_fn(|_| None),
-            told_synchronised: false,
+            reported_synchronised: false,
         }
     }
 
     pub(super) fn unreachable(&mut self, server: usize) {
-        self.unreachable.set(self.unreachable.so | bit(server));
+        self.unreachable.set(self.unreachable.active | bit(server));
     }
 
     pub(super) fn reachable(&mut self, server: usize) {
-        self.unreachable.set(self.unreachable.so & !bit(server));
+        self.unreachable.set(self.unreachable.active & !bit(server));
     }
 
-    pub(super) fn lying(&mut self, servers: u32) {
-        self.lying.set(servers);
+    pub(super) fn falsetickers(&mut self, servers: u32) {
+        self.falsetickers.set(servers);
     }
 
     pub(super) fn kiss(&mut self, server: usize, kiss: Kiss) {
-        if let Some(place) = self.kisses.get_mut(server) {
-            *place = Some(kiss);
+        if let Some(slot) = self.kisses.get_mut(server) {
+            *slot = Some(kiss);
         }
     }
 
@@ -123,13 +123,13 @@ impl<const SERVERS: usize> News<SERVERS> {
         if let Some(server) = self.unreachable.next() {
             return Some(Event::Unreachable { server });
         }
-        if let Some(server) = self.lying.next() {
+        if let Some(server) = self.falsetickers.next() {
             return Some(Event::Liar { server });
         }
-        if self.told_synchronised == synchronised {
+        if self.reported_synchronised == synchronised {
             return None;
         }
-        self.told_synchronised = synchronised;
+        self.reported_synchronised = synchronised;
         Some(if synchronised {
             Event::Synchronised
         } else {

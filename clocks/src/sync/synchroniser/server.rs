@@ -10,9 +10,9 @@ use super::Config;
 
 /// The number of requests in a burst, which fills the filter. As many unanswered requests in a row
 /// mark a server unreachable.
-const IN_A_ROW: u8 = 8;
+const BURST_LEN: u8 = 8;
 
-const IN_A_ROW_INTERVAL: Duration = Duration::from_secs(2);
+const BURST_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -23,10 +23,10 @@ pub(super) struct Server {
     /// The configured minimum interval, or a longer one after a `RATE` kiss.
     interval_min: Duration,
     /// The number of requests left in the burst, including the next one.
-    in_a_row: u8,
+    burst_left: u8,
     unanswered: u8,
     /// The number of requests since the start, or `None` after the first valid response.
-    cold: Option<u8>,
+    startup_polls: Option<u8>,
 }
 
 impl Config {
@@ -38,8 +38,8 @@ impl Config {
         self.interval_max.max(self.shortest())
     }
 
-    fn in_a_row(&self) -> Duration {
-        self.shortest().min(IN_A_ROW_INTERVAL)
+    fn burst_interval(&self) -> Duration {
+        self.shortest().min(BURST_INTERVAL)
     }
 }
 
@@ -50,9 +50,9 @@ impl Server {
             exchange: None,
             interval: config.shortest(),
             interval_min: config.shortest(),
-            in_a_row: IN_A_ROW,
+            burst_left: BURST_LEN,
             unanswered: 0,
-            cold: Some(0),
+            startup_polls: Some(0),
         }
     }
 
@@ -69,7 +69,7 @@ impl Server {
     }
 
     pub(super) fn is_unreachable(&self) -> bool {
-        self.unanswered >= IN_A_ROW
+        self.unanswered >= BURST_LEN
     }
 
     pub(super) fn measure(&self, now: Instant, drift: Drift) -> Option<Measure> {
@@ -82,15 +82,17 @@ impl Server {
         if self.exchange.take().is_some() {
             self.unanswered = self.unanswered.saturating_add(1);
         }
-        self.in_a_row = self.in_a_row.saturating_sub(1);
-        self.cold = self.cold.map(|asked| asked.saturating_add(1));
-        if self.in_a_row > 0 {
-            return config.in_a_row();
+        self.burst_left = self.burst_left.saturating_sub(1);
+        self.startup_polls = self.startup_polls.map(|asked| asked.saturating_add(1));
+        if self.burst_left > 0 {
+            return config.burst_interval();
         }
         // Retry early, because after a power cut the server or the network may start later than
         // this client.
-        if let Some(asked) = self.cold {
-            let wait = config.in_a_row().saturating_mul(1 << (asked / IN_A_ROW));
+        if let Some(asked) = self.startup_polls {
+            let wait = config
+                .burst_interval()
+                .saturating_mul(1 << (asked / BURST_LEN));
             if wait < self.interval_min {
                 return wait;
             }
@@ -131,23 +133,23 @@ impl Server {
         sample: Sample,
         config: &Config,
     ) -> Option<Duration> {
-        let was_late = self.cold.take().is_some_and(|asked| asked > 1);
-        let mut begins_anew = was_late || self.is_unreachable();
+        let was_late = self.startup_polls.take().is_some_and(|asked| asked > 1);
+        let mut starts_burst = was_late || self.is_unreachable();
         if let Some(before) = self.contradicted(now, sample, config) {
             self.filter = Filter::new();
             // Burst only if the server was stable before, or one whose clock keeps jumping would
             // get bursts forever.
-            begins_anew |= before.dispersion <= config.assumptions.error_max;
+            starts_burst |= before.dispersion <= config.assumptions.error_max;
         }
         self.exchange = None;
         self.unanswered = 0;
         self.filter.insert(sample);
-        if begins_anew {
+        if starts_burst {
             self.interval = self.interval_min;
-            self.in_a_row = IN_A_ROW;
-            return Some(config.in_a_row());
+            self.burst_left = BURST_LEN;
+            return Some(config.burst_interval());
         }
-        if self.in_a_row == 0 {
+        if self.burst_left == 0 {
             self.adapt(now, config);
         }
         None
@@ -184,7 +186,7 @@ impl Server {
         if kiss != Kiss::Rate {
             return None;
         }
-        (self.in_a_row, self.cold) = (0, None);
+        (self.burst_left, self.startup_polls) = (0, None);
         self.interval = self.interval.saturating_mul(2).min(config.longest());
         self.interval_min = self.interval;
         Some(self.interval)
@@ -192,6 +194,6 @@ impl Server {
 
     pub(super) fn on_unreachable(&mut self) {
         self.exchange = None;
-        self.unanswered = IN_A_ROW;
+        self.unanswered = BURST_LEN;
     }
 }

@@ -4,7 +4,7 @@ use clocks::bounded::{Clock, Drift, Interval, Synchronised, Unknown};
 use clocks::{Duration, Estimate, Instant, Latest, Offset, Reading, WallTime};
 use proptest::prelude::*;
 
-use super::truth::World;
+use super::truth::SimTime;
 
 const VALIDITY: Duration = Duration::from_secs(1_000);
 
@@ -65,7 +65,7 @@ fn unknown_after_the_validity() {
     assert_eq!(
         clock.now(last),
         Err(Unknown::Expired),
-        "a clock that runs back revives nothing"
+        "an earlier reading does not undo the expiry"
     );
     // An expired estimate cannot be contradicted.
     let other = estimate(late.as_micros(), 1 << 40, 1);
@@ -121,7 +121,7 @@ fn contradiction_is_reported_and_neither_side_is_believed() {
 }
 
 #[test]
-fn one_wrong_estimate_is_forgotten_at_the_next() {
+fn next_estimate_replaces_a_wrong_one() {
     let mut clock = synchronised();
     clock.synchronise(estimate(1_000_001, 515, 6));
     clock.synchronise(estimate(1_000_002, 500, 10));
@@ -143,7 +143,7 @@ fn older_estimate_changes_nothing() {
 const DAY: u64 = 86_400_000_000;
 
 #[test]
-fn reading_far_ahead_is_over_after_two_estimates() {
+fn recovers_from_a_reading_far_ahead_after_two_estimates() {
     let mut clock = synchronised();
     assert_eq!(clock.now(at(DAY)), Err(Unknown::Expired));
     for local in [2_000_000, 3_000_000] {
@@ -194,7 +194,7 @@ fn commit_wait_beyond_the_validity_is_unknown() {
 
 /// The interval's lower end is before the epoch, and the wait must cover that part too.
 #[test]
-fn commit_wait_is_one_wait_for_a_group_that_was_just_founded() {
+fn commit_wait_near_the_epoch_takes_a_single_wait() {
     let mut clock = Clock::new(Drift::from_ppb(0), VALIDITY);
     clock.synchronise(estimate(1_000_000, -999_990, 500));
     let stamp = clock.now(at(1_000_000)).unwrap().latest();
@@ -243,17 +243,17 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 proptest! {
     #[test]
-    fn truth_is_inside_and_commits_are_externally_consistent(
+    fn interval_contains_true_time_and_commits_are_externally_consistent(
         steps in steps(),
         truth in 0..1_u64 << 60,
         origins: [u32; 3],
         drifts in prop::array::uniform3(0..10_000_000_u32),
     ) {
         let setup = [0, 1, 2].map(|i| (u64::from(origins[i]), drifts[i]));
-        let mut world = World::new(truth, &setup);
-        let mut clocks = [0, 1, 2].map(|i| Clock::new(world.drift(i), Duration::from_secs(100_000)));
+        let mut sim = SimTime::new(truth, &setup);
+        let mut clocks = [0, 1, 2].map(|i| Clock::new(sim.drift(i), Duration::from_secs(100_000)));
         for (index, clock) in clocks.iter_mut().enumerate() {
-            clock.synchronise(world.estimate(index, 0));
+            clock.synchronise(sim.estimate(index, 0));
         }
         let mut last_commit = None;
         let mut speed = [0; 3];
@@ -261,31 +261,31 @@ proptest! {
             match step {
                 Step::Pass { nanos, wander } => {
                     speed = wander;
-                    world.pass(nanos, |i| wander[i]);
+                    sim.pass(nanos, |i| wander[i]);
                 }
                 Step::Synchronise { clock, wrong } => {
                     // A second estimate for the same instant is not outdated.
-                    let verdict = clocks[clock].synchronise(world.estimate(clock, wrong));
+                    let verdict = clocks[clock].synchronise(sim.estimate(clock, wrong));
                     prop_assert_eq!(verdict, Synchronised::Agrees);
                 }
                 Step::Commit { clock: index } => {
                     let clock = &mut clocks[index];
-                    let stamp = clock.now(world.local(index)).unwrap().latest();
+                    let stamp = clock.now(sim.local(index)).unwrap().latest();
                     prop_assert!(last_commit < Some(stamp));
                     last_commit = Some(stamp);
-                    if let Some(until) = clock.commit_wait(world.local(index), stamp).unwrap() {
+                    if let Some(until) = clock.commit_wait(sim.local(index), stamp).unwrap() {
                         let sooner = until.saturating_sub(Duration::from_micros(1));
-                        let early = clock.clone().now(sooner.max(world.local(index))).unwrap();
+                        let early = clock.clone().now(sooner.max(sim.local(index))).unwrap();
                         prop_assert!(!early.definitely_after(stamp.into()), "no longer than needed");
-                        world.pass_until(index, until, |i| speed[i]);
+                        sim.pass_until(index, until, |i| speed[i]);
                     }
-                    prop_assert_eq!(clock.commit_wait(world.local(index), stamp), Ok(None));
-                    prop_assert!(world.truth() > stamp);
+                    prop_assert_eq!(clock.commit_wait(sim.local(index), stamp), Ok(None));
+                    prop_assert!(sim.truth() > stamp);
                 }
             }
             for (index, clock) in clocks.iter_mut().enumerate() {
-                let interval = clock.now(world.local(index)).unwrap();
-                prop_assert!(interval.contains(world.truth()), "{interval:?} {:?}", world.truth());
+                let interval = clock.now(sim.local(index)).unwrap();
+                prop_assert!(interval.contains(sim.truth()), "{interval:?} {:?}", sim.truth());
             }
         }
     }
@@ -319,7 +319,7 @@ proptest! {
     }
 
     #[test]
-    fn any_input_is_answered(
+    fn arbitrary_input_does_not_panic(
         ppb: u32,
         validity: u64,
         inputs in prop::collection::vec((0..4_u8, any::<u64>(), any::<i64>(), any::<u64>()), 1..20),
@@ -332,7 +332,7 @@ proptest! {
                 2 => {
                     let stamp = WallTime::from_micros(number);
                     if let Ok(Some(until)) = clock.commit_wait(at(local), stamp) {
-                        prop_assert!(until > at(local), "whoever waits gets on");
+                        prop_assert!(until > at(local), "a wait makes progress");
                     }
                 }
                 _ => _ = clock.valid_until(),

@@ -4,7 +4,7 @@ use clocks::bounded::{Drift, Interval};
 use clocks::{Canonical, DecodeError, Duration, WallTime};
 use proptest::prelude::*;
 
-use crate::canonical::{comes_back, reading_is_total};
+use crate::canonical::{check_decoding, round_trip};
 
 fn interval(earliest: u64, latest: u64) -> Interval {
     Interval::new(
@@ -50,7 +50,7 @@ fn relations_are_those_of_sets_of_times() {
 fn interval_cannot_be_inverted() {
     let (early, late) = (WallTime::from_micros(1), WallTime::from_micros(2));
     assert_eq!(Interval::new(late, early), None);
-    let bytes = [comes_back(&late), comes_back(&early)].concat();
+    let bytes = [round_trip(&late), round_trip(&early)].concat();
     assert_eq!(Interval::from_bytes(&bytes), Err(DecodeError::NotCanonical));
 }
 
@@ -67,11 +67,11 @@ fn inverted_interval_is_not_deserialised() {
 #[test]
 fn interval_has_golden_bytes() {
     let expected = [0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0, 3, 4];
-    assert_eq!(comes_back(&interval(0x102, 0x304)), expected);
+    assert_eq!(round_trip(&interval(0x102, 0x304)), expected);
 }
 
 #[test]
-fn useless_oscillator_says_nothing() {
+fn drift_of_one_half_is_unbounded() {
     for ppb in [500_000_000, 1_000_000_000, u32::MAX] {
         let drift = Drift::from_ppb(ppb);
         assert_eq!(drift.growth(Duration::ZERO), Duration::ZERO);
@@ -82,7 +82,7 @@ fn useless_oscillator_says_nothing() {
 proptest! {
     #[test]
     fn any_bytes_are_an_interval_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..20)) {
-        reading_is_total::<Interval>(&bytes);
+        check_decoding::<Interval>(&bytes);
     }
 
     /// The growth is at least the error of a clock that is slow by the full drift, and barely more.

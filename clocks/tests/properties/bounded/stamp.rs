@@ -5,8 +5,8 @@ use clocks::hybrid::{self, Limits, Time};
 use clocks::{Canonical, DecodeError, Duration, WallTime};
 use proptest::prelude::*;
 
-use super::truth::World;
-use crate::canonical::{comes_back, reading_is_total};
+use super::truth::SimTime;
+use crate::canonical::{check_decoding, round_trip};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -25,7 +25,7 @@ fn read_restarts_only_within_the_uncertainty() {
     assert_eq!(reader.read(time(100, 0)), Read::Visible);
     assert_eq!(reader.read(time(151, 0)), Read::Invisible);
     let Read::Restart(again) = reader.read(time(130, 3)) else {
-        panic!("it may have been there first");
+        panic!("the write is within the uncertainty window");
     };
     assert_eq!(again.read(time(120, 0)), Read::Visible);
     assert_eq!(again.read(time(130, 3)), Read::Visible);
@@ -43,7 +43,7 @@ fn stamp_from_the_future_is_refused() {
 
 #[test]
 fn stamp_has_golden_bytes_that_sort_as_it_does() {
-    let bytes = comes_back(&stamp(0x10, 0x203));
+    let bytes = round_trip(&stamp(0x10, 0x203));
     assert_eq!(bytes, [0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 2, 3]);
     assert_eq!(size_of::<Stamp>(), bytes.len());
     let inverted = [[0, 0, 0, 0, 0, 1, 0, 0], [0, 0, 0, 0, 0, 0, 0, 15]].concat();
@@ -82,21 +82,21 @@ struct Event {
 
 /// The stamp and the true time of each event, or `None` if a stamp was rejected.
 fn run(events: &[Event], errors: [i32; 3], driven: Driven) -> Option<Vec<(Stamp, WallTime)>> {
-    let mut world = World::new(1 << 40, &[(5, 50_000), (1 << 30, 200_000), (0, 10_000_000)]);
+    let mut sim = SimTime::new(1 << 40, &[(5, 50_000), (1 << 30, 200_000), (0, 10_000_000)]);
     let limits = Limits {
         accept_ahead: SECOND,
         mint_ahead: SECOND,
     };
     let mut machines = [0, 1, 2].map(|index| {
-        let mut clock = Clock::new(world.drift(index), Duration::MAX);
-        clock.synchronise(world.estimate(index, errors[index]));
+        let mut clock = Clock::new(sim.drift(index), Duration::MAX);
+        clock.synchronise(sim.estimate(index, errors[index]));
         (clock, hybrid::Clock::<12>::new(limits))
     });
     let mut stamps: Vec<(Stamp, WallTime)> = Vec::new();
     for event in events {
-        world.pass(event.after, |index| event.wander[index]);
+        sim.pass(event.after, |index| event.wander[index]);
         let (clock, hybrid) = &mut machines[event.machine];
-        let now = clock.now(world.local(event.machine)).unwrap();
+        let now = clock.now(sim.local(event.machine)).unwrap();
         let physical = match driven {
             Driven::ByEarliest => now.earliest(),
             Driven::ByLatest => now.latest(),
@@ -109,7 +109,7 @@ fn run(events: &[Event], errors: [i32; 3], driven: Driven) -> Option<Vec<(Stamp,
             Some(heard) => hybrid.observe(physical, heard.time()).unwrap(),
             None => hybrid.tick(physical).unwrap(),
         };
-        stamps.push((Stamp::new(time, now)?, world.truth()));
+        stamps.push((Stamp::new(time, now)?, sim.truth()));
     }
     Some(stamps)
 }
@@ -186,7 +186,7 @@ proptest! {
 
     #[test]
     fn any_bytes_are_a_stamp_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..20)) {
-        reading_is_total::<Stamp>(&bytes);
+        check_decoding::<Stamp>(&bytes);
     }
 
     #[test]
@@ -195,6 +195,6 @@ proptest! {
             let time = <Time>::from_bits(bits);
             Stamp::new(time, time.wall().saturating_add(Duration::from_micros(more)).into()).unwrap()
         });
-        prop_assert_eq!(comes_back(&a).cmp(&comes_back(&b)), a.cmp(&b));
+        prop_assert_eq!(round_trip(&a).cmp(&round_trip(&b)), a.cmp(&b));
     }
 }

@@ -6,7 +6,7 @@ const MICRO: u128 = 1_000_000_000_000;
 
 /// True time and drifting local clocks, at a resolution so fine that only readings are rounded.
 #[derive(Clone, Debug)]
-pub(crate) struct World {
+pub(crate) struct SimTime {
     truth: u128,
     clocks: Vec<Oscillator>,
 }
@@ -17,7 +17,7 @@ struct Oscillator {
     counted: u128,
 }
 
-impl World {
+impl SimTime {
     /// Starts at the true time `truth`. Each clock is given as its first reading and its maximum
     /// drift.
     pub(crate) fn new(truth: u64, clocks: &[(u64, u32)]) -> Self {
@@ -80,9 +80,9 @@ impl World {
 
 #[test]
 fn clocks_wander_within_their_drift() {
-    let mut world = World::new(5, &[(1_000, 100_000), (0, 0)]);
-    world.pass(1_000_000_000, |_| -128);
-    assert_eq!(world.truth(), WallTime::from_micros(1_000_005));
-    assert_eq!(world.local(0), Instant::from_micros(1_000_900));
-    assert_eq!(world.local(1), Instant::from_micros(1_000_000));
+    let mut sim = SimTime::new(5, &[(1_000, 100_000), (0, 0)]);
+    sim.pass(1_000_000_000, |_| -128);
+    assert_eq!(sim.truth(), WallTime::from_micros(1_000_005));
+    assert_eq!(sim.local(0), Instant::from_micros(1_000_900));
+    assert_eq!(sim.local(1), Instant::from_micros(1_000_000));
 }

@@ -167,7 +167,7 @@ struct Stamps<const IS_LENIENT: bool> {
     /// Whether each node has issued a timestamp, and has received a message, since the faults
     /// stopped.
     has_recovered: [bool; NODES],
-    has_heard: [bool; NODES],
+    has_received: [bool; NODES],
     answered: [u64; CLIENTS],
 }
 
@@ -183,11 +183,11 @@ impl<const IS_LENIENT: bool> Judge<Node> for Stamps<IS_LENIENT> {
         ]
     }
 
-    fn look(&mut self, group: &Group<'_, Node>, event: &Event<'_, Node>, court: &mut Court) {
+    fn look(&mut self, group: &Group<'_, Node>, event: &Event<'_, Node>, checker: &mut Court) {
         let Event::Told(me, fact) = *event else {
             return;
         };
-        self.has_heard[me] |= group.is_calm() && !matches!(fact, Fact::Issued { .. });
+        self.has_received[me] |= group.is_calm() && !matches!(fact, Fact::Issued { .. });
         let time = match *fact {
             Fact::Dropped => return,
             Fact::Issued { client, time } => {
@@ -196,20 +196,20 @@ impl<const IS_LENIENT: bool> Judge<Node> for Stamps<IS_LENIENT> {
                 time
             }
             Fact::Received { remote, time } => {
-                court.must("causal", time > remote, || {
+                checker.must("causal", time > remote, || {
                     format!("{time:?} after {remote:?}")
                 });
                 time
             }
         };
         let last = self.last[me].replace(time);
-        court.must("increasing", Some(time) > last, || {
+        checker.must("increasing", Some(time) > last, || {
             format!("node {me} issued {time:?} after {last:?}")
         });
     }
 
-    fn wish(&self, _: &Group<'_, Node>, chance: &mut Random) -> Option<(usize, usize)> {
-        Some((chance.index(NODES), chance.index(CLIENTS)))
+    fn wish(&self, _: &Group<'_, Node>, rng: &mut Random) -> Option<(usize, usize)> {
+        Some((rng.index(NODES), rng.index(CLIENTS)))
     }
 
     fn answered(&self, _: &Group<'_, Node>) -> Vec<u64> {
@@ -221,13 +221,13 @@ impl<const IS_LENIENT: bool> Judge<Node> for Stamps<IS_LENIENT> {
         group.members().all(|(me, node, now)| {
             let is_excused = group.is_faulty(me) || (IS_LENIENT && node.has_started_far_ahead);
             let bound = stored_bound(group.disk(me).unwrap());
-            let is_active = self.has_recovered[me] && self.has_heard[me];
+            let is_active = self.has_recovered[me] && self.has_received[me];
             is_excused || (is_active && !is_far_ahead(bound, now))
         })
     }
 
     fn print(&self, print: &mut Print<'_>) {
-        print.value(&(self.last, self.has_recovered, self.has_heard));
+        print.value(&(self.last, self.has_recovered, self.has_received));
     }
 }
 

@@ -125,7 +125,7 @@ struct Order {
     last: [Stamp; NODES],
     events: [u64; NODES],
     /// Whether each node has had a message since the faults stopped.
-    has_heard: [bool; NODES],
+    has_received: [bool; NODES],
 }
 
 impl Judge<Node> for Order {
@@ -149,37 +149,37 @@ impl Judge<Node> for Order {
         ]
     }
 
-    fn look(&mut self, group: &Group<'_, Node>, event: &Event<'_, Node>, court: &mut Court) {
+    fn look(&mut self, group: &Group<'_, Node>, event: &Event<'_, Node>, checker: &mut Court) {
         match *event {
             Event::Told(me, &Fact::Event(stamp, cause)) => {
                 let last = std::mem::replace(&mut self.last[me], stamp);
                 self.events[me] += 1;
-                self.has_heard[me] |= group.is_calm() && cause.is_some();
+                self.has_received[me] |= group.is_calm() && cause.is_some();
                 let what = || format!("node {me} has {stamp:?} after {last:?} and {cause:?}");
-                court.must("increasing", is_before(last, stamp), what);
-                court.must("causal", cause.is_none_or(|it| is_before(it, stamp)), what);
+                checker.must("increasing", is_before(last, stamp), what);
+                checker.must("causal", cause.is_none_or(|it| is_before(it, stamp)), what);
                 let is_exact = (0..NODES).all(|node| stamp.1[node] <= self.events[node]);
-                court.must("exact", is_exact, what);
+                checker.must("exact", is_exact, what);
             }
             Event::Told(me, Fact::Forgotten) => {
                 let what = || format!("node {me} reports lost events without a hazard");
-                court.must("exact", group.struck().is_some(), what);
+                checker.must("exact", group.struck().is_some(), what);
             }
             _ => {}
         }
     }
 
-    fn wish(&self, _: &Group<'_, Node>, chance: &mut Random) -> Option<(usize, usize)> {
-        let from = chance.index(NODES);
-        Some((from, (from + 1 + chance.index(NODES - 1)) % NODES))
+    fn wish(&self, _: &Group<'_, Node>, rng: &mut Random) -> Option<(usize, usize)> {
+        let from = rng.index(NODES);
+        Some((from, (from + 1 + rng.index(NODES - 1)) % NODES))
     }
 
     fn is_well(&self, group: &Group<'_, Node>) -> bool {
-        (0..NODES).all(|me| self.has_heard[me] || group.is_faulty(me))
+        (0..NODES).all(|me| self.has_received[me] || group.is_faulty(me))
     }
 
     fn print(&self, print: &mut Print<'_>) {
-        print.value(&(self.last, self.events, self.has_heard));
+        print.value(&(self.last, self.events, self.has_received));
     }
 }
 

@@ -178,19 +178,19 @@ impl Judge<Node> for Truth {
         ]
     }
 
-    fn look(&mut self, group: &Group<'_, Node>, event: &Event<'_, Node>, court: &mut Court) {
+    fn look(&mut self, group: &Group<'_, Node>, event: &Event<'_, Node>, checker: &mut Court) {
         match *event {
             Event::Told(me, Fact::Known(interval)) => {
                 let is_narrow = interval.width() < Duration::from_millis(400);
                 self.has_recovered[me] = group.is_calm() && is_narrow;
                 if let Some((_, _, now)) = group.members().find(|(node, ..)| *node == SERVER) {
-                    court.must("truth", interval.contains(truth(now)), || {
+                    checker.must("truth", interval.contains(truth(now)), || {
                         format!("node {me} has {interval:?} at {:?}", truth(now))
                     });
                 }
             }
             Event::Told(me, Fact::Shown(before, after)) => {
-                court.must("monotonic", after >= before, || {
+                checker.must("monotonic", after >= before, || {
                     format!("node {me} shows {after:?} after {before:?}")
                 });
             }
@@ -198,8 +198,8 @@ impl Judge<Node> for Truth {
         }
     }
 
-    fn wish(&self, _: &Group<'_, Node>, chance: &mut Random) -> Option<(usize, ())> {
-        Some((1 + chance.index(2), ()))
+    fn wish(&self, _: &Group<'_, Node>, rng: &mut Random) -> Option<(usize, ())> {
+        Some((1 + rng.index(2), ()))
     }
 
     /// Each client has a narrow interval, and an estimate with which to keep it.

@@ -100,14 +100,14 @@ impl Process for Replica {
 
     const FAULTS: &'static [&'static str] = &[LAST_WRITER_WINS, SENDS_UNSTORED, INVENTS, UNCHECKED];
 
-    fn plan(chance: &mut Random) -> (usize, u64) {
-        (NODES, chance.pick(&[30, 100, 400]))
+    fn plan(rng: &mut Random) -> (usize, u64) {
+        (NODES, rng.pick(&[30, 100, 400]))
     }
 
-    fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, u64) {
+    fn plan_for(hazard: Hazard, rng: &mut Random) -> (usize, u64) {
         match hazard {
             Hazard::Overload => (NODES, 400),
-            _ => Self::plan(chance),
+            _ => Self::plan(rng),
         }
     }
 
@@ -221,18 +221,23 @@ impl Judge<Replica> for Writes {
         ]
     }
 
-    fn look(&mut self, group: &Group<'_, Replica>, event: &Event<'_, Replica>, court: &mut Court) {
+    fn look(
+        &mut self,
+        group: &Group<'_, Replica>,
+        event: &Event<'_, Replica>,
+        checker: &mut Court,
+    ) {
         match *event {
             Event::Asked(_, &Request::Write { value, .. }) => _ = self.requested.insert(value),
             Event::Told(me, &Fact::Replaced(value)) => {
                 self.replaced.insert(value);
                 let is_written = self.requested.contains(&value);
-                court.must("written", is_written, || format!("node {me} has {value}"));
+                checker.must("written", is_written, || format!("node {me} has {value}"));
             }
             Event::Told(_, &Fact::Acknowledged { client, dot, value }) => {
                 self.answered[client] += 1;
                 let before = self.acknowledged.insert(dot, value);
-                court.must("dots", before.is_none(), || {
+                checker.must("dots", before.is_none(), || {
                     format!("{dot:?} was used before")
                 });
             }
@@ -242,22 +247,22 @@ impl Judge<Replica> for Writes {
                     .struck()
                     .and_then(|(hazard, _)| Replica::response(hazard));
                 let has_cause = matches!(response, Some(Response::CallersDuty(_)));
-                court.must("no-alarm", has_cause, || format!("node {me}: {error}"));
+                checker.must("no-alarm", has_cause, || format!("node {me}: {error}"));
             }
             _ => {}
         }
     }
 
-    fn wish(&self, group: &Group<'_, Replica>, chance: &mut Random) -> Option<(usize, Request)> {
-        let request = match group.is_calm() || !chance.chance(*group.plan) {
-            true => Request::SendTo(chance.index(NODES)),
+    fn wish(&self, group: &Group<'_, Replica>, rng: &mut Random) -> Option<(usize, Request)> {
+        let request = match group.is_calm() || !rng.chance(*group.plan) {
+            true => Request::SendTo(rng.index(NODES)),
             false => Request::Write {
-                client: chance.index(CLIENTS),
-                value: chance.next_u64(),
-                reads: chance.chance(500),
+                client: rng.index(CLIENTS),
+                value: rng.next_u64(),
+                reads: rng.chance(500),
             },
         };
-        Some((chance.index(NODES), request))
+        Some((rng.index(NODES), request))
     }
 
     fn answered(&self, _: &Group<'_, Replica>) -> Vec<u64> {
@@ -271,7 +276,7 @@ impl Judge<Replica> for Writes {
         self.is_reported || healthy(group).all(|it| it.set == it.stored && is_equal(it))
     }
 
-    fn close(&mut self, group: &Group<'_, Replica>, court: &mut Court) {
+    fn close(&mut self, group: &Group<'_, Replica>, checker: &mut Court) {
         let Some(replica) = healthy(group).next().filter(|_| !self.is_reported) else {
             return;
         };
@@ -280,7 +285,7 @@ impl Judge<Replica> for Writes {
             // Only a healthy replica is sure to have passed its values on.
             let is_healthy = healthy(group).any(|it| it.id == dot.id);
             let is_excused = self.replaced.contains(value) || !is_healthy;
-            court.must("kept", is_kept || is_excused, || format!("{dot:?} is lost"));
+            checker.must("kept", is_kept || is_excused, || format!("{dot:?} is lost"));
         }
     }
 
@@ -295,7 +300,7 @@ fn restarts_and_hazards() {
 }
 
 #[test]
-fn replicas_stay_different_in_silence_only_without_the_check() {
+fn replicas_diverge_silently_only_without_the_check() {
     let first_silent = |fault| {
         let options = storm::Options {
             fault,

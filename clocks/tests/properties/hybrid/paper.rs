@@ -62,7 +62,7 @@ fn stamps(history: &History, walls: &[u64], clock: &Clock) -> Vec<Time> {
 
 proptest! {
     #[test]
-    fn one_number_says_what_the_two_of_the_paper_say(
+    fn packed_timestamp_matches_the_paper(
         history in history::histories(4, 60),
         walls in prop::collection::vec(0..20_u64, 60),
     ) {
@@ -95,7 +95,7 @@ proptest! {
     /// The physical clocks are at most `EPSILON` ahead of true time, and never behind. No call
     /// fails, which shows that the limits can be as tight as the clock skew.
     #[test]
-    fn stamps_stay_as_close_to_physical_time_as_the_clocks_are_to_each_other(
+    fn timestamps_lead_physical_time_by_at_most_the_skew(
         history in history::histories(4, 60),
         readings in prop::collection::vec((0..4_u64, 0..=EPSILON), 60),
     ) {

@@ -21,30 +21,30 @@ enum Step {
     /// As `Take`, but the write may come before its timeout, to lower the bound.
     TakeAny(u64),
     /// The bound reaches storage, but this is not reported yet.
-    Land,
+    ReachStorage,
     Report,
     Fail,
     /// The ticket is dropped.
     Abandon,
     Crash,
     /// A clean shutdown, which stores the last timestamp in place of the bound.
-    End,
+    Shutdown,
 }
 
 /// A clock, its storage, and what the checker has observed.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-struct World {
+struct Model {
     limits: Limits,
     reserve: Duration,
     clock: Persisted<1>,
     writing: Option<(Ticket, Time<1>)>,
-    has_landed: bool,
-    medium: Time<1>,
+    is_in_storage: bool,
+    storage: Time<1>,
     /// The latest timestamp that any incarnation has issued.
-    given: Time<1>,
+    issued: Time<1>,
 }
 
-impl World {
+impl Model {
     fn new(limits: Limits, reserve: u64) -> Self {
         let reserve = Duration::from_micros(reserve);
         Self {
@@ -52,9 +52,9 @@ impl World {
             reserve,
             clock: Persisted::found(limits, reserve, 0),
             writing: None,
-            has_landed: false,
-            medium: Time::ZERO,
-            given: Time::ZERO,
+            is_in_storage: false,
+            storage: Time::ZERO,
+            issued: Time::ZERO,
         }
     }
 
@@ -73,36 +73,36 @@ impl World {
                     self.writing = Some((write.into_ticket(), bound));
                 }
             }
-            Step::Land => {
+            Step::ReachStorage => {
                 if let Some((_, bound)) = &self.writing {
-                    self.medium = *bound;
-                    self.has_landed = true;
+                    self.storage = *bound;
+                    self.is_in_storage = true;
                 }
             }
             Step::Report => {
-                if let Some((ticket, _)) = self.writing.take_if(|_| self.has_landed) {
+                if let Some((ticket, _)) = self.writing.take_if(|_| self.is_in_storage) {
                     self.clock.handle_persisted(ticket).unwrap();
-                    self.has_landed = false;
+                    self.is_in_storage = false;
                 }
             }
             Step::Fail => {
                 if let Some((ticket, _)) = self.writing.take() {
                     self.clock.handle_persist_failed(ticket).unwrap();
-                    self.has_landed = false;
+                    self.is_in_storage = false;
                 }
             }
             Step::Abandon => {
                 self.clock.handle_persist_abandoned();
                 self.writing = None;
-                self.has_landed = false;
+                self.is_in_storage = false;
             }
             Step::Crash => {
-                self.clock = Persisted::restore(self.limits, self.reserve, 0, self.medium);
+                self.clock = Persisted::restore(self.limits, self.reserve, 0, self.storage);
                 self.writing = None;
-                self.has_landed = false;
+                self.is_in_storage = false;
             }
-            Step::End => {
-                self.medium = self.clock.last();
+            Step::Shutdown => {
+                self.storage = self.clock.last();
                 self.step(Step::Crash);
             }
         }
@@ -117,10 +117,10 @@ impl World {
         let before = self.clock.clone();
         match mint(&mut self.clock) {
             Ok(time) => {
-                assert!(time > self.given, "{time:?} was given before: {self:?}");
-                assert!(time <= self.medium, "{time:?} is not durable: {self:?}");
+                assert!(time > self.issued, "{time:?} was issued before: {self:?}");
+                assert!(time <= self.storage, "{time:?} is not durable: {self:?}");
                 assert!(time.wall() <= at(now).saturating_add(self.limits.mint_ahead));
-                self.given = time;
+                self.issued = time;
             }
             Err(refused) => {
                 assert_eq!(self.clock, before);
@@ -148,7 +148,7 @@ impl World {
         assert_eq!(self.clock.poll_timeout(), None);
         // If the write completed at once, no further one would be due now.
         let mut done = self.clone();
-        done.step(Step::Land);
+        done.step(Step::ReachStorage);
         done.step(Step::Report);
         assert!(
             done.clock.poll_timeout().is_none_or(|due| due > at(now)),
@@ -168,7 +168,13 @@ fn drop_error<E>(refused: Refused<E>) -> Refused<()> {
 /// Bounded model checking of all orders of steps, with a crash possible between any two.
 #[test]
 fn persist_before_promise() {
-    let mut steps = vec![Step::Land, Step::Report, Step::Fail, Step::Crash, Step::End];
+    let mut steps = vec![
+        Step::ReachStorage,
+        Step::Report,
+        Step::Fail,
+        Step::Crash,
+        Step::Shutdown,
+    ];
     for now in [0, 1, 2, 3, 6] {
         steps.extend([
             Step::Tick(now),
@@ -181,8 +187,8 @@ fn persist_before_promise() {
 
 /// The same, with readings so far apart that the bound is lowered.
 #[test]
-fn lowered_bound_covers_every_time_that_was_given() {
-    let mut steps = vec![Step::Land, Step::Report, Step::Abandon, Step::Crash];
+fn lowered_bound_covers_every_issued_timestamp() {
+    let mut steps = vec![Step::ReachStorage, Step::Report, Step::Abandon, Step::Crash];
     for now in [0, 2, 6, DAY] {
         steps.extend([Step::Tick(now), Step::TakeAny(now)]);
     }
@@ -190,26 +196,26 @@ fn lowered_bound_covers_every_time_that_was_given() {
 }
 
 fn explore(steps: &[Step]) {
-    let mut worlds: Vec<_> = [0, 1, 2, 3]
-        .map(|reserve| World::new(limits(1, 1), reserve))
+    let mut models: Vec<_> = [0, 1, 2, 3]
+        .map(|reserve| Model::new(limits(1, 1), reserve))
         .into();
-    let mut seen: HashSet<_> = worlds.iter().cloned().collect();
-    let mut given = 0;
+    let mut seen: HashSet<_> = models.iter().cloned().collect();
+    let mut issued = 0;
     for _ in 0..12 {
         let mut next = Vec::new();
-        for world in worlds {
+        for model in models {
             for &step in steps {
-                let mut after = world.clone();
+                let mut after = model.clone();
                 after.step(step);
-                given += u32::from(after.given > world.given);
+                issued += u32::from(after.issued > model.issued);
                 if seen.insert(after.clone()) {
                     next.push(after);
                 }
             }
         }
-        worlds = next;
+        models = next;
     }
-    assert!(given > 0);
+    assert!(issued > 0);
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -218,27 +224,27 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         4 => now.clone().prop_map(Step::Tick),
         2 => (now.clone(), 0..700_u64).prop_map(|(now, remote)| Step::Observe(now, Time::from_bits(remote))),
         4 => now.prop_map(Step::Take),
-        4 => Just(Step::Land),
+        4 => Just(Step::ReachStorage),
         4 => Just(Step::Report),
         1 => Just(Step::Fail),
         1 => Just(Step::Abandon),
         1 => Just(Step::Crash),
-        1 => Just(Step::End),
+        1 => Just(Step::Shutdown),
     ];
     prop::collection::vec(step, 1..120)
 }
 
 proptest! {
     #[test]
-    fn nothing_is_given_twice_over_many_lives(
+    fn no_timestamp_is_reissued_across_restarts(
         steps in steps(),
         accept_ahead in 0..60_u64,
         mint_ahead in 0..60_u64,
         reserve in 0..60_u64,
     ) {
-        let mut world = World::new(limits(accept_ahead, mint_ahead), reserve);
+        let mut model = Model::new(limits(accept_ahead, mint_ahead), reserve);
         for step in steps {
-            world.step(step);
+            model.step(step);
         }
     }
 
@@ -285,9 +291,9 @@ fn restart_does_not_issue_stamps_again() {
 
     let mut clock = Persisted::found(limits, reserve, 1);
     let bound = store(&mut clock, 1_000);
-    let given = clock.tick(at(1_000)).unwrap();
+    let issued = clock.tick(at(1_000)).unwrap();
     let mut clock = Persisted::restore(limits, reserve, 2, bound);
-    assert!(clock.last() > given);
+    assert!(clock.last() > issued);
     // The cost is a pause of one reserve, until the bound is within `mint_ahead`.
     let retry_at = at(1_101);
     let exhausted = Refused::Clock(TickError::Exhausted { retry_at });
@@ -301,28 +307,28 @@ fn without_a_reserve_a_restart_does_not_wait() {
     let limits = limits(50, 50);
     let mut clock = Persisted::found(limits, Duration::ZERO, 1);
     let bound = store(&mut clock, 1_000);
-    let given = clock.tick(at(1_000)).unwrap();
+    let issued = clock.tick(at(1_000)).unwrap();
     let mut clock = Persisted::restore(limits, Duration::ZERO, 2, bound);
     store(&mut clock, 1_001);
-    assert!(clock.tick(at(1_001)).unwrap() > given);
+    assert!(clock.tick(at(1_001)).unwrap() > issued);
 }
 
 /// Only a crash causes a pause, because a clean shutdown can store the last timestamp.
 #[test]
-fn process_that_ended_on_purpose_goes_on_at_once() {
+fn clean_shutdown_causes_no_pause() {
     let (limits, reserve) = (limits(50, 50), Duration::from_micros(100));
     let mut clock = Persisted::<12>::found(limits, reserve, 1);
     store(&mut clock, 1_000);
-    let given = clock.tick(at(1_000)).unwrap();
+    let issued = clock.tick(at(1_000)).unwrap();
     let mut clock = Persisted::restore(limits, reserve, 2, clock.last());
     store(&mut clock, 1_000);
-    assert!(clock.tick(at(1_000)).unwrap() > given);
+    assert!(clock.tick(at(1_000)).unwrap() > issued);
 }
 
 /// The first timestamps after a crash are the full `mint_ahead` ahead. Peers that allow only for
 /// clock skew reject them.
 #[test]
-fn restarted_clock_is_ahead_by_all_that_it_may_mint() {
+fn restarted_clock_leads_by_the_full_mint_ahead() {
     let (limits_here, reserve) = (limits(60, 50), Duration::from_micros(100));
     let bound = store(&mut Persisted::found(limits_here, reserve, 1), 1_000);
     let mut clock = Persisted::restore(limits_here, reserve, 2, bound);
@@ -367,7 +373,7 @@ fn crash_loop_does_not_run_ahead() {
 }
 
 #[test]
-fn ticket_counts_once_and_only_in_its_own_life() {
+fn ticket_counts_once_and_only_in_its_incarnation() {
     let (limits, reserve) = (limits(50, 50), Duration::from_micros(100));
     let mut clock = Persisted::<12>::found(limits, reserve, 1);
     let first = clock.poll_persist(at(10)).unwrap().into_ticket();
@@ -383,12 +389,12 @@ fn ticket_counts_once_and_only_in_its_own_life() {
     clock.handle_persist_failed(second.clone()).unwrap();
     assert_eq!(clock, before);
 
-    let mut next_life = Persisted::<12>::restore(limits, reserve, 2, Time::ZERO);
-    let _taken = next_life.poll_persist(at(20)).unwrap().into_ticket();
-    let before = next_life.clone();
-    assert_eq!(next_life.handle_persisted(first), Err(ForeignTicket));
-    assert_eq!(next_life.handle_persist_failed(second), Err(ForeignTicket));
-    assert_eq!(next_life, before);
+    let mut restarted = Persisted::<12>::restore(limits, reserve, 2, Time::ZERO);
+    let _taken = restarted.poll_persist(at(20)).unwrap().into_ticket();
+    let before = restarted.clone();
+    assert_eq!(restarted.handle_persisted(first), Err(ForeignTicket));
+    assert_eq!(restarted.handle_persist_failed(second), Err(ForeignTicket));
+    assert_eq!(restarted, before);
 }
 
 /// At the horizon the bound covers all timestamps, so no more writes are due.
@@ -403,7 +409,7 @@ fn horizon_ends_the_writes() {
 }
 
 /// A clock that has issued a timestamp, and has then stored a bound from a reading a day ahead.
-fn misled() -> Persisted {
+fn with_bound_far_ahead() -> Persisted {
     let mut clock = Persisted::found(limits(50, 50), Duration::from_micros(100), 1);
     store(&mut clock, 1_000);
     clock.tick(at(1_000)).unwrap();
@@ -413,7 +419,7 @@ fn misled() -> Persisted {
 
 #[test]
 fn bound_from_a_reading_far_ahead_comes_down_again() {
-    let bound = store(&mut misled(), 2_000);
+    let bound = store(&mut with_bound_far_ahead(), 2_000);
     assert_eq!(bound.wall(), at(2_151));
     let mut clock = Persisted::restore(limits(50, 50), Duration::from_micros(100), 2, bound);
     store(&mut clock, 2_101);
@@ -421,8 +427,8 @@ fn bound_from_a_reading_far_ahead_comes_down_again() {
 }
 
 #[test]
-fn time_from_a_right_reading_makes_the_lower_bound_due() {
-    let mut clock = misled();
+fn timestamp_from_a_correct_reading_makes_the_lower_bound_due() {
+    let mut clock = with_bound_far_ahead();
     assert!(clock.poll_timeout() > Some(at(DAY)));
     clock.tick(at(2_000)).unwrap();
     assert_eq!(clock.poll_timeout(), Some(at(1_950)));
@@ -432,7 +438,7 @@ fn time_from_a_right_reading_makes_the_lower_bound_due() {
 
 #[test]
 fn bound_stays_above_a_time_from_a_reading_far_ahead() {
-    let mut clock = misled();
+    let mut clock = with_bound_far_ahead();
     clock.tick(at(DAY)).unwrap();
     assert!(clock.poll_persist(at(2_000)).is_none());
 }

@@ -155,7 +155,7 @@ proptest! {
     }
 
     #[test]
-    fn run_is_as_good_as_that_many_ticks(last in 0..100_u64, now in 0..40_u64, count in 1..60_u32, mint_ahead in 0..20_u64) {
+    fn run_equals_repeated_ticks(last in 0..100_u64, now in 0..40_u64, count in 1..60_u32, mint_ahead in 0..20_u64) {
         let mut clock = Clock::<2>::restore(limits(0, mint_ahead), Time::from_bits(last));
         let mut one_by_one = clock.clone();
         let ticks: Result<Vec<_>, _> = (0..count).map(|_| one_by_one.tick(at(now))).collect();
@@ -180,7 +180,7 @@ proptest! {
 
 /// A run is ordered at the time of its reservation, before any message observed later.
 #[test]
-fn run_kept_over_a_message_precedes_its_cause() {
+fn run_is_ordered_before_a_message_observed_later() {
     let mut clock = Clock::<12>::new(limits(10, 10));
     let mut run = clock.tick_run(at(5), NonZeroU32::MIN).unwrap();
     let cause = Time::first_at(at(9)).unwrap();
@@ -231,7 +231,7 @@ fn old_stamps_are_never_refused() {
 /// A pitfall: one limit for peers, for the clock's own headroom and for its physical clock. Here
 /// the first two are independent, and `Watch` has the third.
 #[test]
-fn one_limit_does_not_do_the_jobs_of_three() {
+fn accept_ahead_and_mint_ahead_are_independent() {
     let ahead = |micros: u64| Time::<12>::first_at(at(1_000 + micros)).unwrap();
     // Strict with peers, but with headroom for a physical clock that is set back.
     let mut clock = Clock::new(limits(10, 500));

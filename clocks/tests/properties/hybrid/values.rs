@@ -4,25 +4,25 @@ use clocks::hybrid::{Clock, Persisted, Stamp, Time};
 use proptest::prelude::*;
 
 use super::at;
-use crate::canonical::{comes_back, reading_is_total};
+use crate::canonical::{check_decoding, round_trip};
 
 proptest! {
     #[test]
     fn bytes_sort_as_stamps_do(a: (u64, u16), b: (u64, u16), same: bool) {
         let a = Stamp { time: <Time>::from_bits(a.0), id: a.1 };
         let b = Stamp { time: if same { a.time } else { Time::from_bits(b.0) }, id: b.1 };
-        prop_assert_eq!(comes_back(&a).cmp(&comes_back(&b)), a.cmp(&b));
-        prop_assert_eq!(comes_back(&a.time).cmp(&comes_back(&b.time)), a.time.cmp(&b.time));
+        prop_assert_eq!(round_trip(&a).cmp(&round_trip(&b)), a.cmp(&b));
+        prop_assert_eq!(round_trip(&a.time).cmp(&round_trip(&b.time)), a.time.cmp(&b.time));
     }
 
     #[test]
     fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..12)) {
-        reading_is_total::<Time>(&bytes);
-        reading_is_total::<Stamp<u16>>(&bytes);
+        check_decoding::<Time>(&bytes);
+        check_decoding::<Stamp<u16>>(&bytes);
     }
 
     #[test]
-    fn parts_make_the_whole(bits: u64) {
+    fn wall_and_logical_parts_recombine(bits: u64) {
         let time = <Time>::from_bits(bits);
         let first = <Time>::first_at(time.wall()).unwrap();
         prop_assert_eq!(first.bits() + time.logical(), bits);
@@ -39,9 +39,9 @@ fn time_and_stamp_have_these_bytes() {
         (at(1_767_225_600_000_000), 5)
     );
     let bytes = [0x64, 0x74, 0x84, 0x62, 0x04, 0x00, 0x00, 0x05];
-    assert_eq!(comes_back(&time), bytes);
+    assert_eq!(round_trip(&time), bytes);
     let stamp = Stamp { time, id: *b"node" };
-    assert_eq!(comes_back(&stamp), [&bytes[..], b"node"].concat());
+    assert_eq!(round_trip(&stamp), [&bytes[..], b"node"].concat());
 }
 
 #[test]

@@ -16,28 +16,31 @@ const fn by(micros: u64) -> Duration {
 
 /// Without a `Watch`, no limit detects that the device's own clock is a year ahead.
 #[test]
-fn own_leap_is_noticed_before_anything_is_minted() {
-    let (wall, leap) = (1_000, 31_556_952_000_000);
+fn local_clock_jump_is_detected_before_issuing() {
+    let (wall, jump_micros) = (1_000, 31_556_952_000_000);
     let mut watch = Watch::new(by(10), since_start(50), at(wall));
     let mut clock = Clock::<12>::new(limits(0, 0));
-    assert!(clock.clone().tick(at(wall + 100 + leap)).is_ok());
-    let checked = watch.check(since_start(150), at(wall + 100 + leap));
-    assert_eq!(checked, Err(Jump::Ahead(by(leap))));
+    assert!(clock.clone().tick(at(wall + 100 + jump_micros)).is_ok());
+    let checked = watch.check(since_start(150), at(wall + 100 + jump_micros));
+    assert_eq!(checked, Err(Jump::Ahead(by(jump_micros))));
 
     // The error persists.
-    let checked = watch.check(since_start(200), at(wall + 150 + leap));
-    assert_eq!(checked, Err(Jump::Ahead(by(leap))));
+    let checked = watch.check(since_start(200), at(wall + 150 + jump_micros));
+    assert_eq!(checked, Err(Jump::Ahead(by(jump_micros))));
     // The check passes again once the clock is corrected or trusted.
     let mut set_right = watch.clone();
     assert_eq!(set_right.check(since_start(250), at(wall + 200)), Ok(()));
-    watch.trust(since_start(250), at(wall + 200 + leap));
-    assert_eq!(watch.check(since_start(300), at(wall + 250 + leap)), Ok(()));
-    assert!(clock.tick(at(wall + 250 + leap)).is_ok());
+    watch.trust(since_start(250), at(wall + 200 + jump_micros));
+    assert_eq!(
+        watch.check(since_start(300), at(wall + 250 + jump_micros)),
+        Ok(())
+    );
+    assert!(clock.tick(at(wall + 250 + jump_micros)).is_ok());
 }
 
 proptest! {
     #[test]
-    fn jump_is_what_the_clocks_differ_by(
+    fn jump_is_the_difference_between_the_clocks(
         passed in 0..1_000_u64,
         shown in 0..3_000_u64,
         tolerance in 0..50_u64,

@@ -4,7 +4,7 @@ use clocks::itc::{Events, Stamp};
 use clocks::{Canonical, DecodeError};
 use proptest::prelude::*;
 
-use crate::canonical::{comes_back, reading_is_total};
+use crate::canonical::{check_decoding, round_trip};
 
 /// Packs a string of bits into bytes, padded with zeros.
 fn bits(text: &str) -> Vec<u8> {
@@ -19,15 +19,15 @@ fn bits(text: &str) -> Vec<u8> {
 #[test]
 fn bytes_of_known_stamps() {
     let mut a = Stamp::<4>::seed();
-    assert_eq!(comes_back(&a), [0b0100_0000, 0]);
+    assert_eq!(round_trip(&a), [0b0100_0000, 0]);
     let b = a.fork().unwrap();
     // One id owns the left child of the root, and the other owns the right.
     assert_eq!(
-        comes_back(&a),
+        round_trip(&a),
         [bits("10 1  0 0"), bits("0 00000")].concat()
     );
     assert_eq!(
-        comes_back(&b),
+        round_trip(&b),
         [bits("10 0  0 1"), bits("0 00000")].concat()
     );
     for _ in 0..9 {
@@ -35,7 +35,7 @@ fn bytes_of_known_stamps() {
     }
     // The zigzag encoding of +9 is 18, which has the groups 2 and 1. That of -9 is 17.
     let events = bits("10 10010 00001  0 10001 00001");
-    assert_eq!(comes_back(a.peek()), events);
+    assert_eq!(round_trip(a.peek()), events);
 }
 
 /// The intermediate result of this join has four leaves.
@@ -64,7 +64,7 @@ fn sizes_are_as_documented() {
 }
 
 #[test]
-fn what_nobody_writes_is_refused() {
+fn non_canonical_input_is_rejected() {
     let refused = |text: &str| Events::<2>::from_bytes(&bits(text)).unwrap_err();
     assert_eq!(refused(""), DecodeError::TooShort);
     // A node with two equal leaves, and an overlong number.
@@ -91,10 +91,10 @@ fn what_nobody_writes_is_refused() {
 proptest! {
     #[test]
     fn any_bytes_are_a_stamp_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..12)) {
-        reading_is_total::<Events<3>>(&bytes);
-        reading_is_total::<Events<16>>(&bytes);
-        reading_is_total::<Stamp<3>>(&bytes);
-        reading_is_total::<Stamp<16>>(&bytes);
+        check_decoding::<Events<3>>(&bytes);
+        check_decoding::<Events<16>>(&bytes);
+        check_decoding::<Stamp<3>>(&bytes);
+        check_decoding::<Stamp<16>>(&bytes);
     }
 }
 
@@ -119,6 +119,6 @@ fn serde_makes_no_invalid_stamp() {
     assert!(refused(&[(1, 5), (0, 5)]));
     assert!(refused(&[(1, 5), (0, 4), (0, 3)]));
     assert!(refused(&[(1, 5), (1, 4), (1, 3), (0, 2)]));
-    let nobody = postcard::to_slice(&([(0, false)].as_slice(), Events::<4>::new()), &mut buffer);
-    assert!(postcard::from_bytes::<Stamp<4>>(nobody.unwrap()).is_err());
+    let empty_id = postcard::to_slice(&([(0, false)].as_slice(), Events::<4>::new()), &mut buffer);
+    assert!(postcard::from_bytes::<Stamp<4>>(empty_id.unwrap()).is_err());
 }

@@ -13,23 +13,23 @@ fn come_and_go(by_turns: bool) -> (usize, usize) {
     let mut members = vec![Stamp::<256>::seed()];
     while members.len() < 256 {
         let round = 1 << members.len().ilog2();
-        let host = if by_turns { members.len() - round } else { 0 };
-        let guest = members[host].fork().unwrap();
-        members.push(guest);
+        let parent = if by_turns { members.len() - round } else { 0 };
+        let joiner = members[parent].fork().unwrap();
+        members.push(joiner);
     }
-    let mut guests = members.split_off(1);
-    let host = &mut members[0];
-    let depth = host.id_depth();
-    for guest in &mut guests {
-        host.receive(guest.send().unwrap()).unwrap();
+    let mut joiners = members.split_off(1);
+    let parent = &mut members[0];
+    let depth = parent.id_depth();
+    for joiner in &mut joiners {
+        parent.receive(joiner.send().unwrap()).unwrap();
     }
-    for guest in guests {
-        assert_eq!(guest.peek().causality(host.peek()), Causality::Before);
-        host.take_over(guest).unwrap();
+    for joiner in joiners {
+        assert_eq!(joiner.peek().causality(parent.peek()), Causality::Before);
+        parent.take_over(joiner).unwrap();
     }
-    let leaves = host.peek().leaves();
-    host.event().unwrap();
-    assert_eq!((host.id_depth(), host.peek().leaves()), (0, 1));
+    let leaves = parent.peek().leaves();
+    parent.event().unwrap();
+    assert_eq!((parent.id_depth(), parent.peek().leaves()), (0, 1));
     (depth, leaves)
 }
 
@@ -84,44 +84,44 @@ fn new_leaf_is_the_last_choice() {
 
 /// A member that dies without leaving keeps its id, so the tree stays deep.
 #[test]
-fn id_leaks_until_it_is_taken_back() {
-    let mut host = Stamp::<16>::seed();
+fn id_leaks_until_it_is_reclaimed() {
+    let mut parent = Stamp::<16>::seed();
     let mut copies = Vec::new();
     for _ in 0..10 {
-        let mut guest = host.fork().unwrap();
-        copies.push(guest.clone());
-        host.receive(guest.send().unwrap()).unwrap();
+        let mut joiner = parent.fork().unwrap();
+        copies.push(joiner.clone());
+        parent.receive(joiner.send().unwrap()).unwrap();
     }
-    assert_eq!((host.id_depth(), host.id_leaves()), (10, 11));
+    assert_eq!((parent.id_depth(), parent.id_leaves()), (10, 11));
     for copy in copies {
-        host.take_over(copy).unwrap();
+        parent.take_over(copy).unwrap();
     }
-    assert_eq!((host.id_depth(), host.id_leaves()), (0, 1));
-    host.event().unwrap();
-    assert_eq!(host.peek().leaves(), 1);
+    assert_eq!((parent.id_depth(), parent.id_leaves()), (0, 1));
+    parent.event().unwrap();
+    assert_eq!(parent.peek().leaves(), 1);
 }
 
 /// The parent has not seen the child's events, so it would reuse their counters.
 #[test]
-fn id_taken_back_too_early_is_noticed() {
-    let mut host = Stamp::<8>::seed();
-    let mut other = host.fork().unwrap();
-    let mut guest = host.fork().unwrap();
-    let copy = guest.clone();
-    guest.event().unwrap();
-    other.receive(guest.send().unwrap()).unwrap();
+fn id_reclaimed_too_early_is_detected() {
+    let mut parent = Stamp::<8>::seed();
+    let mut other = parent.fork().unwrap();
+    let mut joiner = parent.fork().unwrap();
+    let copy = joiner.clone();
+    joiner.event().unwrap();
+    other.receive(joiner.send().unwrap()).unwrap();
 
-    let mut hasty = host.clone();
+    let mut hasty = parent.clone();
     hasty.take_over(copy.clone()).unwrap();
     let before = hasty.clone();
     assert_eq!(hasty.receive(other.peek()), Err(ReceiveError::Overlap));
     assert_eq!(hasty, before);
 
-    host.receive(other.send().unwrap()).unwrap();
-    host.take_over(copy).unwrap();
-    host.event().unwrap();
-    assert_eq!(other.peek().causality(host.peek()), Causality::Before);
-    other.receive(host.peek()).unwrap();
+    parent.receive(other.send().unwrap()).unwrap();
+    parent.take_over(copy).unwrap();
+    parent.event().unwrap();
+    assert_eq!(other.peek().causality(parent.peek()), Causality::Before);
+    other.receive(parent.peek()).unwrap();
 }
 
 /// The error with which taking over `other` fails.
@@ -134,8 +134,8 @@ fn refusal(stamp: &mut Stamp<8>, other: &Stamp<8>) -> JoinError {
 /// The misuse that `take_over` prevents: a joined stamp is used again. Both stamps count in the
 /// same part of the interval, so concurrent events appear ordered.
 #[test]
-#[expect(deprecated, reason = "it is the trap")]
-fn joined_stamp_that_goes_on_orders_what_has_no_order() {
+#[expect(deprecated, reason = "the test demonstrates the misuse")]
+fn reusing_a_joined_stamp_orders_concurrent_events() {
     let mut a = Stamp::<8>::seed();
     let mut b = a.fork().unwrap();
     a.join(&b).unwrap();
@@ -212,14 +212,14 @@ fn churn(asked: usize) -> usize {
                 (joined.id_leaves(), member, joined)
             };
             let best = some(&members).into_iter().map(joined);
-            let (_, heir, joined) = best.min_by_key(|(leaves, ..)| *leaves).unwrap();
-            members[heir] = joined;
+            let (_, successor, joined) = best.min_by_key(|(leaves, ..)| *leaves).unwrap();
+            members[successor] = joined;
         }
-        let host = some(&members)
+        let parent = some(&members)
             .into_iter()
-            .min_by_key(|host| members[*host].id_depth());
-        let guest = members[host.unwrap()].fork().unwrap();
-        members.push(guest);
+            .min_by_key(|parent| members[*parent].id_depth());
+        let joiner = members[parent.unwrap()].fork().unwrap();
+        members.push(joiner);
         let mut news = Events::new();
         for member in &mut members {
             member.receive(&news).unwrap();
@@ -232,6 +232,6 @@ fn churn(asked: usize) -> usize {
 
 /// Ids fragment if a random member takes over.
 #[test]
-fn churn_leaves_pieces_behind_unless_members_are_asked() {
+fn churn_fragments_ids_unless_the_best_member_is_chosen() {
     assert_eq!([8, 3, 1].map(churn), [8, 21, 50]);
 }

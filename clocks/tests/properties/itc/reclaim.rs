@@ -27,7 +27,7 @@ enum Step {
     Send(usize),
     Receive(usize, usize),
     /// The second member dies, and the first reclaims its id.
-    TakeBack(usize, usize),
+    Reclaim(usize, usize),
 }
 
 impl Member {
@@ -37,7 +37,7 @@ impl Member {
     }
 
     fn receive(&mut self, events: &Events<64>, known: &BTreeSet<usize>, happened: &mut usize) {
-        self.stamp.receive(events).expect("nobody has its part");
+        self.stamp.receive(events).expect("the ids are disjoint");
         self.known.extend(known);
         self.count(happened);
     }
@@ -45,23 +45,26 @@ impl Member {
 
 /// Reclaims an id as documented: the dead member's messages in flight are lost, and its successor
 /// first receives from all other members.
-fn take_back(members: &mut Vec<Member>, at: usize, dead: usize, happened: &mut usize) {
+fn reclaim(members: &mut Vec<Member>, at: usize, dead: usize, happened: &mut usize) {
     let Some(copy) = members[dead].copy.clone() else {
         return;
     };
-    let mut heir = members[at].clone();
+    let mut successor = members[at].clone();
     for (index, other) in members.iter().enumerate() {
         if index != at && index != dead {
-            heir.receive(other.stamp.peek(), &other.known, happened);
+            successor.receive(other.stamp.peek(), &other.known, happened);
         }
     }
-    heir.stamp.take_over(copy).expect("nobody has its part");
-    heir.copy = None;
-    members[at] = heir;
+    successor
+        .stamp
+        .take_over(copy)
+        .expect("the ids are disjoint");
+    successor.copy = None;
+    members[at] = successor;
     members.remove(dead);
 }
 
-fn judge(members: &[Member], messages: &[Message]) -> Result<(), TestCaseError> {
+fn check(members: &[Member], messages: &[Message]) -> Result<(), TestCaseError> {
     let living = members
         .iter()
         .map(|member| (member.stamp.peek(), &member.known));
@@ -87,14 +90,14 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         2 => at.clone().prop_map(Step::Fork),
         4 => at.clone().prop_map(Step::Send),
         4 => (at.clone(), other.clone()).prop_map(|(at, other)| Step::Receive(at, other)),
-        1 => (at, other).prop_map(|(at, other)| Step::TakeBack(at, other)),
+        1 => (at, other).prop_map(|(at, other)| Step::Reclaim(at, other)),
     ];
     prop::collection::vec(step, 1..40)
 }
 
 proptest! {
     #[test]
-    fn order_outlives_members_that_are_taken_back_by_the_book(steps in steps()) {
+    fn reclaiming_as_documented_preserves_the_order(steps in steps()) {
         let seed = Member { number: 0, stamp: Stamp::seed(), known: BTreeSet::new(), copy: None };
         let (mut members, mut messages) = (vec![seed], Vec::<Message>::new());
         let (mut numbers, mut happened) = (1.., 0);
@@ -102,12 +105,12 @@ proptest! {
             let count = members.len();
             match step {
                 Step::Fork(at) if count < 4 => {
-                    let host = &mut members[at % count];
-                    let stamp = host.stamp.fork().unwrap();
-                    host.copy = None;
+                    let parent = &mut members[at % count];
+                    let stamp = parent.stamp.fork().unwrap();
+                    parent.copy = None;
                     let (number, copy) = (numbers.next().unwrap(), Some(stamp.clone()));
-                    let guest = Member { number, stamp, copy, ..host.clone() };
-                    members.push(guest);
+                    let child = Member { number, stamp, copy, ..parent.clone() };
+                    members.push(child);
                 }
                 Step::Send(at) => {
                     let member = &mut members[at % count];
@@ -119,16 +122,16 @@ proptest! {
                     let message = &messages[message % messages.len()];
                     members[at % count].receive(&message.events, &message.known, &mut happened);
                 }
-                Step::TakeBack(at, dead) if at % count != dead % count => {
+                Step::Reclaim(at, dead) if at % count != dead % count => {
                     let number = members[dead % count].number;
-                    take_back(&mut members, at % count, dead % count, &mut happened);
+                    reclaim(&mut members, at % count, dead % count, &mut happened);
                     if members.len() < count {
                         messages.retain(|message| message.from != number);
                     }
                 }
-                Step::Fork(_) | Step::Receive(..) | Step::TakeBack(..) => {}
+                Step::Fork(_) | Step::Receive(..) | Step::Reclaim(..) => {}
             }
-            judge(&members, &messages)?;
+            check(&members, &messages)?;
         }
     }
 }

@@ -8,7 +8,7 @@ use clocks::itc::{EventError, Events, Full, JoinError, ReceiveError, Stamp};
 use proptest::prelude::*;
 
 use super::model;
-use crate::canonical::comes_back;
+use crate::canonical::round_trip;
 
 #[derive(Clone)]
 struct Member<const LEAVES: usize> {
@@ -19,16 +19,16 @@ struct Member<const LEAVES: usize> {
 
 /// A snapshot of a member's history, as in a message or a version of some data.
 #[derive(Clone)]
-struct Moment<const LEAVES: usize> {
+struct Snapshot<const LEAVES: usize> {
     events: Events<LEAVES>,
     model: model::Stamp,
     known: BTreeSet<usize>,
 }
 
 #[derive(Clone)]
-struct World<const LEAVES: usize> {
+struct Group<const LEAVES: usize> {
     members: Vec<Member<LEAVES>>,
-    moments: Vec<Moment<LEAVES>>,
+    snapshots: Vec<Snapshot<LEAVES>>,
     happened: usize,
     refused: usize,
 }
@@ -43,21 +43,21 @@ enum Step {
     Receive(usize, usize),
 }
 
-impl<const LEAVES: usize> World<LEAVES> {
+impl<const LEAVES: usize> Group<LEAVES> {
     fn new() -> Self {
         let seed = Member {
             stamp: Stamp::seed(),
             model: model::Stamp::seed(),
             known: BTreeSet::new(),
         };
-        let mut world = Self {
+        let mut group = Self {
             members: vec![seed],
-            moments: Vec::new(),
+            snapshots: Vec::new(),
             happened: 0,
             refused: 0,
         };
-        world.remember(0);
-        world
+        group.remember(0);
+        group
     }
 
     fn remember(&mut self, at: usize) {
@@ -67,7 +67,7 @@ impl<const LEAVES: usize> World<LEAVES> {
             member.model.id, member.model.events
         );
         assert_eq!(format!("{:?}", member.stamp), shown);
-        self.moments.push(Moment {
+        self.snapshots.push(Snapshot {
             events: member.stamp.peek().clone(),
             model: member.model.peek(),
             known: member.known.clone(),
@@ -90,7 +90,9 @@ impl<const LEAVES: usize> World<LEAVES> {
                 self.join(at % count, other % count);
             }
             Step::Join(..) => {}
-            Step::Receive(at, moment) => self.receive(at % count, moment % self.moments.len()),
+            Step::Receive(at, snapshot) => {
+                self.receive(at % count, snapshot % self.snapshots.len())
+            }
         }
     }
 
@@ -152,8 +154,8 @@ impl<const LEAVES: usize> World<LEAVES> {
         }
     }
 
-    fn receive(&mut self, at: usize, moment: usize) {
-        let message = self.moments[moment].clone();
+    fn receive(&mut self, at: usize, snapshot: usize) {
+        let message = self.snapshots[snapshot].clone();
         let member = &mut self.members[at];
         let before = member.stamp.clone();
         let joined = member.model.clone().join(message.model);
@@ -174,21 +176,21 @@ impl<const LEAVES: usize> World<LEAVES> {
     }
 
     /// Checks that the ids of the members are disjoint and cover the whole interval.
-    fn judge_ids(&self) {
+    fn check_ids(&self) {
         let models = self.members.iter().map(|member| member.model.clone());
         let all = models.reduce(model::Stamp::join).unwrap();
         assert_eq!(all.id, model::Id::Leaf(true));
     }
 
-    fn judge_bytes(&self) {
+    fn check_bytes(&self) {
         for member in &self.members {
-            comes_back(&member.stamp);
+            round_trip(&member.stamp);
         }
     }
 
-    fn judge_causality(&self) {
-        for a in &self.moments {
-            for b in &self.moments {
+    fn check_causality(&self) {
+        for a in &self.snapshots {
+            for b in &self.snapshots {
                 let expected = Causality::from_news(
                     !a.known.is_subset(&b.known),
                     !b.known.is_subset(&a.known),
@@ -208,20 +210,20 @@ fn steps(len: usize) -> impl Strategy<Value = Vec<Step>> {
         4 => at.clone().prop_map(Step::Event),
         2 => at.clone().prop_map(Step::Fork),
         1 => (at.clone(), other.clone()).prop_map(|(at, other)| Step::Join(at, other)),
-        4 => (at, other).prop_map(|(at, moment)| Step::Receive(at, moment)),
+        4 => (at, other).prop_map(|(at, snapshot)| Step::Receive(at, snapshot)),
     ];
     prop::collection::vec(step, 1..len)
 }
 
-fn run<const LEAVES: usize>(steps: &[Step]) -> World<LEAVES> {
-    let mut world = World::new();
+fn run<const LEAVES: usize>(steps: &[Step]) -> Group<LEAVES> {
+    let mut group = Group::new();
     for step in steps {
-        world.step(*step);
+        group.step(*step);
     }
-    world.judge_ids();
-    world.judge_causality();
-    world.judge_bytes();
-    world
+    group.check_ids();
+    group.check_causality();
+    group.check_bytes();
+    group
 }
 
 proptest! {
@@ -241,8 +243,8 @@ proptest! {
 proptest! {
     #[test]
     fn join_is_a_semilattice(steps in steps(40), which: [prop::sample::Index; 3]) {
-        let world = run::<64>(&steps);
-        let [a, b, c] = which.map(|which| which.get(&world.moments).events.clone());
+        let group = run::<64>(&steps);
+        let [a, b, c] = which.map(|which| which.get(&group.snapshots).events.clone());
         let join = |a: &Events<64>, b: &Events<64>| {
             let mut joined = a.clone();
             joined.join(b).map(|()| joined)
@@ -263,13 +265,13 @@ proptest! {
 /// Every sequence of steps among up to three members.
 #[test]
 fn every_short_history_is_ordered() {
-    fn explore(world: &World<8>, steps_left: usize) {
+    fn explore(group: &Group<8>, steps_left: usize) {
         if steps_left == 0 {
-            world.judge_ids();
-            world.judge_causality();
+            group.check_ids();
+            group.check_causality();
             return;
         }
-        let members = 0..world.members.len();
+        let members = 0..group.members.len();
         let mut steps: Vec<Step> = Vec::new();
         for at in members.clone() {
             steps.push(Step::Event(at));
@@ -282,13 +284,13 @@ fn every_short_history_is_ordered() {
                     .filter(|other| *other != at)
                     .map(|other| Step::Join(at, other)),
             );
-            steps.extend((0..world.moments.len()).map(|moment| Step::Receive(at, moment)));
+            steps.extend((0..group.snapshots.len()).map(|snapshot| Step::Receive(at, snapshot)));
         }
         for step in steps {
-            let mut next = world.clone();
+            let mut next = group.clone();
             next.step(step);
             explore(&next, steps_left - 1);
         }
     }
-    explore(&World::new(), 5);
+    explore(&Group::new(), 5);
 }

@@ -5,7 +5,7 @@ use clocks::sync::discipline::{Config, Discipline};
 use clocks::{Duration, Estimate, Instant, Offset, WallTime};
 use proptest::prelude::*;
 
-use crate::bounded::truth::World;
+use crate::bounded::truth::SimTime;
 
 const N: usize = 6;
 
@@ -82,21 +82,21 @@ fn full_round_refuses_and_stays_as_it_is() {
 
 /// Four clocks of different speeds and no reference. Those that are ahead only slow down.
 #[test]
-fn group_comes_together_and_nobody_is_set_back() {
+fn group_converges_and_no_clock_steps_back() {
     const MEMBERS: [usize; 4] = [0, 1, 2, 3];
     let (speeds, gamma) = ([0, 127, -128, 60], Duration::from_millis(50));
-    let mut world = World::new(
+    let mut sim = SimTime::new(
         1 << 40,
         &[(5, 50_000), (1 << 30, 50_000), (0, 50_000), (77, 50_000)],
     );
     let mut clocks = MEMBERS.map(|_| Discipline::new(Config::default()));
     for (member, wrong) in MEMBERS.into_iter().zip([0, 20_000, -9_000, 7_000]) {
-        clocks[member].steer(world.estimate(member, wrong));
+        clocks[member].steer(sim.estimate(member, wrong));
     }
     let (mut before, mut apart) = ([WallTime::EPOCH; 4], Vec::new());
     for _ in 0..100 {
-        world.pass(64_000_000_000, |member| speeds[member]);
-        let shown = MEMBERS.map(|member| clocks[member].now(world.local(member)).unwrap());
+        sim.pass(64_000_000_000, |member| speeds[member]);
+        let shown = MEMBERS.map(|member| clocks[member].now(sim.local(member)).unwrap());
         assert!(
             MEMBERS
                 .into_iter()
@@ -123,7 +123,7 @@ fn group_comes_together_and_nobody_is_set_back() {
                 .as_micros(),
         );
         for (member, adjustment) in round.adjustments().unwrap() {
-            let at = world.local(member);
+            let at = sim.local(member);
             let offset = Offset::between(at, shown[member]).saturating_add(adjustment);
             clocks[member].steer(Estimate {
                 at,

@@ -5,19 +5,19 @@ use clocks::sync::{Path, TooFast, cristian::Exchange};
 use clocks::{Duration, Estimate, Instant, Offset, WallTime};
 use proptest::prelude::*;
 
-use crate::bounded::truth::World;
+use crate::bounded::truth::SimTime;
 
 const fn micros(micros: u64) -> Duration {
     Duration::from_micros(micros)
 }
 
 /// Queries a correct server, with one-way delays of `there` and `back` nanoseconds.
-fn ask(world: &mut World, there: u64, back: u64, wander: i8) -> Exchange {
-    let sent = world.local(0);
-    world.pass(there, |_| wander);
-    let server = world.truth().into();
-    world.pass(back, |_| wander);
-    let received = world.local(0);
+fn ask(sim: &mut SimTime, there: u64, back: u64, wander: i8) -> Exchange {
+    let sent = sim.local(0);
+    sim.pass(there, |_| wander);
+    let server = sim.truth().into();
+    sim.pass(back, |_| wander);
+    let received = sim.local(0);
     Exchange {
         sent,
         server,
@@ -37,8 +37,8 @@ fn exchange(sent: u64, server: u64, received: u64) -> Exchange {
 #[test]
 fn asymmetry_is_invisible_and_must_be_declared() {
     let drift = Drift::from_ppb(0);
-    let mut slow_there = World::new(1_000_000, &[(50_000, 0)]);
-    let mut slow_back = World::new(1_008_000, &[(50_000, 0)]);
+    let mut slow_there = SimTime::new(1_000_000, &[(50_000, 0)]);
+    let mut slow_back = SimTime::new(1_008_000, &[(50_000, 0)]);
     let exchange = ask(&mut slow_there, 9_000_000, 1_000_000, 0);
     assert_eq!(exchange, ask(&mut slow_back, 1_000_000, 9_000_000, 0));
 
@@ -48,7 +48,7 @@ fn asymmetry_is_invisible_and_must_be_declared() {
             .unwrap()
             .carried_to(exchange.received, drift)
     };
-    let holds = |path, world: &World| estimate(path).interval().contains(world.truth());
+    let holds = |path, sim: &SimTime| estimate(path).interval().contains(sim.truth());
     // The default path is safe, and so is a fully declared one.
     let mut path = Path::default();
     assert!(holds(path, &slow_there) && holds(path, &slow_back));
@@ -104,7 +104,7 @@ fn impossible_exchange_is_refused() {
 /// The local clock was set back during the exchange. A wide server interval could hide that,
 /// because the bounds would still be consistent.
 #[test]
-fn answer_before_its_question_is_refused_however_uncertain_the_server_is() {
+fn response_before_its_request_is_rejected_at_any_server_uncertainty() {
     let mut backward = exchange(2_000, 8_000_000, 1_000);
     backward.server = Interval::around(WallTime::from_micros(8_000_000), micros(1_000_000));
     let estimate = backward.estimate(Path::default(), Drift::from_ppb(50_000));
@@ -113,7 +113,7 @@ fn answer_before_its_question_is_refused_however_uncertain_the_server_is() {
 
 /// A clock that ticks at 32,768 Hz can lag true time by almost one tick.
 #[test]
-fn clock_that_counts_in_long_steps_costs_one_of_them() {
+fn coarse_clock_adds_one_tick_of_error() {
     const STEP: u64 = 31;
     let mut without = true;
     for phase in 0..STEP {
@@ -139,7 +139,7 @@ fn clock_that_counts_in_long_steps_costs_one_of_them() {
 }
 
 #[test]
-fn least_round_trip_is_kept_until_drift_has_eaten_its_advantage() {
+fn shortest_round_trip_is_kept_until_drift_outweighs_it() {
     let drift = Drift::from_ppb(100_000);
     let [short, long, later] =
         [(0, 1_000), (10_000, 20_000), (100_000_000, 100_010_000)].map(|(sent, received)| {
@@ -162,14 +162,14 @@ fn delays() -> impl Strategy<Value = [u64; 2]> {
 
 proptest! {
     #[test]
-    fn truth_is_within_the_error(
+    fn true_time_is_within_the_error(
         origin: u32,
         drift in prop_oneof![Just(0), 0..100_000_000_u32],
         min in prop_oneof![Just([0, 0]), [0..50_000_u64, 0..50_000_u64]],
         more in prop::collection::vec((delays(), any::<i8>()), 1..10),
     ) {
-        let mut world = World::new(1 << 50, &[(origin.into(), drift)]);
-        let drift = world.drift(0);
+        let mut sim = SimTime::new(1 << 50, &[(origin.into(), drift)]);
+        let drift = sim.drift(0);
         let path = Path {
             delay_min: micros((min[0] + min[1]) / 2_000),
             asymmetry_max: micros(min[0].abs_diff(min[1]).div_ceil(1_000)),
@@ -177,21 +177,21 @@ proptest! {
         let mut clock = Clock::new(drift, Duration::MAX);
         let mut best = None;
         for (more, wander) in more {
-            let exchange = ask(&mut world, min[0] + more[0], min[1] + more[1], wander);
+            let exchange = ask(&mut sim, min[0] + more[0], min[1] + more[1], wander);
             let estimate = exchange.estimate(path, drift).unwrap();
             clock.synchronise(estimate);
             // Advance by less than a microsecond, so that only one of the two clocks may tick.
-            world.pass(700, |_| wander);
+            sim.pass(700, |_| wander);
             best = best.map_or(Some(estimate), |best| Some(estimate.better(best, drift)));
-            prop_assert!(clock.now(world.local(0)).unwrap().contains(world.truth()));
-            let best = best.unwrap().carried_to(world.local(0), drift);
-            prop_assert!(best.interval().contains(world.truth()));
+            prop_assert!(clock.now(sim.local(0)).unwrap().contains(sim.truth()));
+            let best = best.unwrap().carried_to(sim.local(0), drift);
+            prop_assert!(best.interval().contains(sim.truth()));
             prop_assert!(best.error <= estimate.carried_to(best.at, drift).error);
         }
     }
 
     #[test]
-    fn any_exchange_is_answered(sent: u64, server: u64, received: u64, delay: u64, asymmetry: u64, ppb: u32) {
+    fn arbitrary_exchange_does_not_panic(sent: u64, server: u64, received: u64, delay: u64, asymmetry: u64, ppb: u32) {
         let path = Path { delay_min: micros(delay), asymmetry_max: micros(asymmetry) };
         if let Ok(estimate) = exchange(sent, server, received).estimate(path, Drift::from_ppb(ppb)) {
             prop_assert!(estimate.interval().contains(estimate.offset.wall(estimate.at)));

@@ -6,7 +6,7 @@ use clocks::sync::{Path, cristian::Exchange};
 use clocks::{Duration, Estimate, Instant, Latest, Offset, WallTime};
 use proptest::prelude::*;
 
-use crate::bounded::truth::World;
+use crate::bounded::truth::SimTime;
 
 const HOUR: u64 = 3_600_000_000;
 
@@ -50,7 +50,7 @@ fn clock_that_is_hours_ahead_runs_slow_until_the_truth_has_caught_up() {
     assert_eq!(
         discipline.frequency_ppb(),
         0,
-        "a jump teaches nothing about the frequency"
+        "a step does not change the frequency"
     );
     let before = discipline.now(at(1)).unwrap();
     let later = discipline.now(at(1 + HOUR)).unwrap();
@@ -157,7 +157,7 @@ fn disturbance_dies_out_without_oscillating() {
 /// Follows a perfect server with an oscillator that is fast by `drift_ppb`, or slow if that is
 /// negative. Returns the worst error in microseconds just before an estimate, over the last quarter
 /// of the run.
-fn worst_at_last(config: Config, drift_ppb: i64, interval: Duration, estimates: u64) -> u64 {
+fn worst_settled_error(config: Config, drift_ppb: i64, interval: Duration, estimates: u64) -> u64 {
     let mut discipline = Discipline::new(config);
     let speed = u64::try_from(1_000_000_000 + drift_ppb).unwrap();
     let mut worst = 0;
@@ -181,7 +181,7 @@ fn worst_at_last(config: Config, drift_ppb: i64, interval: Duration, estimates: 
 fn drift_is_learnt_from_estimates_that_come_rarely() {
     for interval in [3_600, 86_400].map(Duration::from_secs) {
         for drift in [-100_000, -50_000, 50_000, 100_000] {
-            let worst = worst_at_last(Config::default(), drift, interval, 400);
+            let worst = worst_settled_error(Config::default(), drift, interval, 400);
             assert!(worst <= 100, "{worst} us at {drift} ppb each {interval:?}");
         }
     }
@@ -214,21 +214,21 @@ fn oscillator_as_slow_as_declared_is_corrected_in_full() {
         drift_max_ppb: 50_000_000,
         ..Config::default()
     };
-    let worst = worst_at_last(config, -50_000_000, Duration::from_secs(64), 1_000);
+    let worst = worst_settled_error(config, -50_000_000, Duration::from_secs(64), 1_000);
     assert!(worst <= 10, "{worst} us");
 }
 
 /// Queries a server every `interval` seconds, with up to 1 ms of delay each way. Returns the worst
 /// error of the displayed time in the second half of the run.
-fn follow(world: &mut World, discipline: &mut Discipline, interval: u64, delays: &[u32]) -> u64 {
+fn follow(sim: &mut SimTime, discipline: &mut Discipline, interval: u64, delays: &[u32]) -> u64 {
     let mut worst = 0;
     for (round, delay) in delays.iter().enumerate() {
-        let sent = world.local(0);
+        let sent = sim.local(0);
         let back = delay.rotate_left(16) % 1_000_000;
-        world.pass(u64::from(delay % 1_000_000), |_| -128);
-        let server = world.truth().into();
-        world.pass(back.into(), |_| -128);
-        let received = world.local(0);
+        sim.pass(u64::from(delay % 1_000_000), |_| -128);
+        let server = sim.truth().into();
+        sim.pass(back.into(), |_| -128);
+        let received = sim.local(0);
         let exchange = Exchange {
             sent,
             server,
@@ -239,10 +239,10 @@ fn follow(world: &mut World, discipline: &mut Discipline, interval: u64, delays:
             .unwrap();
         discipline.steer(estimate);
         for _ in 0..4 {
-            world.pass(interval * 250_000_000, |_| -128);
-            let shown = discipline.now(world.local(0)).unwrap();
+            sim.pass(interval * 250_000_000, |_| -128);
+            let shown = discipline.now(sim.local(0)).unwrap();
             if round > delays.len() / 2 {
-                worst = worst.max(shown.as_micros().abs_diff(world.truth().as_micros()));
+                worst = worst.max(shown.as_micros().abs_diff(sim.truth().as_micros()));
             }
         }
     }
@@ -258,9 +258,9 @@ proptest! {
         interval in 8..64_u64,
         delays in prop::collection::vec(any::<u32>(), 400),
     ) {
-        let mut world = World::new(1 << 50, &[(77, drift)]);
+        let mut sim = SimTime::new(1 << 50, &[(77, drift)]);
         let mut discipline = Discipline::new(Config::default());
-        let worst = follow(&mut world, &mut discipline, interval, &delays);
+        let worst = follow(&mut sim, &mut discipline, interval, &delays);
         prop_assert!(worst <= 1_000, "{worst} us");
         let error = discipline.frequency_ppb().abs_diff(drift.cast_signed());
         prop_assert!(error <= 1_000, "{error} ppb");
@@ -303,7 +303,7 @@ proptest! {
 
     /// The displayed time stays within the declared rates, however often it is read.
     #[test]
-    fn speed_is_within_the_declared_maximum_however_often_it_is_asked(
+    fn rate_is_within_its_limits_however_often_it_is_read(
         offsets in prop::collection::vec(-30_000..30_000_i64, 1..20),
         readings in prop::collection::vec(0..16_000_000_u64, 0..5),
     ) {
@@ -350,7 +350,7 @@ fn display_runs_on_after_the_local_clock_was_set_back() {
 
 /// Slewing by a day would take five years.
 #[test]
-fn display_that_was_read_far_ahead_waits_for_the_truth_and_says_so() {
+fn display_read_far_ahead_pauses_and_reports_the_remainder() {
     let mut discipline = Discipline::new(Config::default());
     discipline.steer(estimate(0, 0));
     for local in [24 * HOUR, SECOND, 2 * SECOND] {

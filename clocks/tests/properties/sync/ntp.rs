@@ -9,14 +9,14 @@ use clocks::sync::ntp::{
 use clocks::{Canonical, Duration, Instant, WallTime};
 use proptest::prelude::*;
 
-use crate::canonical::{comes_back, reading_is_total};
+use crate::canonical::{check_decoding, round_trip};
 
 mod exchange;
 mod filter;
 
 /// 1 January 1970, and the era rollover on 7 February 2036 at 06:28:16.
 const UNIX_EPOCH: u64 = 2_208_988_800 << 32;
-const TURN: u64 = 2_085_978_496_000_000;
+const ROLLOVER: u64 = 2_085_978_496_000_000;
 
 /// A correct server's response to this request.
 pub(super) fn answer(question: &Packet, heard: Timestamp, answered: Timestamp) -> Packet {
@@ -32,7 +32,7 @@ pub(super) fn answer(question: &Packet, heard: Timestamp, answered: Timestamp) -
 }
 
 #[test]
-fn question_has_these_bytes() {
+fn request_has_golden_bytes() {
     let exchange = Exchange::new(
         Instant::from_micros(77),
         Timestamp::from_bits(0x0123_4567_89ab_cdef),
@@ -41,7 +41,7 @@ fn question_has_these_bytes() {
     bytes[0] = 0x23;
     bytes[40..].copy_from_slice(&[0x01, 0x23, 0x45, 0x67, 0x89, 0xab, 0xcd, 0xef]);
     assert_eq!(exchange.question().encode(), bytes);
-    assert_eq!(comes_back(&exchange.question()), bytes);
+    assert_eq!(round_trip(&exchange.question()), bytes);
 }
 
 /// A response captured from chronyd 4.3 on a loopback interface.
@@ -89,21 +89,21 @@ fn first_byte_is_leap_version_and_mode() {
 #[test]
 fn known_times_have_known_timestamps() {
     assert_eq!(Timestamp::at(WallTime::EPOCH).to_bits(), UNIX_EPOCH);
-    assert_eq!(Timestamp::at(WallTime::from_micros(TURN)).to_bits(), 0);
-    let before = Timestamp::at(WallTime::from_micros(TURN - 1));
+    assert_eq!(Timestamp::at(WallTime::from_micros(ROLLOVER)).to_bits(), 0);
+    let before = Timestamp::at(WallTime::from_micros(ROLLOVER - 1));
     assert_eq!(before.to_bits() >> 32, 0xffff_ffff);
 }
 
 /// A client that ignores eras reports the year 1900 after 7 February 2036.
 #[test]
-fn era_rollover_is_a_second_like_any_other() {
+fn timestamps_are_continuous_across_the_era_rollover() {
     let pivot = Assumptions::default().pivot;
-    let before = Timestamp::at(WallTime::from_micros(TURN - 500_000));
-    let after = Timestamp::at(WallTime::from_micros(TURN + 500_000));
+    let before = Timestamp::at(WallTime::from_micros(ROLLOVER - 500_000));
+    let after = Timestamp::at(WallTime::from_micros(ROLLOVER + 500_000));
     assert_eq!(after.since(before), Some(Duration::from_secs(1)));
     assert_eq!(before.since(after), None);
-    assert_eq!(before.wall(pivot).as_micros(), TURN - 500_000);
-    assert_eq!(after.wall(pivot).as_micros(), TURN + 500_000);
+    assert_eq!(before.wall(pivot).as_micros(), ROLLOVER - 500_000);
+    assert_eq!(after.wall(pivot).as_micros(), ROLLOVER + 500_000);
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn short_lengths_round_up() {
 }
 
 #[test]
-fn marks_differ_and_never_mean_unknown() {
+fn nonces_are_distinct_and_never_zero() {
     let mut nonces = Nonces::new([1, 2]);
     let mut drawn: Vec<_> = (0..10_000).map(|_| nonces.draw().to_bits()).collect();
     drawn.sort_unstable();
@@ -133,10 +133,10 @@ fn marks_differ_and_never_mean_unknown() {
 
 proptest! {
     #[test]
-    fn wall_time_comes_back_within_136_years_of_the_pivot(pivot in 0..u64::MAX / 2, later in 0..4_294_967_295_000_000u64) {
+    fn wall_time_round_trips_within_136_years_of_the_pivot(pivot in 0..u64::MAX / 2, later in 0..4_294_967_295_000_000u64) {
         let wall = WallTime::from_micros(pivot + later);
         prop_assert_eq!(Timestamp::at(wall).wall(WallTime::from_micros(pivot)), wall);
-        comes_back(&Timestamp::at(wall));
+        round_trip(&Timestamp::at(wall));
     }
 
     #[test]
@@ -152,11 +152,11 @@ proptest! {
     #[test]
     fn any_48_bytes_are_a_packet(bytes in prop::collection::vec(any::<u8>(), 48)) {
         prop_assert!(Packet::from_bytes(&bytes).is_ok());
-        reading_is_total::<Packet>(&bytes);
+        check_decoding::<Packet>(&bytes);
     }
 
     #[test]
-    fn any_packet_is_judged(
+    fn arbitrary_packet_is_validated_without_panic(
         bytes in prop::collection::vec(any::<u8>(), 48),
         asked: u64,
         now: u64,
@@ -203,7 +203,7 @@ fn assumptions() -> impl Strategy<Value = Assumptions> {
 }
 
 #[test]
-fn kisses_have_names() {
+fn kiss_codes_are_parsed() {
     assert_eq!(Kiss::from(*b"DENY"), Kiss::Deny);
     assert_eq!(Kiss::from(*b"RSTR"), Kiss::Restrict);
     assert_eq!(Kiss::from(*b"RATE"), Kiss::Rate);
@@ -213,5 +213,5 @@ fn kisses_have_names() {
 
 /// Some time after the pivot.
 pub(super) fn some_time() -> WallTime {
-    WallTime::from_micros(TURN + 7)
+    WallTime::from_micros(ROLLOVER + 7)
 }

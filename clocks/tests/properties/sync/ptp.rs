@@ -21,7 +21,7 @@ fn exchange(local: u64, ahead: u64, there: u64, back: u64, held: u32) -> Exchang
 }
 
 #[test]
-fn equal_ways_give_the_exact_offset() {
+fn symmetric_path_gives_the_exact_offset() {
     let exchange = exchange(1_000, 1 << 60, 480, 480, 7_000);
     assert_eq!(exchange.offset_nanos(), 1 << 60);
     assert_eq!(exchange.delay_nanos(), 480);
@@ -60,7 +60,7 @@ fn impossible_exchange_is_refused() {
 
 proptest! {
     #[test]
-    fn truth_is_within_the_error(
+    fn true_time_is_within_the_error(
         local in 0..1_u64 << 60,
         ahead in 0..1_u64 << 62,
         there in 0..100_000_u64,
@@ -86,7 +86,7 @@ proptest! {
     }
 
     #[test]
-    fn any_exchange_is_answered(nanos: [u64; 4], corrections: [i64; 2], delay: u64, ppb: u32) {
+    fn arbitrary_exchange_does_not_panic(nanos: [u64; 4], corrections: [i64; 2], delay: u64, ppb: u32) {
         let exchange = Exchange {
             sync_sent_nanos: nanos[0],
             sync_received_nanos: nanos[1],

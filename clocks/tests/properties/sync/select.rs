@@ -13,7 +13,7 @@ fn between(earliest: i64, latest: i64) -> Interval {
     }
 }
 
-fn says(offset: i64, error: u64, jitter: u64) -> Source {
+fn time_source(offset: i64, error: u64, jitter: u64) -> Source {
     Source {
         estimate: Estimate {
             at: Instant::from_micros(7),
@@ -52,7 +52,7 @@ fn intervals() -> impl Strategy<Value = Vec<Interval>> {
 }
 
 /// The specification's algorithm, which scans the sorted endpoints and midpoints up and then down.
-fn intersection_by_the_book(sources: &[Interval]) -> Option<Interval> {
+fn reference_intersection(sources: &[Interval]) -> Option<Interval> {
     // At equal offsets, starts sort before midpoints, and midpoints before ends.
     let mut edges: Vec<(i64, i32)> = Vec::new();
     for source in sources {
@@ -113,19 +113,19 @@ proptest! {
         // The scan assumes that no interval is inverted.
         let mut sources = sources;
         sources.retain(|source| source.earliest <= source.latest);
-        prop_assert_eq!(intersection(&sources), intersection_by_the_book(&sources));
+        prop_assert_eq!(intersection(&sources), reference_intersection(&sources));
     }
 
     /// Other implementations assert that both ends were found, which a server can make false.
     #[test]
-    fn odd_input_is_no_panic(ends in prop::collection::vec(any::<(i64, i64)>(), 0..6), liars: usize) {
+    fn arbitrary_intervals_do_not_panic(ends in prop::collection::vec(any::<(i64, i64)>(), 0..6), liars: usize) {
         let sources: Vec<_> = ends.iter().map(|(start, end)| between(*start, *end)).collect();
         let _ = (marzullo(&sources), enclose(&sources, liars), intersection(&sources));
-        let mut speaking = [None; 6];
-        for (place, (offset, error)) in speaking.iter_mut().zip(ends) {
-            *place = Some(says(offset, error.unsigned_abs(), error.unsigned_abs() >> 40));
+        let mut present = [None; 6];
+        for (place, (offset, error)) in present.iter_mut().zip(ends) {
+            *place = Some(time_source(offset, error.unsigned_abs(), error.unsigned_abs() >> 40));
         }
-        if let Ok(selection) = select(&speaking, liars) {
+        if let Ok(selection) = select(&present, liars) {
             prop_assert_eq!(selection.estimate.at, Instant::from_micros(7));
         }
     }
@@ -133,15 +133,15 @@ proptest! {
     /// The true offset is 0. Some sources are silent, and a minority report arbitrary offsets near
     /// it.
     #[test]
-    fn estimate_holds_the_truth_whatever_a_minority_says(
+    fn estimate_covers_the_true_offset_despite_a_faulty_minority(
         honest in prop::collection::vec((0..100u64, 0..100u64), 3),
         liars in prop::collection::vec((-150..150i64, 0..100u64), 0..3),
         jitter in 0..50u64,
     ) {
         let mut sources = [None; 7];
-        let honest = honest.iter().map(|(early, late)| says((*late as i64 - *early as i64) / 2, early.midpoint(*late) + 1, jitter));
+        let honest = honest.iter().map(|(early, late)| time_source((*late as i64 - *early as i64) / 2, early.midpoint(*late) + 1, jitter));
         let count = liars.len();
-        let liars = liars.iter().map(|(offset, error)| says(*offset, *error, jitter));
+        let liars = liars.iter().map(|(offset, error)| time_source(*offset, *error, jitter));
         for (place, source) in sources.iter_mut().skip(1).zip(liars.chain(honest)) {
             *place = Some(source);
         }
@@ -160,11 +160,11 @@ fn intervals_that_touch_agree() {
 /// The true offset is 0. The third source is wrong, but all three overlap from 1 to 15. Assuming
 /// that they are all correct gives an estimate that excludes the true offset.
 #[test]
-fn three_that_agree_are_not_three_that_are_honest() {
+fn overlapping_falseticker_cannot_exclude_the_true_offset() {
     let sources = [
-        Some(says(8, 10, 1)),
-        Some(says(8, 10, 1)),
-        Some(says(8, 7, 1)),
+        Some(time_source(8, 10, 1)),
+        Some(time_source(8, 10, 1)),
+        Some(time_source(8, 7, 1)),
     ];
     let naive = select(&sources, 0).unwrap().estimate;
     assert!(!Interval::from(naive).contains(Offset::from_micros(0)));
@@ -173,12 +173,12 @@ fn three_that_agree_are_not_three_that_are_honest() {
 }
 
 #[test]
-fn majority_is_believed_and_the_liar_named() {
+fn majority_wins_and_the_falseticker_is_reported() {
     let sources = [
-        Some(says(0, 10, 1)),
-        Some(says(1_000_000, 1, 1)),
+        Some(time_source(0, 10, 1)),
+        Some(time_source(1_000_000, 1, 1)),
         None,
-        Some(says(4, 10, 1)),
+        Some(time_source(4, 10, 1)),
     ];
     let selection = select(&sources, 1).unwrap();
     assert_eq!(selection.estimate.offset.as_micros(), 2);
@@ -188,30 +188,30 @@ fn majority_is_believed_and_the_liar_named() {
 
 #[test]
 fn without_a_majority_there_is_no_estimate() {
-    let two = [Some(says(0, 10, 1)), Some(says(100, 10, 1))];
+    let two = [Some(time_source(0, 10, 1)), Some(time_source(100, 10, 1))];
     assert_eq!(select(&two, 0), Err(NoAgreement));
     assert_eq!(select(&two, 1), Err(NoAgreement));
     assert_eq!(select(&[None; 3], 0), Err(NoAgreement));
     // A single source proves nothing if one source may be wrong.
     assert_eq!(
-        select(&[Some(says(0, 1, 1)), None, None], 1),
+        select(&[Some(time_source(0, 1, 1)), None, None], 1),
         Err(NoAgreement)
     );
-    assert!(select(&[Some(says(0, 1, 1)), None, None], 0).is_ok());
+    assert!(select(&[Some(time_source(0, 1, 1)), None, None], 0).is_ok());
     assert_eq!(select(&[], 0), Err(NoAgreement));
 }
 
 /// Correct servers on paths with opposite asymmetry: the overlap contains neither midpoint.
 #[test]
-fn honest_servers_with_middles_outside_are_believed() {
-    let sources = [Some(says(-18, 20, 1)), Some(says(18, 20, 1))];
+fn correct_servers_with_midpoints_outside_the_overlap_are_used() {
+    let sources = [Some(time_source(-18, 20, 1)), Some(time_source(18, 20, 1))];
     let estimate = select(&sources, 0).unwrap().estimate;
     assert_eq!(Interval::from(estimate), between(-2, 2));
 }
 
 #[test]
-fn outliers_are_dropped_while_that_makes_the_rest_steadier() {
-    let sources = [0, 2, 4, 60, 80].map(|offset| Some(says(offset, 100, 1)));
+fn outliers_are_dropped_while_the_spread_exceeds_the_jitter() {
+    let sources = [0, 2, 4, 60, 80].map(|offset| Some(time_source(offset, 100, 1)));
     let selection = select(&sources, 2).unwrap();
     assert_eq!(selection.estimate.offset.as_micros(), 2);
     use Standing::{Outlier, Survivor};
@@ -231,10 +231,10 @@ fn outliers_are_dropped_while_that_makes_the_rest_steadier() {
 
 #[test]
 fn exact_sources_weigh_more() {
-    let sources = [Some(says(0, 10, 1)), Some(says(8, 30, 1))];
+    let sources = [Some(time_source(0, 10, 1)), Some(time_source(8, 30, 1))];
     // Just under a quarter of 8, because weights are rounded down.
     assert_eq!(select(&sources, 0).unwrap().estimate.offset.as_micros(), 1);
-    let perfect = [Some(says(0, 0, 0)), Some(says(0, 30, 1))];
+    let perfect = [Some(time_source(0, 0, 0)), Some(time_source(0, 30, 1))];
     assert_eq!(select(&perfect, 0).unwrap().estimate.error, Duration::ZERO);
 }
 

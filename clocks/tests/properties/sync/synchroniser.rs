@@ -52,17 +52,17 @@ proptest! {
 
     /// The simulated network checks that every estimate of an hour covers the true offset.
     #[test]
-    fn estimates_hold_the_truth(
+    fn estimates_cover_the_true_offset(
         honest in prop::collection::vec(honest(), 3),
         liars in prop::collection::vec(liar(), 0..3),
         faults in faults(),
-        sleepy in 0..10_000_000_000u64,
+        timer_lateness in 0..10_000_000_000u64,
         seed: u64,
     ) {
         let servers = liars.into_iter().chain(honest).collect();
         let mut network = Network::new(Config::default(), servers, seed);
         network.faults = faults;
-        network.sleepy = sleepy;
+        network.timer_lateness = timer_lateness;
         network.run(3_600);
     }
 }
@@ -123,7 +123,7 @@ fn liar_that_overlaps_is_no_danger() {
 /// Two falsetickers respond at once and the correct majority later. There is no estimate until
 /// then.
 #[test]
-fn first_to_answer_is_not_yet_right() {
+fn early_minority_gives_no_estimate() {
     let mut late = Server::honest(MILLI, MILLI);
     late.change = |answer| answer.stratum = 16;
     let servers = vec![
@@ -150,7 +150,7 @@ fn first_to_answer_is_not_yet_right() {
 }
 
 #[test]
-fn era_rollover_is_not_noticed() {
+fn era_rollover_does_not_disturb_the_client() {
     let mut network = Network::new(Config::default(), vec![Server::honest(MILLI, MILLI)], 1);
     // Ten seconds before the era rollover on 7 February 2036.
     network.wall = 2_085_978_486_000_000_000;
@@ -220,7 +220,7 @@ fn asymmetry_within_the_declared_bound_makes_errors_small() {
 }
 
 #[test]
-fn eight_questions_in_a_row_then_at_the_interval() {
+fn initial_burst_is_followed_by_regular_polls() {
     let mut network = Network::new(Config::default(), vec![Server::honest(MILLI, MILLI)], 1);
     network.run(300);
     let seconds: Vec<_> = network.asked.iter().map(|(at, _)| *at).collect();
@@ -269,7 +269,7 @@ fn denied_server_is_never_asked_again() {
 }
 
 #[test]
-fn server_that_wants_less_is_asked_half_as_often_for_good() {
+fn rate_kiss_doubles_the_interval_permanently() {
     let mut busy = Server::honest(MILLI / 10, MILLI / 10);
     busy.change = |answer| (answer.stratum, answer.reference_id) = (0, *b"RATE");
     let mut network = Network::new(Config::default(), vec![busy], 1);
@@ -298,7 +298,7 @@ fn server_that_wants_less_is_asked_half_as_often_for_good() {
 }
 
 #[test]
-fn silent_server_is_asked_less_and_less_until_it_answers() {
+fn polls_of_a_silent_server_back_off_until_it_responds() {
     let mut network = Network::new(Config::default(), vec![Server::honest(MILLI, MILLI)], 1);
     network.faults.lost = 1_000;
     network.run(10_000);
@@ -322,7 +322,7 @@ fn silent_server_is_asked_less_and_less_until_it_answers() {
 
 /// 15 ppm add up to a second in 18 hours, after which the samples are unusable.
 #[test]
-fn silence_loses_the_time_once_the_error_is_too_large() {
+fn estimate_is_lost_when_silence_makes_the_error_too_large() {
     let mut network = Network::new(Config::default(), vec![Server::honest(MILLI, MILLI)], 1);
     network.run(600);
     network.faults.lost = 1_000;
@@ -339,7 +339,7 @@ fn silence_loses_the_time_once_the_error_is_too_large() {
 }
 
 #[test]
-fn bad_packets_are_refused_by_name() {
+fn bad_packets_are_rejected_with_the_right_error() {
     let mut network = Network::new(Config::default(), vec![Server::honest(MILLI, MILLI); 3], 1);
     network.faults = Faults {
         doubled: 500,

@@ -5,8 +5,8 @@ use clocks::{Canonical, Causality, Jitter};
 use proptest::prelude::*;
 
 use super::stamps;
-use crate::canonical::{comes_back, reading_is_total};
-use crate::history::{histories, joins};
+use crate::canonical::{check_decoding, round_trip};
+use crate::history::{check_semilattice, histories};
 
 fn after<const M: usize, const K: usize>(events: std::ops::Range<u64>) -> Bloom<M, K> {
     let mut clock = Bloom::new();
@@ -40,19 +40,19 @@ proptest! {
             merged.merge(b);
             merged
         };
-        joins([&after(0..a), &after(5..b), &after(c..25)], merged)?;
+        check_semilattice([&after(0..a), &after(5..b), &after(c..25)], merged)?;
     }
 
     #[test]
     fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..16)) {
-        reading_is_total::<Bloom<2, 1>>(&bytes);
+        check_decoding::<Bloom<2, 1>>(&bytes);
     }
 }
 
 /// The fraction of concurrent pairs that are mistaken for ordered is at most the accepted
 /// `doubt_ppm`.
 #[test]
-fn doubt_is_an_upper_bound() {
+fn doubt_bounds_the_false_positive_rate() {
     const PAIRS: u64 = 20_000;
     let mut numbers = Jitter::new(1);
     let mut doubts = Vec::new();
@@ -78,7 +78,7 @@ fn doubt_is_an_upper_bound() {
 
 /// Distant events always look ordered, and `doubt_ppm` reports that the result is meaningless.
 #[test]
-fn distant_events_look_related_with_complete_doubt() {
+fn distant_events_look_ordered_with_maximum_doubt() {
     let (lonely, busy) = (after::<16, 2>(1_000..1_001), after::<16, 2>(0..200));
     let guess = lonely.guess(&busy);
     assert_eq!(
@@ -91,7 +91,7 @@ fn distant_events_look_related_with_complete_doubt() {
 /// An event must map to the same counters on every target and in every release.
 #[test]
 fn bytes_are_the_counters() {
-    let bytes = comes_back(&after::<4, 2>(0..3));
+    let bytes = round_trip(&after::<4, 2>(0..3));
     assert_eq!(bytes, [0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 2, 0, 0, 0, 2]);
 }
 
@@ -101,7 +101,7 @@ fn bloom_takes_four_bytes_for_each_counter() {
 }
 
 #[test]
-fn spent_counter_is_refused_and_changes_nothing() {
+fn exhausted_counter_fails_and_changes_nothing() {
     let spent = Bloom::<1, 2>::from_bytes(&(u32::MAX - 2).to_be_bytes()).unwrap();
     let mut clock = spent.clone();
     clock.tick(1).unwrap();
@@ -115,7 +115,7 @@ fn spent_counter_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn without_counters_or_choices_all_is_doubt() {
+fn clock_without_counters_or_hashes_has_maximum_doubt() {
     assert_eq!(after::<0, 2>(0..3).guess(&after(0..1)).doubt_ppm, 1_000_000);
     assert_eq!(after::<2, 0>(0..3).guess(&after(0..1)).doubt_ppm, 1_000_000);
 }

@@ -7,11 +7,11 @@ use clocks::vector::{Dense, TickError};
 use clocks::{Canonical, DecodeError};
 use proptest::prelude::*;
 
-use crate::canonical::{comes_back, reading_is_total};
+use crate::canonical::{check_decoding, round_trip};
 use crate::history::{Event, History, Kind, histories};
 
 fn clock<const N: usize>(place: usize) -> Clock<N> {
-    Clock::new(place, Dense::new()).expect("there is a place")
+    Clock::new(place, Dense::new()).expect("the index is in range")
 }
 
 /// The same history over lossless FIFO links: each receive gets the sender's oldest message in
@@ -85,7 +85,7 @@ fn side_by_side(history: &History) -> Result<(usize, usize), TestCaseError> {
 proptest! {
     /// On FIFO links every message is accepted, and every timestamp equals the full one.
     #[test]
-    fn over_links_in_order_stamps_are_plain_vector_clocks(history in histories(5, 60)) {
+    fn fifo_links_give_the_same_timestamps_as_full_vectors(history in histories(5, 60)) {
         let history = in_order(&history);
         let (received, refused) = side_by_side(&history)?;
         let arrivals = history.events.iter().filter(|event| matches!(event.kind, Kind::Receive { .. }));
@@ -94,19 +94,19 @@ proptest! {
 
     /// On other links, a message that would give a wrong timestamp is rejected.
     #[test]
-    fn over_other_links_no_stamp_is_wrong(history in histories(5, 60)) {
+    fn unordered_links_give_no_wrong_timestamp(history in histories(5, 60)) {
         side_by_side(&history)?;
     }
 
     #[test]
-    fn bytes_come_back(counters in prop::collection::vec(0..3_u64, 10), noise in prop::collection::vec(0..4_u8, 0..40)) {
+    fn encoding_round_trips(counters in prop::collection::vec(0..3_u64, 10), random_bytes in prop::collection::vec(0..4_u8, 0..40)) {
         let mut sender = Clock::<10>::new(3, Dense::from_counters(counters.try_into().unwrap())).unwrap();
-        comes_back(&sender.send(1).unwrap());
-        comes_back(&sender.send(1).unwrap());
-        reading_is_total::<Delta<10>>(&noise);
-        let likely = [&[0; 8], &noise[..]].concat();
-        reading_is_total::<Delta<1>>(&likely);
-        reading_is_total::<Delta<2>>(&likely);
+        round_trip(&sender.send(1).unwrap());
+        round_trip(&sender.send(1).unwrap());
+        check_decoding::<Delta<10>>(&random_bytes);
+        let likely = [&[0; 8], &random_bytes[..]].concat();
+        check_decoding::<Delta<1>>(&likely);
+        check_decoding::<Delta<2>>(&likely);
     }
 }
 
@@ -143,7 +143,7 @@ fn receiver_that_forgot_its_clock_is_told() {
 }
 
 #[test]
-fn no_place_changes_nothing() {
+fn errors_change_nothing() {
     assert_eq!(Clock::<2>::new(2, Dense::new()), None);
     let mut sender = clock::<2>(0);
     let before = sender.clone();
@@ -172,7 +172,7 @@ fn delta_is_shorter_than_the_vector() {
         bob.receive(0, &question).unwrap();
         let answer = bob.send(0).unwrap();
         alice.receive(1, &answer).unwrap();
-        [question, answer].map(|delta| comes_back(&delta).len())
+        [question, answer].map(|delta| round_trip(&delta).len())
     });
     assert_eq!(lens, [[520, 528], [24, 24], [24, 24]]);
     assert_eq!(Dense::<64>::LEN_MAX, 512);
@@ -180,16 +180,16 @@ fn delta_is_shorter_than_the_vector() {
 }
 
 #[test]
-fn bytes_are_the_event_before_and_news_by_eights() {
+fn delta_has_golden_bytes() {
     let mut alice = Clock::<9>::new(8, Dense::from_counters([0, 0, 7, 0, 0, 0, 0, 0, 1])).unwrap();
-    let bytes = comes_back(&alice.send(1).unwrap());
+    let bytes = round_trip(&alice.send(1).unwrap());
     let expected = [
         [0, 0, 0, 0, 0, 0, 0, 0].as_slice(),
         &[0b100, 0, 0, 0, 0, 0, 0, 0, 7],
         &[0b1, 0, 0, 0, 0, 0, 0, 0, 2],
     ];
     assert_eq!(bytes, expected.concat());
-    let bytes = comes_back(&alice.send(1).unwrap());
+    let bytes = round_trip(&alice.send(1).unwrap());
     let expected = [
         [0, 0, 0, 0, 0, 0, 0, 2].as_slice(),
         &[0],
@@ -199,7 +199,7 @@ fn bytes_are_the_event_before_and_news_by_eights() {
 }
 
 #[test]
-fn bits_without_a_place_and_news_of_nothing_are_refused() {
+fn out_of_range_bits_and_zero_counters_are_rejected() {
     let read = |bits: u8, counter: u8| {
         let bytes = [[0; 8].as_slice(), &[bits, 0, 0, 0, 0, 0, 0, 0, counter]].concat();
         Delta::<2>::from_bytes(&bytes).map(|_| ())
@@ -210,6 +210,6 @@ fn bits_without_a_place_and_news_of_nothing_are_refused() {
 }
 
 #[test]
-fn clock_takes_four_vectors_and_a_place() {
+fn clock_takes_four_vectors_and_an_index() {
     assert_eq!(size_of::<Clock<64>>(), 4 * 512 + 8);
 }

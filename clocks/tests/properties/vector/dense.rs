@@ -4,16 +4,20 @@ use clocks::Causality;
 use clocks::vector::{Dense, ObserveError, TickError};
 use proptest::prelude::*;
 
-use super::{judge, stamps};
-use crate::canonical::{comes_back, reading_is_total};
-use crate::history::{History, histories, joins};
+use super::{check_causality, stamps};
+use crate::canonical::{check_decoding, round_trip};
+use crate::history::{History, check_semilattice, histories};
 
 pub(super) fn dense_stamps<const N: usize>(history: &History) -> Vec<Dense<N>> {
     stamps(
         history,
         vec![Dense::new(); history.processes],
-        |clock, place| clock.tick(place).expect("there is a place"),
-        |clock, place, message| clock.observe(place, message).expect("there is a place"),
+        |clock, place| clock.tick(place).expect("the index is in range"),
+        |clock, place, message| {
+            clock
+                .observe(place, message)
+                .expect("the index is in range")
+        },
     )
 }
 
@@ -39,7 +43,7 @@ proptest! {
     #[test]
     fn stamps_are_related_as_their_events_are(history in histories(5, 40)) {
         let stamps = dense_stamps::<5>(&history);
-        judge(&history, &stamps, Dense::causality)?;
+        check_causality(&history, &stamps, Dense::causality)?;
     }
 
     /// The lengths are and are not multiples of the chunk size in which counters are compared.
@@ -66,24 +70,24 @@ proptest! {
             assert!(merged >= *a && merged >= *b);
             merged
         };
-        joins([&a, &b, &c], merged)?;
+        check_semilattice([&a, &b, &c], merged)?;
     }
 
     #[test]
-    fn bytes_come_back(clock in vectors::<5>(), noise in prop::collection::vec(any::<u8>(), 0..24)) {
-        comes_back(&clock);
-        reading_is_total::<Dense<2>>(&noise);
+    fn encoding_round_trips(clock in vectors::<5>(), random_bytes in prop::collection::vec(any::<u8>(), 0..24)) {
+        round_trip(&clock);
+        check_decoding::<Dense<2>>(&random_bytes);
     }
 }
 
 #[test]
-fn bytes_are_the_counters_by_place() {
-    let bytes = comes_back(&Dense::from_counters([1, 0x0203]));
+fn bytes_are_the_counters_in_index_order() {
+    let bytes = round_trip(&Dense::from_counters([1, 0x0203]));
     assert_eq!(bytes, [0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 2, 3]);
 }
 
 #[test]
-fn takes_eight_bytes_for_each_place() {
+fn takes_eight_bytes_per_process() {
     assert_eq!(size_of::<Dense<3>>(), 24);
     assert_eq!(size_of::<Dense<64>>(), 512);
 }
@@ -104,7 +108,7 @@ fn refuses_and_changes_nothing() {
 /// A process that restarts from zero reuses timestamps. The first message that it receives reveals
 /// this.
 #[test]
-fn reused_place_without_its_counter_is_noticed() {
+fn process_that_lost_its_counter_is_detected() {
     let (mut device, mut server) = (Dense::<2>::new(), Dense::<2>::new());
     device.tick(0).unwrap();
     device.tick(0).unwrap();

@@ -4,12 +4,12 @@ use clocks::vector::{Dense, Matrix, ObserveError, TickError};
 use clocks::{Canonical, Causality, DecodeError};
 use proptest::prelude::*;
 
-use super::{dense::dense_stamps, judge, stamps};
-use crate::canonical::{comes_back, reading_is_total};
+use super::{check_causality, dense::dense_stamps, stamps};
+use crate::canonical::{check_decoding, round_trip};
 use crate::history::{History, histories};
 
 fn matrix<const N: usize>(place: usize) -> Matrix<N> {
-    Matrix::new(place).expect("there is a place")
+    Matrix::new(place).expect("the index is in range")
 }
 
 /// The timestamp of the last event of `process` in the causal past of event `index`, inclusive.
@@ -27,11 +27,11 @@ fn heard_of(history: &History, stamps: &[Dense<4>], index: usize, process: usize
 proptest! {
     /// Each row is exactly the vector of that process's last event in the causal past.
     #[test]
-    fn rows_are_what_others_knew_when_last_heard_of(history in histories(4, 40)) {
+    fn rows_are_the_last_known_vectors(history in histories(4, 40)) {
         let clocks: Vec<Matrix<4>> = (0..history.processes).map(matrix).collect();
         let observe = |matrix: &mut Matrix<4>, _, message: &Matrix<4>| matrix.observe(message).unwrap();
         let matrices = stamps(&history, clocks, |matrix, _| matrix.tick().unwrap(), observe);
-        judge(&history, &matrices, |a, b| a.clock().causality(b.clock()))?;
+        check_causality(&history, &matrices, |a, b| a.clock().causality(b.clock()))?;
         let stamps = dense_stamps::<4>(&history);
         for (index, matrix) in matrices.iter().enumerate() {
             for process in 0..4 {
@@ -44,40 +44,40 @@ proptest! {
     /// Every process has seen a stable event, so it is safe to drop. With vectors alone, events
     /// become stable later, but never too early.
     #[test]
-    fn everybody_has_seen_what_is_stable(history in histories(3, 60)) {
+    fn all_processes_have_seen_stable_events(history in histories(3, 60)) {
         let mut whole: Vec<Matrix<3>> = (0..3).map(matrix).collect();
-        let mut thrifty = whole.clone();
+        let mut vector_only = whole.clone();
         let mut sent = Vec::new();
         for event in &history.events {
             let process = event.process;
             if let crate::history::Kind::Receive { sent: index } = event.kind {
                 let (all, vector): &(Matrix<3>, Dense<3>) = &sent[index];
                 whole[process].observe(all).unwrap();
-                thrifty[process].observe_vector(history.events[index].process, vector).unwrap();
+                vector_only[process].observe_vector(history.events[index].process, vector).unwrap();
             } else {
                 whole[process].tick().unwrap();
-                thrifty[process].tick().unwrap();
+                vector_only[process].tick().unwrap();
             }
-            sent.push((whole[process].clone(), thrifty[process].clock().clone()));
-            prop_assert_eq!(whole[process].clock(), thrifty[process].clock());
+            sent.push((whole[process].clone(), vector_only[process].clock().clone()));
+            prop_assert_eq!(whole[process].clock(), vector_only[process].clock());
             for author in 0..3 {
                 let stable = whole[process].stable(author);
                 prop_assert!(whole.iter().all(|matrix| matrix.clock().get(author) >= stable));
-                prop_assert!(thrifty[process].stable(author) <= stable);
+                prop_assert!(vector_only[process].stable(author) <= stable);
             }
         }
     }
 
     #[test]
     fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(0..3_u8, 33..40)) {
-        reading_is_total::<Matrix<2>>(&bytes);
-        reading_is_total::<Matrix<2>>(&[&[0], &bytes[..33]].concat());
+        check_decoding::<Matrix<2>>(&bytes);
+        check_decoding::<Matrix<2>>(&[&[0], &bytes[..33]].concat());
     }
 }
 
 /// Three replicas send in a ring. After two rounds the first entry is stable everywhere.
 #[test]
-fn entry_is_stable_once_everybody_was_heard() {
+fn entry_is_stable_once_all_have_reported_it() {
     let mut ring: Vec<Matrix<3>> = (0..3).map(matrix).collect();
     let mut stable = Vec::new();
     for from in [0, 1, 2, 0, 1] {
@@ -107,24 +107,24 @@ fn vectors_alone_make_an_entry_stable_as_well() {
 
 /// The size is quadratic in the number of processes.
 #[test]
-fn matrix_takes_a_vector_for_each_process_and_a_place() {
+fn matrix_takes_a_vector_per_process_and_an_index() {
     assert_eq!(size_of::<Matrix<8>>(), 512 + 8);
     assert_eq!(size_of::<Matrix<64>>(), 32 * 1024 + 8);
     assert_eq!(Matrix::<64>::LEN_MAX, 32 * 1024 + 2);
 }
 
 #[test]
-fn bytes_are_the_place_and_the_rows() {
+fn bytes_are_the_index_and_the_rows() {
     let mut alice = matrix::<2>(0);
     let mut bob = matrix::<2>(1);
     alice.tick().unwrap();
     bob.observe(&alice).unwrap();
-    let bytes = comes_back(&bob);
+    let bytes = round_trip(&bob);
     let numbers = [1, 0, 1, 1].map(u64::to_be_bytes);
     assert_eq!(bytes, [&[0, 1], numbers.as_flattened()].concat());
-    let stranger = [&[0, 2], numbers.as_flattened()].concat();
+    let bad_index = [&[0, 2], numbers.as_flattened()].concat();
     assert_eq!(
-        Matrix::<2>::from_bytes(&stranger),
+        Matrix::<2>::from_bytes(&bad_index),
         Err(DecodeError::NotCanonical)
     );
 }
@@ -169,7 +169,7 @@ fn message_cannot_exhaust_its_receiver() {
 
 #[cfg(feature = "serde")]
 #[test]
-fn matrix_without_its_place_is_not_made() {
+fn matrix_with_a_bad_index_is_not_deserialised() {
     let mut matrix = matrix::<2>(1);
     matrix.tick().unwrap();
     let mut buffer = [0; 8];

@@ -6,9 +6,9 @@ use clocks::vector::{Full, ObserveError, Sparse, TickError};
 use clocks::{Canonical, Causality, DecodeError};
 use proptest::prelude::*;
 
-use super::{judge, stamps};
-use crate::canonical::{comes_back, reading_is_total};
-use crate::history::{histories, joins};
+use super::{check_causality, stamps};
+use crate::canonical::{check_decoding, round_trip};
+use crate::history::{check_semilattice, histories};
 
 type Map = BTreeMap<u8, u64>;
 
@@ -48,7 +48,7 @@ proptest! {
             |clock, process| clock.tick(name(process)).expect("it fits"),
             |clock, process, message| clock.observe(name(process), message).expect("it fits"),
         );
-        judge(&history, &stamps, Sparse::causality)?;
+        check_causality(&history, &stamps, Sparse::causality)?;
     }
 
     #[test]
@@ -101,26 +101,26 @@ proptest! {
             assert!(merged >= *a && merged >= *b);
             merged
         };
-        joins([&sparse(&a), &sparse(&b), &sparse(&c)], merged)?;
+        check_semilattice([&sparse(&a), &sparse(&b), &sparse(&c)], merged)?;
     }
 
     #[test]
-    fn bytes_come_back(map in maps(), noise in prop::collection::vec(0..3_u8, 0..32)) {
+    fn encoding_round_trips(map in maps(), random_bytes in prop::collection::vec(0..3_u8, 0..32)) {
         let clock = sparse::<4>(&map);
-        prop_assert_eq!(comes_back(&clock).len(), 2 + 9 * map.len());
-        reading_is_total::<Sparse<u8, 4>>(&noise);
+        prop_assert_eq!(round_trip(&clock).len(), 2 + 9 * map.len());
+        check_decoding::<Sparse<u8, 4>>(&random_bytes);
         // Random bytes are rarely a valid encoding, but these often are.
         let likely: Vec<u8> = [0, 2]
             .into_iter()
-            .chain(noise.iter().take(2).flat_map(|byte| [*byte, 0, 0, 0, 0, 0, 0, 0, *byte]))
+            .chain(random_bytes.iter().take(2).flat_map(|byte| [*byte, 0, 0, 0, 0, 0, 0, 0, *byte]))
             .collect();
-        reading_is_total::<Sparse<u8, 4>>(&likely);
+        check_decoding::<Sparse<u8, 4>>(&likely);
     }
 }
 
 /// Equal clocks must have equal bytes, so any other encoding is rejected.
 #[test]
-fn reads_nothing_out_of_order_double_zero_or_too_large() {
+fn unsorted_duplicate_zero_and_excess_entries_are_rejected() {
     let read = |entries: &[(u8, u8)]| {
         let mut bytes = vec![0, u8::try_from(entries.len()).unwrap()];
         for (process, events) in entries {
@@ -137,7 +137,7 @@ fn reads_nothing_out_of_order_double_zero_or_too_large() {
 
 #[test]
 fn bytes_are_a_length_and_entries_in_order() {
-    let bytes = comes_back(&sparse::<4>(&Map::from([(9, 1), (7, 2)])));
+    let bytes = round_trip(&sparse::<4>(&Map::from([(9, 1), (7, 2)])));
     let entries = [[7, 0, 0, 0, 0, 0, 0, 0, 2], [9, 0, 0, 0, 0, 0, 0, 0, 1]];
     assert_eq!(bytes, [&[0, 2][..], &entries[0], &entries[1]].concat());
 }
@@ -159,7 +159,7 @@ fn takes_sixteen_bytes_for_each_process_and_a_length() {
 
 #[cfg(feature = "serde")]
 #[test]
-fn is_not_made_from_a_list_out_of_order() {
+fn unsorted_list_is_not_deserialised() {
     let read = |entries: &[(u8, u64)]| {
         let mut buffer = [0; 16];
         let bytes = postcard::to_slice(entries, &mut buffer).unwrap();

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::dot;
 use super::history::{Change, History, Step, pick, steps};
-use crate::canonical::{comes_back, reading_is_total};
+use crate::canonical::{check_decoding, round_trip};
 
 type Vector = VersionVector<u8, 3>;
 type Version = Dotted<u8, 3>;
@@ -90,7 +90,7 @@ proptest! {
             prop_assert!(current.into_iter().eq(expected.keys().map(|(id, last)| dot(*id, *last))));
         }
         for (change, (version, saw)) in &written {
-            comes_back(version);
+            round_trip(version);
             for (other_change, (other, other_saw)) in &written {
                 let expected = if change == other_change {
                     Causality::Equal
@@ -104,7 +104,7 @@ proptest! {
 
     #[test]
     fn any_bytes_are_a_version_or_refused(bytes in prop::collection::vec(0..3_u8, 0..40)) {
-        reading_is_total::<Dotted<u8, 2>>(&bytes);
+        check_decoding::<Dotted<u8, 2>>(&bytes);
     }
 }
 
@@ -114,7 +114,7 @@ fn no_version_is_in_its_own_past() {
     past.advance(dot(1, 2)).unwrap();
     assert_eq!(Dotted::new(dot(1, 2), past.clone()), None);
     let version = Dotted::new(dot(1, 4), past).unwrap();
-    let mut bytes = comes_back(&version);
+    let mut bytes = round_trip(&version);
     let expected = [1, 0, 0, 0, 0, 0, 0, 0, 4, 0, 1, 1, 0, 0, 0, 0, 0, 0, 0, 2];
     assert_eq!(bytes, expected);
     bytes[8] = 2;

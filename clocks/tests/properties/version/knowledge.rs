@@ -5,8 +5,8 @@ use clocks::{Canonical, Causality, DecodeError};
 use proptest::prelude::*;
 
 use super::dot;
-use crate::canonical::{comes_back, reading_is_total};
-use crate::history::joins;
+use crate::canonical::{check_decoding, round_trip};
+use crate::history::check_semilattice;
 
 type Known = Knowledge<u8, 2>;
 
@@ -79,7 +79,7 @@ proptest! {
     fn knowledge_is_a_set_of_changes(arrivals in arrivals()) {
         let (known, changes) = arrive(&arrivals);
         agrees(&known, &changes);
-        comes_back(&known);
+        round_trip(&known);
     }
 
     #[test]
@@ -103,7 +103,7 @@ proptest! {
     #[test]
     fn merge_is_a_join(arrivals in [arrivals(), arrivals(), arrivals()]) {
         let known = arrivals.map(|arrivals| arrive(&arrivals).0);
-        joins(known.each_ref(), |a, b| {
+        check_semilattice(known.each_ref(), |a, b| {
             let mut merged = a.clone();
             merged.merge(b).expect("two replicas fit");
             merged
@@ -112,7 +112,7 @@ proptest! {
 
     #[test]
     fn any_bytes_are_knowledge_or_refused(bytes in prop::collection::vec(0..3_u8, 0..60)) {
-        reading_is_total::<Known>(&bytes);
+        check_decoding::<Known>(&bytes);
     }
 }
 
@@ -154,7 +154,7 @@ fn errors_of_knowledge_change_nothing() {
 
 /// Counters near `u64::MAX`, which only forged input would have.
 #[test]
-fn knowledge_ends_where_numbers_end() {
+fn counters_near_the_maximum_do_not_overflow() {
     let entry = |base: u64, ahead: u64| {
         let bytes = [&[0, 1, 0], &base.to_be_bytes()[..], &ahead.to_be_bytes()];
         Known::from_bytes(&bytes.concat())
@@ -177,7 +177,7 @@ fn knowledge_has_golden_bytes() {
         &[0, 0, 0, 0, 0, 0, 0, 2],
         &[0, 0, 0, 0, 0, 0, 0, 0b1010],
     ];
-    assert_eq!(comes_back(&known), expected.concat());
+    assert_eq!(round_trip(&known), expected.concat());
     // 4 entries of 24 bytes, and a length.
     assert_eq!(size_of::<Knowledge<u64, 4>>(), 4 * 24 + 8);
 }

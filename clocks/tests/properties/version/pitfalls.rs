@@ -67,7 +67,7 @@ fn pruned_vectors_make_ancestors_look_concurrent() {
 
 /// A replica loses its state and counts from 1 again, so its writes look like ones already seen.
 #[test]
-fn name_used_again_without_an_epoch_loses_writes() {
+fn id_reused_without_an_epoch_loses_writes() {
     let write = |id: Incarnation<u8>, value: u32| {
         let mut set = Siblings::<Incarnation<u8>, u32, 2, 2>::new();
         set.event(&VersionVector::new(), id, value).unwrap();
@@ -95,7 +95,7 @@ fn group_after_a_leave() -> (Set, Set) {
 fn replica_retired_too_early_brings_replaced_values_back() {
     let (mut left, mut right) = group_after_a_leave();
     assert_eq!(right.retire(dot(2, 1)), Err(RetireError::Current));
-    left.retire(dot(2, 1)).unwrap(); // without having asked the other one
+    left.retire(dot(2, 1)).unwrap(); // without confirming with the other replica
     left.sync(&right).unwrap();
     assert!(left.values().eq(&[6, 5]), "5 was replaced");
 
@@ -120,7 +120,7 @@ fn replica_retired_by_agreement_stays_away() {
     assert_eq!(
         stale.retire(last),
         Err(RetireError::Current),
-        "of no use any more"
+        "it predates the agreement"
     );
 
     right.retire(last).unwrap();
@@ -136,18 +136,18 @@ fn late_change_of_a_retired_replica_looks_new() {
     assert_eq!(known.insert(last), Ok(true));
     assert_eq!(known.insert(last), Ok(false));
     known.retire(last).unwrap();
-    assert_eq!(known.insert(last), Ok(true), "so it is to be dropped");
+    assert_eq!(known.insert(last), Ok(true), "the caller must drop it");
 }
 
 /// Contexts are trusted, so forged ids can fill the slots that real replicas need.
 #[test]
-fn made_up_context_takes_all_places() {
+fn forged_context_fills_all_slots() {
     let mut set = Set::new();
-    let mut made_up = Vector::new();
+    let mut forged = Vector::new();
     for id in 100..104 {
-        made_up.advance(dot(id, 1)).unwrap();
+        forged.advance(dot(id, 1)).unwrap();
     }
-    set.discard(&made_up).unwrap();
+    set.discard(&forged).unwrap();
     let refused = set.event(&Vector::new(), 0, 1);
     assert_eq!(refused, Err(EventError::NoPlace(1)));
 }

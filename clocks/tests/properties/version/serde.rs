@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use super::dot;
-use crate::canonical::comes_back;
+use crate::canonical::round_trip;
 
 /// Whether the bytes deserialize. If they do, the value must also round-trip.
 fn is_sound<T>(bytes: &[u8]) -> bool
@@ -19,7 +19,7 @@ where
     let Ok(value) = postcard::from_bytes::<T>(bytes) else {
         return false;
     };
-    comes_back(&value);
+    round_trip(&value);
     let mut buffer = [0; 100];
     let written = postcard::to_slice(&value, &mut buffer).unwrap();
     assert_eq!(postcard::from_bytes(written), Ok(value));
@@ -28,7 +28,7 @@ where
 
 proptest! {
     #[test]
-    fn no_unsound_value_comes_in(bytes in prop::collection::vec(0..4_u8, 0..16)) {
+    fn deserialised_values_keep_their_invariants(bytes in prop::collection::vec(0..4_u8, 0..16)) {
         is_sound::<VersionVector<u8, 2>>(&bytes);
         is_sound::<Dotted<u8, 2>>(&bytes);
         is_sound::<Siblings<u8, u8, 2, 4>>(&bytes);
@@ -41,7 +41,7 @@ fn rules_between_parts_are_checked() {
     let dotted = |counter| is_sound::<Dotted<u8, 2>>(&[1, counter, 1, 1, 2]);
     assert!(dotted(3) && !dotted(2), "a dot in its own past");
     let siblings = |counter| is_sound::<Siblings<u8, u8, 2, 4>>(&[1, 1, 2, 1, 1, counter, 7]);
-    assert!(siblings(2) && !siblings(3), "a value nobody has seen");
+    assert!(siblings(2) && !siblings(3), "a dot outside the context");
     let knowledge = |ahead| is_sound::<Knowledge<u8, 2>>(&[1, 1, 0, ahead]);
     assert!(knowledge(2) && !knowledge(3), "a base that is too low");
     let vector = |id| is_sound::<VersionVector<u8, 2>>(&[2, 1, 1, id, 1]);

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::dot;
 use super::history::{Change, History, Step, pick, steps};
-use crate::canonical::{comes_back, reading_is_total};
+use crate::canonical::{check_decoding, round_trip};
 
 const REPLICAS: usize = 3;
 
@@ -16,13 +16,13 @@ type Context = VersionVector<u8, REPLICAS>;
 
 /// Replicas, clients and a network, each with both the implementation and the model.
 #[derive(Clone, Default)]
-struct World {
+struct Cluster {
     replicas: [(Set, History); REPLICAS],
     contexts: Vec<(Context, BTreeSet<Change>)>,
     sent: Vec<(Set, History)>,
 }
 
-impl World {
+impl Cluster {
     fn step(&mut self, at: usize, step: Step) {
         let id = u8::try_from(at).unwrap();
         let (set, history) = &mut self.replicas[at];
@@ -100,27 +100,27 @@ fn agrees(set: &Set, history: &History) {
 proptest! {
     #[test]
     fn values_are_those_of_the_causal_history(steps in steps(REPLICAS, 40, false)) {
-        let mut world = World::default();
+        let mut cluster = Cluster::default();
         for (at, step) in steps {
-            world.step(at, step);
+            cluster.step(at, step);
         }
-        for (set, _) in &world.replicas {
-            comes_back(set);
+        for (set, _) in &cluster.replicas {
+            round_trip(set);
         }
     }
 
     #[test]
     fn sync_is_a_semilattice_and_causality_its_order(steps in steps(REPLICAS, 20, false)) {
-        let mut world = World::default();
+        let mut cluster = Cluster::default();
         for (at, step) in steps {
-            world.step(at, step);
+            cluster.step(at, step);
         }
         let joined = |a: &Set, b: &Set| {
             let mut joined = a.clone();
             joined.sync(b).expect("three replicas fit");
             joined
         };
-        let sets = world.sets();
+        let sets = cluster.sets();
         for a in &sets {
             prop_assert_eq!(&joined(a, a), a);
             for b in &sets {
@@ -136,31 +136,31 @@ proptest! {
 
     #[test]
     fn any_bytes_are_a_set_or_refused(bytes in prop::collection::vec(0..4_u8, 0..80)) {
-        reading_is_total::<Siblings<u8, u8, 2, 4>>(&bytes);
+        check_decoding::<Siblings<u8, u8, 2, 4>>(&bytes);
     }
 }
 
 /// All runs of six steps with two replicas and a client that remembers its last read.
 #[test]
 fn every_short_run_of_two_replicas_agrees() {
-    fn explore(world: &World, steps_left: u8) {
+    fn explore(cluster: &Cluster, steps_left: u8) {
         let Some(steps_left) = steps_left.checked_sub(1) else {
             return;
         };
         for at in 0..2 {
-            let last = world.contexts.len().saturating_sub(1);
+            let last = cluster.contexts.len().saturating_sub(1);
             for step in [Step::Read, Step::Write(last, 0), Step::WriteBlind(1)] {
-                let mut next = world.clone();
+                let mut next = cluster.clone();
                 next.step(at, step);
                 explore(&next, steps_left);
             }
-            let mut next = world.clone();
+            let mut next = cluster.clone();
             next.step(1 - at, Step::Send);
             next.step(at, Step::Receive(next.sent.len() - 1));
             explore(&next, steps_left);
         }
     }
-    explore(&World::default(), 6);
+    explore(&Cluster::default(), 6);
 }
 
 /// Sets within the per-replica limit can always be merged: here 3 replicas with 2 values each.
@@ -202,7 +202,7 @@ fn one_replica_too_many_is_refused_and_nothing_changes() {
     assert_eq!(ours, before);
 
     // A larger type decodes both sets.
-    let larger = |set| Siblings::<u8, u8, 4, 4>::from_bytes(&comes_back(set)).unwrap();
+    let larger = |set| Siblings::<u8, u8, 4, 4>::from_bytes(&round_trip(set)).unwrap();
     let mut together = larger(&ours);
     assert_eq!(together.sync(&larger(&fourth)), Ok(()));
     assert!(together.values().eq(&[0, 1, 2]));
@@ -261,7 +261,7 @@ fn larger_set_reads_a_smaller_one_if_each_replica_may_write_as_much() {
     let mut set = Siblings::<u8, u8, 2, 4>::new();
     set.event(&VersionVector::new(), 1, 7).unwrap();
     set.event(&VersionVector::new(), 1, 8).unwrap();
-    let bytes = comes_back(&set);
+    let bytes = round_trip(&set);
     let narrow = Siblings::<u8, u8, 4, 4>::from_bytes(&bytes);
     assert_eq!(narrow, Err(DecodeError::Capacity));
     assert!(Siblings::<u8, u8, 4, 8>::from_bytes(&bytes).is_ok());
@@ -269,7 +269,7 @@ fn larger_set_reads_a_smaller_one_if_each_replica_may_write_as_much() {
 
 /// Both replicas held the same data before it had dots.
 #[test]
-fn values_from_before_are_one_value() {
+fn migrated_copies_count_as_one_value() {
     let [mut left, right] = [(); 2].map(|()| {
         let mut set = Set::new();
         set.event(&Context::new(), 9, 5).unwrap();
@@ -295,7 +295,7 @@ fn set_has_golden_bytes() {
         &[2, 0, 0, 0, 0, 0, 0, 0, 1, 0xcc],
     ];
     assert_eq!(
-        comes_back(&set),
+        round_trip(&set),
         [entries.concat(), values.concat()].concat()
     );
 }
@@ -315,7 +315,7 @@ fn bytes_of_impossible_sets_are_refused() {
     };
     assert_eq!(read(&[3], &[&[1, 7], &[3, 7]]), Ok(2));
     let broken = Err(DecodeError::NotCanonical);
-    assert_eq!(read(&[3], &[&[4, 7]]), broken, "a value nobody has seen");
+    assert_eq!(read(&[3], &[&[4, 7]]), broken, "a dot outside the context");
     assert_eq!(read(&[3], &[&[3, 7], &[1, 7]]), broken, "out of order");
     assert_eq!(read(&[3], &[&[3, 7], &[3, 7]]), broken, "twice");
     let too_many = Err(DecodeError::Capacity);
@@ -323,7 +323,7 @@ fn bytes_of_impossible_sets_are_refused() {
 }
 
 #[test]
-fn set_takes_what_its_documentation_says() {
+fn size_is_as_documented() {
     // 3 entries of 16 bytes, 12 values of 8 with dots of 16, and a length for each list.
     assert_eq!(
         size_of::<Siblings<u64, u64, 3, 12>>(),

@@ -5,8 +5,8 @@ use clocks::version::{Full, IncrementError, RetireError, VersionVector};
 use proptest::prelude::*;
 
 use super::dot;
-use crate::canonical::{comes_back, reading_is_total};
-use crate::history::joins;
+use crate::canonical::{check_decoding, round_trip};
+use crate::history::check_semilattice;
 
 type Vector = VersionVector<u8, 4>;
 
@@ -47,7 +47,7 @@ proptest! {
         }
         let known = || all.iter().flat_map(|copies| copies.vectors.iter().zip(&copies.changes));
         for (vector, changes) in copies.vectors.iter().zip(&copies.changes) {
-            comes_back(vector);
+            round_trip(vector);
             for (other, other_changes) in known() {
                 let relation = relation(changes, other_changes);
                 prop_assert_eq!(vector.causality(other), relation);
@@ -69,7 +69,7 @@ proptest! {
             }
             vector
         });
-        joins(vectors.each_ref(), |a, b| {
+        check_semilattice(vectors.each_ref(), |a, b| {
             let mut merged = a.clone();
             merged.merge(b).expect("four replicas fit");
             merged
@@ -78,13 +78,13 @@ proptest! {
 
     #[test]
     fn any_bytes_are_a_vector_or_refused(bytes in prop::collection::vec(0..3_u8, 0..40)) {
-        reading_is_total::<VersionVector<u8, 2>>(&bytes);
+        check_decoding::<VersionVector<u8, 2>>(&bytes);
     }
 }
 
 /// With vector clocks, two replicas that have exchanged everything would differ.
 #[test]
-fn taking_over_is_no_change() {
+fn merging_is_not_an_update() {
     let (mut left, mut right) = (Vector::new(), Vector::new());
     left.increment(0).unwrap();
     right.merge(&left).unwrap();
@@ -121,7 +121,7 @@ fn vector_has_golden_bytes() {
         [0, 2, 3, 0, 0, 0, 0, 0, 0, 0, 1].as_slice(),
         &[7, 0, 0, 0, 0, 0, 0, 1, 2],
     ];
-    assert_eq!(comes_back(&vector), entries.concat());
+    assert_eq!(round_trip(&vector), entries.concat());
     // 4 entries of 16 bytes, and a length.
     assert_eq!(size_of::<VersionVector<u64, 4>>(), 4 * 16 + 8);
 }

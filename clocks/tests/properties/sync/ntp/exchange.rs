@@ -5,7 +5,7 @@ use super::*;
 /// One exchange, in nanoseconds. The local clock reads `local` when the request is sent, and is
 /// fast by `drift_ppb`.
 #[derive(Clone, Copy, Debug)]
-struct World {
+struct Scenario {
     local: u64,
     wall: u64,
     drift_ppb: i64,
@@ -16,7 +16,7 @@ struct World {
 
 const PIVOT: u64 = 1_767_225_600_000_000_000;
 
-fn worlds(way: std::ops::Range<u64>) -> impl Strategy<Value = World> {
+fn scenarios(way: std::ops::Range<u64>) -> impl Strategy<Value = Scenario> {
     (
         0..1u64 << 60,
         PIVOT..PIVOT + 1_000_000_000_000_000_000,
@@ -25,7 +25,7 @@ fn worlds(way: std::ops::Range<u64>) -> impl Strategy<Value = World> {
         0..10_000_000u64,
         way,
     )
-        .prop_map(|(local, wall, drift_ppb, there, held, back)| World {
+        .prop_map(|(local, wall, drift_ppb, there, held, back)| Scenario {
             local,
             wall,
             drift_ppb,
@@ -41,7 +41,7 @@ fn timestamp(nanos: u64) -> Timestamp {
     Timestamp::from_bits(secs << 32 | fraction as u64)
 }
 
-impl World {
+impl Scenario {
     fn exchange(&self) -> Exchange {
         Exchange::new(
             Instant::from_micros(self.local / 1_000),
@@ -82,18 +82,18 @@ impl World {
 proptest! {
     /// This holds for any asymmetry, even if it is not declared.
     #[test]
-    fn error_holds_the_truth(world in worlds(0..900_000_000)) {
-        let (holds, _, sample) = world.check(&Assumptions::default());
+    fn error_covers_the_true_offset(scenario in scenarios(0..900_000_000)) {
+        let (holds, _, sample) = scenario.check(&Assumptions::default());
         prop_assert!(holds, "{:?}", sample);
         // The bound is also tight: half the delay, plus both precisions, drift and rounding.
-        let bound = (world.there + world.back) / 2_000 + 60;
+        let bound = (scenario.there + scenario.back) / 2_000 + 60;
         prop_assert!(sample.estimate.error.as_micros() <= bound, "{:?}", sample);
     }
 
     /// Most of the delay on a long path is constant and can be declared.
     #[test]
     fn declared_path_makes_the_error_smaller_and_still_right(
-        world in worlds(0..1_000_000),
+        scenario in scenarios(0..1_000_000),
         there in 0..400_000_000u64,
         back in 0..400_000_000u64,
     ) {
@@ -104,8 +104,8 @@ proptest! {
             },
             ..Assumptions::default()
         };
-        let world = World { there: world.there + there, back: world.back + back, ..world };
-        let (holds, _, sample) = world.check(&declared);
+        let scenario = Scenario { there: scenario.there + there, back: scenario.back + back, ..scenario };
+        let (holds, _, sample) = scenario.check(&declared);
         prop_assert!(holds, "{:?}", sample);
         // Half of the variable delay, plus half of the asymmetry.
         let bound = (2_000_000 + there.abs_diff(back)) / 2_000 + 60;
@@ -116,7 +116,7 @@ proptest! {
 /// Shows that the two properties above fail if too little asymmetry is declared.
 #[test]
 fn undeclared_asymmetry_is_noticed_by_the_test() {
-    let world = World {
+    let scenario = Scenario {
         local: 0,
         wall: PIVOT,
         drift_ppb: 0,
@@ -131,18 +131,18 @@ fn undeclared_asymmetry_is_noticed_by_the_test() {
         },
         ..Assumptions::default()
     };
-    let (holds, off, _) = world.check(&path(0));
+    let (holds, off, _) = scenario.check(&path(0));
     assert!(!holds && off.abs_diff(2_000_000) < 2_000);
-    assert!(world.check(&path(4)).0);
-    assert!(world.check(&Assumptions::default()).0);
+    assert!(scenario.check(&path(4)).0);
+    assert!(scenario.check(&Assumptions::default()).0);
 }
 
 const ASKED: Instant = Instant::from_micros(1_000);
 const NOW: Instant = Instant::from_micros(3_000);
-const HEARD: u64 = TURN + 1_000_000;
+const HEARD: u64 = ROLLOVER + 1_000_000;
 
 /// Validates the response of a 2 ms exchange after applying `change` to it, and returns the delay.
-fn judged(change: impl FnOnce(&mut Packet)) -> Result<Duration, Refusal> {
+fn validated(change: impl FnOnce(&mut Packet)) -> Result<Duration, Refusal> {
     let exchange = Exchange::new(ASKED, Timestamp::from_bits(5));
     let heard = Timestamp::at(WallTime::from_micros(HEARD));
     let mut answer = answer(&exchange.question(), heard, heard);
@@ -153,7 +153,7 @@ fn judged(change: impl FnOnce(&mut Packet)) -> Result<Duration, Refusal> {
 
 #[test]
 fn untouched_answer_is_good() {
-    assert_eq!(judged(|_| ()), Ok(Duration::from_millis(2)));
+    assert_eq!(validated(|_| ()), Ok(Duration::from_millis(2)));
 }
 
 /// This rejects stale, duplicated and forged responses.
@@ -161,51 +161,54 @@ fn untouched_answer_is_good() {
 fn origin_must_match() {
     let bogus = Err(Refusal::Bogus);
     assert_eq!(
-        judged(|answer| answer.origin = Timestamp::from_bits(4)),
+        validated(|answer| answer.origin = Timestamp::from_bits(4)),
         bogus
     );
-    assert_eq!(judged(|answer| answer.origin = Timestamp::UNKNOWN), bogus);
+    assert_eq!(
+        validated(|answer| answer.origin = Timestamp::UNKNOWN),
+        bogus
+    );
     // A kiss-o'-death packet must match too, or an off-path attacker could silence the client.
     let kiss = |answer: &mut Packet| {
         answer.stratum = 0;
         answer.reference_id = *b"DENY";
     };
-    assert_eq!(judged(kiss), Err(Refusal::Kiss(Kiss::Deny)));
+    assert_eq!(validated(kiss), Err(Refusal::Kiss(Kiss::Deny)));
     let forged = |answer: &mut Packet| {
         kiss(answer);
         answer.origin = Timestamp::from_bits(4);
     };
-    assert_eq!(judged(forged), bogus);
+    assert_eq!(validated(forged), bogus);
 }
 
 #[test]
-fn question_that_comes_back_is_no_answer() {
+fn reflected_request_is_rejected() {
     assert_eq!(
-        judged(|answer| answer.header = Header::CLIENT),
+        validated(|answer| answer.header = Header::CLIENT),
         Err(Refusal::Bogus)
     );
 }
 
 #[test]
-fn server_without_the_time_is_refused() {
+fn unsynchronised_server_is_rejected() {
     let unsynchronised = Err(Refusal::Unsynchronised);
     let leap = Header::server(Leap::Unsynchronised);
-    assert_eq!(judged(|answer| answer.header = leap), unsynchronised);
-    assert_eq!(judged(|answer| answer.stratum = 16), unsynchronised);
+    assert_eq!(validated(|answer| answer.header = leap), unsynchronised);
+    assert_eq!(validated(|answer| answer.stratum = 16), unsynchronised);
     assert_eq!(
-        judged(|answer| answer.receive = Timestamp::UNKNOWN),
+        validated(|answer| answer.receive = Timestamp::UNKNOWN),
         unsynchronised
     );
     assert_eq!(
-        judged(|answer| answer.transmit = Timestamp::UNKNOWN),
+        validated(|answer| answer.transmit = Timestamp::UNKNOWN),
         unsynchronised
     );
 }
 
 #[test]
-fn versions_that_mean_the_same_are_read() {
+fn versions_3_and_4_are_accepted() {
     let version = |version: u8| {
-        judged(|answer| {
+        validated(|answer| {
             let mut bytes = answer.encode();
             bytes[0] = version << 3 | 4;
             *answer = Packet::from_bytes(&bytes).unwrap();
@@ -218,11 +221,11 @@ fn versions_that_mean_the_same_are_read() {
 }
 
 #[test]
-fn distance_from_the_reference_counts() {
-    let delay = |bits| judged(|answer| answer.root_delay = Short::from_bits(bits));
+fn root_distance_counts_towards_the_error() {
+    let delay = |bits| validated(|answer| answer.root_delay = Short::from_bits(bits));
     assert!(delay(1 << 16).is_ok());
     assert_eq!(delay(2 << 16), Err(Refusal::TooInexact));
-    let dispersion = |bits| judged(|answer| answer.root_dispersion = Short::from_bits(bits));
+    let dispersion = |bits| validated(|answer| answer.root_dispersion = Short::from_bits(bits));
     assert!(dispersion(65_000).is_ok());
     assert_eq!(dispersion(1 << 16), Err(Refusal::TooInexact));
 }
@@ -231,7 +234,7 @@ fn distance_from_the_reference_counts() {
 #[test]
 fn negative_delay_is_clamped_within_the_precision_and_refused_beyond() {
     let held = |micros| {
-        judged(|answer| {
+        validated(|answer| {
             answer.transmit = Timestamp::at(WallTime::from_micros(HEARD + micros));
         })
     };
@@ -240,11 +243,11 @@ fn negative_delay_is_clamped_within_the_precision_and_refused_beyond() {
     assert_eq!(held(2_100), Err(Refusal::Impossible));
     let backwards = Timestamp::at(WallTime::from_micros(HEARD - 1));
     assert_eq!(
-        judged(|answer| answer.transmit = backwards),
+        validated(|answer| answer.transmit = backwards),
         Err(Refusal::Impossible)
     );
     // A server with 16 ms ticks may appear to have held the request longer than it did.
-    let coarse = judged(|answer| {
+    let coarse = validated(|answer| {
         answer.precision = -6;
         answer.transmit = Timestamp::at(WallTime::from_micros(HEARD + 15_000));
     });

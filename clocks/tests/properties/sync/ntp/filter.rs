@@ -43,7 +43,7 @@ fn expected(samples: &[Sample], now: u64) -> Option<(Sample, f64, f64)> {
 
 proptest! {
     #[test]
-    fn filter_says_what_a_sorted_list_says(
+    fn filter_matches_a_sorted_list(
         samples in prop::collection::vec((0..1_000_000_000u64, -1_000_000..1_000_000i64, 0..900_000u64), 0..20),
         later in 0..1_000_000_000u64,
     ) {

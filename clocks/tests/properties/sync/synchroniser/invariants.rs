@@ -216,7 +216,7 @@ fn copy_of_an_answer_is_refused() {
 /// The device sleeps, with its clock stopped, between the request and the response. The required
 /// restart discards the exchange, whose round trip would look too short.
 #[test]
-fn answer_that_came_through_a_sleep_is_forgotten_with_it() {
+fn restart_discards_an_exchange_that_spanned_a_sleep() {
     let (mut machine, answer) = asked();
     machine.start(Instant::ZERO, 0).unwrap();
     let answered = machine.handle_packet(Instant::ZERO, 0, &answer);
@@ -225,7 +225,7 @@ fn answer_that_came_through_a_sleep_is_forgotten_with_it() {
 
 /// A request that the driver has not sent yet must not count towards unreachability.
 #[test]
-fn question_that_was_not_sent_is_not_unanswered() {
+fn unsent_request_does_not_count_as_unanswered() {
     let mut machine = Machine::new(Config::default(), [1, 2]);
     machine.start(Instant::ZERO, 0).unwrap();
     machine.handle_timeout(Instant::ZERO);

@@ -62,7 +62,7 @@ pub(super) struct Network {
     pub(super) servers: Vec<Server>,
     pub(super) faults: Faults,
     /// The maximum lateness of the driver's timer, in nanoseconds.
-    pub(super) sleepy: u64,
+    pub(super) timer_lateness: u64,
     pub(super) estimates: Vec<Estimate>,
     pub(super) events: Vec<Event>,
     pub(super) refusals: Vec<Refusal>,
@@ -78,7 +78,7 @@ pub(super) struct Network {
     answers: BTreeMap<(u64, u64), (usize, Vec<u8>)>,
     /// The true offset in nanoseconds, at each local instant at which a response arrived.
     truths: BTreeMap<Instant, i128>,
-    chance: Jitter,
+    rng: Jitter,
 }
 
 impl Network {
@@ -92,7 +92,7 @@ impl Network {
             machine,
             servers,
             faults: Faults::default(),
-            sleepy: 0,
+            timer_lateness: 0,
             estimates: Vec::new(),
             events: Vec::new(),
             refusals: Vec::new(),
@@ -103,7 +103,7 @@ impl Network {
             drift_ppb_max: i64::from(config.assumptions.drift.as_ppb()),
             answers: BTreeMap::new(),
             truths: BTreeMap::new(),
-            chance: Jitter::new(seed),
+            rng: Jitter::new(seed),
         }
     }
 
@@ -121,8 +121,8 @@ impl Network {
         let end = self.wall + secs * 1_000_000_000;
         loop {
             let arrival = self.answers.first_key_value().map(|((at, _), _)| *at);
-            let ring = self.ring();
-            let next = arrival.into_iter().chain(ring).min();
+            let timer_fires_at = self.timer_fires_at();
+            let next = arrival.into_iter().chain(timer_fires_at).min();
             let Some(next) = next.filter(|next| *next <= end) else {
                 self.pass(end - self.wall);
                 return;
@@ -140,10 +140,10 @@ impl Network {
             while let Some(transmit) = self.machine.poll_transmit(now) {
                 self.asked
                     .push((now.as_micros() / 1_000_000, transmit.server));
-                self.carry(&transmit);
+                self.transmit_to_server(&transmit);
             }
             while let Some(estimate) = self.machine.poll_estimate() {
-                self.judge(&estimate);
+                self.check(&estimate);
                 self.estimates.push(estimate);
             }
             self.events
@@ -152,11 +152,11 @@ impl Network {
     }
 
     /// The true time at which the driver's timer fires.
-    fn ring(&mut self) -> Option<u64> {
+    fn timer_fires_at(&mut self) -> Option<u64> {
         let deadline = u128::from(self.machine.poll_timeout()?.as_micros()) * 1_000_000_000_000;
         let speed = (1_000_000_000 + self.drift_ppb) as u128;
         let wait = deadline.saturating_sub(self.local).div_ceil(speed) as u64;
-        Some(self.wall + wait + self.chance.below(self.sleepy))
+        Some(self.wall + wait + self.rng.below(self.timer_lateness))
     }
 
     fn pass(&mut self, nanos: u64) {
@@ -164,7 +164,7 @@ impl Network {
         self.wall += nanos;
         // The drift varies, as it does with temperature.
         let max = self.drift_ppb_max;
-        self.drift_ppb = self.chance.below(2 * max as u64 + 1) as i64 - max;
+        self.drift_ppb = self.rng.below(2 * max as u64 + 1) as i64 - max;
     }
 
     fn deliver(&mut self, now: Instant, server: usize, bytes: &[u8]) {
@@ -173,11 +173,11 @@ impl Network {
         let before = self.machine.clone();
         if let Err(refusal) = self.machine.handle_packet(now, server, bytes) {
             self.refusals.push(refusal);
-            assert_eq!(self.machine, before, "refused, and yet something changed");
+            assert_eq!(self.machine, before, "a rejected packet changed the state");
         }
     }
 
-    fn judge(&self, estimate: &Estimate) {
+    fn check(&self, estimate: &Estimate) {
         let truth = self.truths[&estimate.at];
         let off = (i128::from(estimate.offset.as_micros()) * 1_000 - truth).abs();
         let error = i128::from(estimate.error.as_micros()) * 1_000;
@@ -185,27 +185,27 @@ impl Network {
     }
 
     fn happens(&mut self, per_mille: u64) -> bool {
-        self.chance.below(1_000) < per_mille
+        self.rng.below(1_000) < per_mille
     }
 
-    fn way(&mut self, (min, max): (u64, u64)) -> u64 {
+    fn draw_delay(&mut self, (min, max): (u64, u64)) -> u64 {
         let late = self.happens(self.faults.late);
         let late = if late {
-            self.chance.below(1_800_000_000_000)
+            self.rng.below(1_800_000_000_000)
         } else {
             0
         };
-        min + self.chance.below(max - min + 1) + late
+        min + self.rng.below(max - min + 1) + late
     }
 
     /// Delivers a request to its server, and schedules the responses.
-    fn carry(&mut self, transmit: &Transmit) {
+    fn transmit_to_server(&mut self, transmit: &Transmit) {
         let server = self.servers[transmit.server].clone();
         let question = Packet::from_bytes(&transmit.packet).unwrap();
         for _ in 0..1 + u64::from(self.happens(self.faults.doubled)) {
-            let heard = self.wall + self.way(server.there);
-            let answered = heard + self.chance.below(1_000_000);
-            let arrives = answered + self.way(server.back);
+            let heard = self.wall + self.draw_delay(server.there);
+            let answered = heard + self.rng.below(1_000_000);
+            let arrives = answered + self.draw_delay(server.back);
             if self.happens(self.faults.lost) {
                 continue;
             }
@@ -224,20 +224,20 @@ impl Network {
             if self.happens(self.faults.forged) {
                 // An off-path attacker, which does not know the nonce, responds first.
                 let mut forged = answer;
-                forged.origin = Timestamp::from_bits(self.chance.next_u64());
+                forged.origin = Timestamp::from_bits(self.rng.next_u64());
                 forged.transmit = Timestamp::from_bits(1);
                 self.arrive(self.wall, transmit.server, forged.encode().to_vec());
             }
             let mut bytes = answer.encode().to_vec();
             if self.happens(self.faults.truncated) {
-                bytes.truncate(self.chance.below(48) as usize);
+                bytes.truncate(self.rng.below(48) as usize);
             }
             self.arrive(arrives, transmit.server, bytes);
         }
     }
 
     fn arrive(&mut self, at: u64, server: usize, bytes: Vec<u8>) {
-        let number = self.chance.next_u64();
+        let number = self.rng.next_u64();
         self.answers.insert((at, number), (server, bytes));
     }
 }

@@ -10,7 +10,7 @@ fn way(millis: u64) -> Vec<Server> {
 
 /// The client wakes from sleep on a slower path, so its old estimate looks better than any new one.
 #[test]
-fn first_estimate_after_a_new_start_does_not_wait_until_the_old_one_is_worse() {
+fn first_estimate_after_a_restart_is_returned_even_if_less_accurate() {
     for slower in [5, 15, 50] {
         let mut network = Network::new(Config::default(), way(5), 1);
         network.run(600);
@@ -30,7 +30,7 @@ fn first_estimate_after_a_new_start_does_not_wait_until_the_old_one_is_worse() {
 /// The only server's clock is stepped. The contradiction makes a bounded clock discard both
 /// estimates, and the following samples have larger errors.
 #[test]
-fn estimate_after_a_contradiction_does_not_wait_until_that_one_is_worse() {
+fn estimate_after_a_contradiction_is_returned_even_if_less_accurate() {
     let mut network = Network::new(Config::default(), way(5)[..1].to_vec(), 1);
     network.run(600);
     let mut clock = Clock::new(Drift::from_ppb(15_000), Duration::from_secs(100_000));
@@ -55,7 +55,7 @@ fn estimate_after_a_contradiction_does_not_wait_until_that_one_is_worse() {
 
 /// The client and the servers start together, and the servers take a while to synchronise.
 #[test]
-fn servers_that_are_not_ready_at_the_start_are_not_left_for_a_minute() {
+fn servers_that_start_late_are_retried_soon() {
     let unready: [fn(&mut clocks::sync::ntp::Packet); 2] = [
         |answer| answer.stratum = 16,
         |answer| (answer.stratum, answer.reference_id) = (0, *b"INIT"),

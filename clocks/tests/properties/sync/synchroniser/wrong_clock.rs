@@ -18,7 +18,7 @@ fn synchronised(secs: u64) -> Network {
 }
 
 /// The simulated network checks that each estimate covers the true offset.
-fn has_news_within_ten_seconds(network: &mut Network) -> bool {
+fn has_new_estimate_within_ten_seconds(network: &mut Network) -> bool {
     let polled = network.estimates.len();
     network.run(10);
     network.estimates.len() > polled
@@ -30,7 +30,7 @@ fn reading_far_ahead_does_not_end_the_polling() {
         let mut network = synchronised(600);
         network.machine.handle_timeout(wrong);
         while network.machine.poll_transmit(network.now()).is_some() {}
-        assert!(has_news_within_ten_seconds(&mut network));
+        assert!(has_new_estimate_within_ten_seconds(&mut network));
     }
 }
 
@@ -41,11 +41,11 @@ fn start_revives_a_client_whose_clock_was_set_back() {
     for server in 0..3 {
         network.machine.start(network.now(), server).unwrap();
     }
-    assert!(has_news_within_ten_seconds(&mut network));
+    assert!(has_new_estimate_within_ten_seconds(&mut network));
 }
 
 #[test]
-fn correction_forgets_the_estimate_but_not_a_request_to_ask_less() {
+fn correction_drops_the_estimate_but_keeps_the_rate_limit() {
     let mut network = synchronised(600);
     network.servers[0].change = |answer| (answer.stratum, answer.reference_id) = (0, *b"RATE");
     network.run(2_000);
@@ -62,7 +62,7 @@ fn correction_forgets_the_estimate_but_not_a_request_to_ask_less() {
 
 /// Otherwise the exchange seems to take no time, and the sample has a wrong offset and no error.
 #[test]
-fn answer_to_a_question_from_the_future_is_no_sample() {
+fn response_to_a_request_from_the_future_is_rejected() {
     for ahead in [Duration::from_secs(5), DAY] {
         let wrong = Instant::ZERO.saturating_add(ahead);
         let mut machine = Machine::new(Config::default(), [1, 2]);
