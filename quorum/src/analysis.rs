@@ -1,22 +1,20 @@
 //! Analysis of quorum systems: resilience, availability, load, optimal strategies and latency.
 //!
-//! # The problem
+//! A majority of five, a grid of six and a tree of seven all have intersecting quorums. They differ
+//! in cost and fault tolerance, often unintuitively: a grid does less work per decision than a
+//! majority, but two failures can stop it. A benchmark shows only one workload. These properties
+//! can instead be computed from the quorum system alone `[Naor98]`, and `[Whittaker21]` shows how
+//! to choose a system from the results.
 //!
-//! A majority of five, a grid of six and a tree of seven all let two decisions meet. They differ in what they cost and
-//! in what they survive, and intuition is a bad guide: a grid does less work per decision than a majority, and yet two
-//! failures can stop it. Measuring a cluster shows one workload on one day. All of it can be computed instead, from
-//! nothing but the rule itself `[Naor98]`, and `[Whittaker21]` shows how to choose by the results.
-//!
-//! # What it answers
-//!
-//! - [`Availability`]: how many members may fail, and how probably a quorum is left when each is up with a given
-//!   probability.
-//! - [`Quorums`]: the minimal quorums, those that need all of their members; or those that can spare a few.
-//! - [`Balance`]: which quorums to ask how often, so that the busiest member has as little to do as possible, and the
-//!   proof that it cannot have much less. Members may differ in what they can do, and the share of reads may change.
-//! - [`LeastCost`]: the same for the least latency or the fewest messages, with a load of at most so much.
-//! - [`Strategy`]: what any such choice costs, in load, messages and waiting; [`Sampler`] draws from it.
-//! - [`latency`]: how long it takes until the fastest quorum has answered.
+//! - [`Availability`]: how many members may fail, and the probability that a quorum is up.
+//! - [`Quorums`]: the minimal quorums, or the minimal sets that still hold a quorum after some
+//!   failures.
+//! - [`Balance`]: the strategy that minimises the load of the busiest member, with a lower bound
+//!   that certifies it. Members may differ in capacity, and the share of reads may vary.
+//! - [`LeastCost`]: the strategy with the lowest latency or the fewest messages under a load limit.
+//! - [`Strategy`]: the load, messages and latency of any strategy. [`Sampler`] draws quorums from
+//!   it.
+//! - [`latency`]: the time until the fastest quorum has answered.
 //!
 //! ```
 //! use quorum::analysis::{Availability, Balance, Quorums};
@@ -29,23 +27,25 @@
 //! let quorums = Quorums::of(&system, &mut memory)?;
 //! assert_eq!(quorums.iter().count(), 10);
 //!
-//! // Reads and writes ask the same quorums, so their share does not matter: each member sees 3 of 5 decisions.
+//! // With the same quorums for reads and writes, their share does not matter. The load is 3/5.
 //! let balance = Balance::of(&quorums, &quorums, 500_000_000)?;
 //! assert_eq!(balance.load_lower_ppb(), 600_000_000);
 //! # Ok::<(), Box<dyn core::error::Error>>(())
 //! ```
 //!
-//! # Bounds
+//! # Costs
 //!
-//! Everything but [`latency`] looks at every set of members, so that its time doubles with each further member. It
-//! takes up to [`MEMBERS_MAX`] and refuses more. [`Quorums`] works in lent memory, one bit for each set: 4 KiB for 15
-//! members, 128 KiB for 20. All numbers are integers; each function says how it rounds.
+//! Everything except [`latency`] enumerates all sets of members, so its time doubles with each
+//! member, and it refuses more than [`MEMBERS_MAX`]. [`Quorums`] needs a caller-provided buffer
+//! with one bit per set: 4 KiB for 15 members, 128 KiB for 20. All numbers are integers, and each
+//! function says how it rounds.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! It does not ask whether any two quorums intersect, and takes members to fail independently of each other. A strategy
-//! is chosen for when everybody is up; after a failure choose again. Only the load can be limited, not the latency or the
-//! number of messages, and one waits for all who are asked, also where a quorum could spare some.
+//! The analysis does not check that quorums intersect, and assumes that members fail independently.
+//! A strategy assumes that all members are up, so compute a new one after a failure. Only the load
+//! can be constrained, not the latency or the number of messages. The latency of a strategy assumes
+//! that the client waits for every member that it asks, even if fewer would be a quorum.
 
 mod availability;
 mod balance;
@@ -74,19 +74,19 @@ pub const MEMBERS_MAX: usize = 20;
 /// One, in parts per billion.
 const BILLION: u32 = 1_000_000_000;
 
-/// There are more members than can be analysed. Nothing was computed.
+/// The system has too many members to analyse.
 ///
-/// The caller's mistake: analyse a smaller system that is built by the same rule.
+/// Analyse a smaller system of the same construction instead.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct TooManyMembers {
-    /// How many there are; at most [`MEMBERS_MAX`] are possible.
+    /// The number of members, which is above [`MEMBERS_MAX`].
     pub members: usize,
 }
 
 impl TooManyMembers {
-    /// Lets pass what can be enumerated.
+    /// Checks that the subsets of `members` can be enumerated.
     const fn check(members: MemberSet) -> Result<(), Self> {
         if members.len() > MEMBERS_MAX {
             return Err(Self {
@@ -109,10 +109,11 @@ impl fmt::Display for TooManyMembers {
 
 impl Error for TooManyMembers {}
 
-/// The time until a quorum has answered when everybody is asked at once, or `None` if all together are no quorum.
+/// The time until a quorum has answered a request sent to all members, or `None` if there is no
+/// quorum.
 ///
-/// `answer` is the time that a member takes, in any unit; it is called once for each member. Works for up to 64
-/// members, with 64 words of scratch space, and asks the system at most once for each.
+/// `answer` returns a member's response time in any unit, and is called once per member. This works
+/// for up to 64 members, with 64 words of scratch space and at most one quorum check per member.
 ///
 /// ```
 /// use quorum::{Majority, MemberSet, analysis};

@@ -1,4 +1,4 @@
-//! `defmt` for [`MemberSet`], as bits: sixty-four digits say more than a number.
+//! `defmt` for [`MemberSet`], in binary so that each member is visible.
 
 use crate::MemberSet;
 

@@ -1,35 +1,34 @@
 //! Quorum expressions: any quorum system as nested, weighted thresholds.
 //!
-//! # The problem
+//! A protocol asks a quorum system three things: whether a set is a quorum, the result of a vote,
+//! and the highest value that a quorum has reached. Implementing all three separately for
+//! majorities, weights, grids and trees invites inconsistencies.
 //!
-//! Protocols ask three questions: is this set a quorum, what has this vote come to, and up to which value do enough
-//! members agree. Majorities, weights, grids and trees each answer them in their own way, and code written three times
-//! for each of them disagrees with itself sooner or later.
+//! Each of those systems is a circuit of threshold *gates*: at least `k` of some members or
+//! subexpressions, which are called *groups*. An [`Expression`] lists its gates in postfix order,
+//! and one loop evaluates them with a stack of bits in a single word.
 //!
-//! # The idea
+//! All three questions use that evaluator. A vote is won if the members that granted it are a
+//! quorum, and lost if those that have not refused are not one. A value is committed if the members
+//! that have reached it are a quorum. So "and" yields the smaller of two values, "or" the larger,
+//! and "choose `k`" the `k`-th largest.
 //!
-//! Each of these rules is built from one sentence: *at least so many of these*, where "these" are members or smaller
-//! rules. An [`Expression`] is a list of such gates, each behind the ones that it counts (postfix order), and the
-//! evaluator is one loop over the list with one word of results.
+//! Expressions can be built and checked in `const`, so that rules whose quorums do not intersect
+//! are a compile error.
 //!
-//! The three questions are one. A vote is won if those who granted are a quorum, and lost if those who did not refuse
-//! are none. A value is committed if those who have reached it are a quorum. So "and" takes the smaller of two values,
-//! "or" the larger, and "choose `k`" the `k`-th largest, without a second evaluator that could differ from the first.
+//! # Costs
 //!
-//! All of it is `const`, so a program can refuse to be built with two rules that can miss each other.
+//! An expression takes 16 bytes per step, plus 8 for the members. A gate is one step, plus one for
+//! each distinct weight above 1. A quorum check visits each step once, and
+//! [`Expression::committed`] states its own bound. There is no recursion, and no sum overflows,
+//! because the [`Builder`] refuses weights whose sum exceeds 32 bits.
 //!
-//! # Bounds
+//! For more than 64 members, set `WORDS` above 1, and use a [`WideSet`] with the methods whose
+//! names end in `_wide`.
 //!
-//! 16 bytes for each step, and 8 for the members. A gate is one step, and one more for each different weight above 1.
-//! A question visits each step once; [`Expression::committed`] states its own bound. Nothing recurses, and no sum
-//! overflows, because the [`Builder`] refuses weights that do not add up within 32 bits.
+//! # Limits
 //!
-//! With more than 64 members an expression has more `WORDS` than one; it is asked with a [`WideSet`] and the methods
-//! whose names end in `_wide`.
-//!
-//! # What it does not do
-//!
-//! It does not say whether two quorums share a member: `1 of {0, 1}` is an expression too.
+//! Building an expression does not check that its quorums intersect: `1 of {0, 1}` is valid.
 
 mod among;
 mod builder;
@@ -44,9 +43,9 @@ pub use error::ExpressionError;
 
 use crate::{Member, MemberSet, Outcome, System, WideSet};
 
-/// A rule for which sets of members suffice, in at most `STEPS` steps.
+/// A quorum system of nested thresholds, in at most `STEPS` steps.
 ///
-/// Built by a [`Builder`], which refuses what makes no sense. In a `const` a wrong expression does not compile:
+/// A [`Builder`] creates and validates it. In a `const`, an invalid expression is a compile error:
 ///
 /// ```
 /// use quorum::MemberSet;
@@ -77,8 +76,8 @@ use crate::{Member, MemberSet, Outcome, System, WideSet};
 /// # assert!(FOUR_OF_THREE.is_quorum(MemberSet::first(3)));
 /// ```
 ///
-/// Its text is what a person would write: `2 of {0, 1, 2} and 2 of {3, 4, 5}`. With weights it is
-/// `4 of {0*3, 2*2, 1}`, where member 0 counts three times.
+/// It is displayed as `2 of {0, 1, 2} and 2 of {3, 4, 5}`, or with weights as `4 of {0*3, 2*2, 1}`,
+/// where member 0 counts three times.
 #[doc(alias = "QuorumSet")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -87,44 +86,47 @@ pub struct Expression<const STEPS: usize, const WORDS: usize = 1> {
     members: WideSet<WORDS>,
 }
 
-/// One instruction. Results wait in a word of bits until a later gate counts them.
+/// One instruction. Each gate pushes its result on a stack of bits, from which a later gate pops
+/// it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Step {
-    /// Each of `members`, who are those of one word of a wide set, counts `weight` in the next gate.
+    /// Adds `weight` to the next gate for each agreeing one of `members`, which are word `word` of
+    /// a wide set.
     Weigh {
         word: u8,
         members: MemberSet,
         weight: u32,
     },
-    /// A result: whether `needed` of `members`, who are below 64, agree.
+    /// Pushes whether `needed` of `members` agree. Their indexes are below 64.
     Choose { members: MemberSet, needed: u32 },
-    /// A result in place of the last `groups` ones: whether `needed` of them are true.
+    /// Pops `groups` results, and pushes whether `needed` of them are true.
     Combine { groups: u8, needed: u32 },
-    /// Nothing follows.
+    /// Padding after the last step.
     #[cfg_attr(feature = "serde", serde(skip))]
     End,
 }
 
 impl<const STEPS: usize> Expression<STEPS> {
-    /// Everybody whose answer can count.
+    /// All members that the expression mentions.
     #[inline]
     #[must_use]
     pub const fn members(&self) -> MemberSet {
         self.members.word(0)
     }
 
-    /// Whether `agreeing` contains a quorum. Whoever is not a [member](Self::members) does not count.
+    /// Whether `agreeing` contains a quorum. Anything outside [`members`](Self::members) is
+    /// ignored.
     #[inline]
     #[must_use]
     pub const fn is_quorum(&self, agreeing: MemberSet) -> bool {
         self.evaluate(&WideSet::from_words([agreeing]))
     }
 
-    /// What a vote has come to when `granted` said yes and `refused` said no.
+    /// The result of a vote that `granted` have granted and `refused` have rejected.
     ///
-    /// Answers of strangers do not count. A member in both sets counts as having refused, as in
+    /// Non-members are ignored. A member in both sets counts as having refused, as in
     /// [`Majority::outcome`](crate::Majority::outcome).
     #[inline]
     #[must_use]
@@ -137,9 +139,9 @@ impl<const STEPS: usize> Expression<STEPS> {
 
     /// The largest `v` such that a quorum has a `value` of at least `v`.
     ///
-    /// Looks for it as quickselect does: each round takes one of the values still in question and asks whether a
-    /// quorum has reached it. Members that agree need one round; there are never more rounds than members. `value` is
-    /// called for each member that is still in question, so several times for some: it must not change meanwhile.
+    /// It searches like quickselect: each round picks a remaining value and checks whether a quorum
+    /// has reached it. That takes one round if all values are equal, and at most one per member.
+    /// `value` may be called several times for a member, and must return the same each time.
     #[inline]
     #[must_use]
     pub fn committed(&self, value: impl Fn(Member) -> u64) -> u64 {
@@ -148,10 +150,11 @@ impl<const STEPS: usize> Expression<STEPS> {
 }
 
 impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
-    /// The rule whose quorums are the sets that share a member with every quorum of this one.
+    /// The dual system, whose quorums are the sets that intersect every quorum of this one.
     ///
-    /// It is the smallest safe write rule for a read rule, and the other way round. "And" becomes "or", and `k` of
-    /// `n` becomes `n - k + 1` of `n`. The dual of the dual is the expression itself.
+    /// It is the smallest safe write rule for a read rule, and the other way round. "And" becomes
+    /// "or", and `k` of `n` becomes `n - k + 1` of `n`. The dual of the dual is the expression
+    /// itself.
     #[must_use]
     pub const fn dual(&self) -> Self {
         let mut dual = *self;
@@ -182,7 +185,7 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
         dual
     }
 
-    /// The one evaluator: whether `agreeing` contains a quorum.
+    /// Whether `agreeing` contains a quorum. Votes and commit indexes are derived from this.
     #[inline]
     const fn evaluate(&self, agreeing: &WideSet<WORDS>) -> bool {
         let first = agreeing.word(0);
@@ -225,7 +228,7 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
     #[inline]
     fn largest_reached(&self, value: impl Fn(usize) -> u64) -> u64 {
         let mut committed = 0;
-        // Who is known to have more than any value still in question.
+        // The members whose values are above all remaining candidates.
         let mut above = WideSet::EMPTY;
         let mut open = self.members;
         while let Some(pivot) = open.iter().next() {

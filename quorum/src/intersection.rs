@@ -1,34 +1,32 @@
 //! Quorum intersection checks, which return a counterexample when they fail.
 //!
-//! # The problem
+//! Two disjoint quorums can decide differently without any node noticing. That is easy to rule out
+//! for majorities, and easy to get wrong for anything else: "two of three racks, and two of three
+//! machines in each" is safe, but "two of four racks" is not.
 //!
-//! Two quorums that share no member can decide differently, and nobody notices. Whether a rule permits that is easy to
-//! see for majorities and easy to get wrong for anything else: "two of three racks, and two of three machines in each"
-//! is safe, "two of four racks" is not. A checker that only answers "no" leaves the reader to find out why.
+//! Comparing all pairs of quorums would take `4^n` steps. Because systems are monotone, it is
+//! enough to search the *partitions* of the members. [`always_share`] backtracks: it assigns one
+//! member after another to the first or the second system, and leaves the unassigned ones to both.
+//! It prunes a branch as soon as either system has no quorum among its remaining members. The last
+//! six members are partitioned in all 64 ways at once, by [`System::quorums_among`]. A complete
+//! partition is a counterexample, which is then reduced to minimal quorums.
 //!
-//! # The idea
+//! Threshold systems, such as majorities, are checked in closed form at any size: see
+//! [`System::threshold`].
 //!
-//! Looking at every pair of quorums takes `4^n` steps. It is enough to look at ways to *divide* the members, because
-//! whoever has more members still has a quorum. [`always_share`] gives one member after the other to the first system
-//! or to the second and leaves the others to both. As soon as one system has no quorum with what it may still have, no
-//! division that continues like this can be a counterexample, and all of them are passed over. The last six members are
-//! divided in all 64 ways at once, by [`System::quorums_among`]. If a whole division is reached, it is a counterexample,
-//! and what is not needed of it is taken away.
+//! # Costs
 //!
-//! Systems that only count, like majorities, are answered in closed form for any size: see [`System::threshold`].
+//! The search takes at most [`STEPS_MAX`] steps, each a quorum check or one of the 64 partitions of
+//! the last members. That suffices for any two systems with up to 21 members in common, or 13 if
+//! quorums must share more than one. Pruning often makes larger systems feasible. A search that
+//! would take longer returns an error, never a guess.
 //!
-//! # Bounds
+//! It uses a few hundred bytes of stack, plus 8 per step of an [`Expression`].
 //!
-//! At most [`STEPS_MAX`] steps. Each is a question to one system, or one of 64 ways to divide the last members. That
-//! suffices for any two systems with up to 21 members in common, or 13 where more than one member must be shared; more
-//! members often work too, since most divisions are passed over. What would take longer is refused, never guessed.
+//! # Which quorums must intersect
 //!
-//! The memory is a few hundred bytes of stack, and for an [`Expression`] 8 more for each step.
-//!
-//! # What it does not do
-//!
-//! It does not know which quorums a protocol needs to meet. Raft elects by the rule that it commits by, so that rule
-//! must meet *itself*; in Paxos it suffices that the first phase meets the second `[Howard16]`.
+//! That depends on the protocol. Raft elects and commits by the same rule, so that rule must
+//! intersect *itself*. In Paxos it suffices that phase 1 intersects phase 2 `[Howard16]`.
 
 use core::error::Error;
 use core::fmt;
@@ -40,26 +38,26 @@ use crate::{Member, MemberSet, System};
 /// How many steps [`always_share`] takes at most before it gives up.
 pub const STEPS_MAX: u32 = 1 << 22;
 
-/// So many members vary in [`System::quorums_among`].
+/// The number of varying members in [`System::quorums_among`].
 const VARYING: usize = 6;
 
-/// Why two systems cannot be relied on to meet.
+/// Why two systems failed the intersection check.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum IntersectionError {
-    /// These two quorums share too few members. The systems are wrong for each other: demand more members of one.
+    /// A counterexample: these two quorums share too few members. Require larger quorums in one of
+    /// the systems.
     Apart {
-        /// A quorum of the first system. It has no member to spare.
+        /// A minimal quorum of the first system.
         first: MemberSet,
-        /// A quorum of the second system. It has no member to spare.
+        /// A minimal quorum of the second system.
         second: MemberSet,
     },
-    /// One of the systems has no quorum, not even all of its members, so that it can decide nothing. It has no members,
-    /// or demands more than it has.
+    /// One of the systems has no quorum at all. It has no members, or requires more than it has.
     NoQuorum,
-    /// There are too many ways to divide the members, so that the answer is not known. Fewer members, or a system that
-    /// only counts, can be checked.
+    /// The search ran out of steps, so the answer is unknown. Use fewer members, or threshold
+    /// systems.
     TooLarge,
 }
 
@@ -81,12 +79,12 @@ impl fmt::Display for IntersectionError {
 
 impl Error for IntersectionError {}
 
-/// The search for a counterexample. It is written once for all systems and for expressions in a `const`, where no trait
-/// can be asked.
+/// The search for a counterexample. It is a macro so that it also works for expressions in a
+/// `const`, where trait methods cannot be called.
 macro_rules! search {
     ($first:expr, $second:expr, $shared_min:expr) => {{
-        let mut division = Division::new($first.members(), $second.members());
-        if !$first.is_quorum(division.first) || !$second.is_quorum(division.second) {
+        let mut partition = Partition::new($first.members(), $second.members());
+        if !$first.is_quorum(partition.first) || !$second.is_quorum(partition.second) {
             return Err(IntersectionError::NoQuorum);
         }
         let Some(shared_max) = usize::checked_sub($shared_min, 1) else {
@@ -95,31 +93,32 @@ macro_rules! search {
         let mut steps = 0;
         while steps < STEPS_MAX {
             steps += 1;
-            // The other one has not lost anybody since it was asked.
-            let possible = match division.lost {
-                Side::First => $first.is_quorum(division.first),
-                Side::Second => $second.is_quorum(division.second),
+            // The other system has lost no member since it was last checked.
+            let possible = match partition.lost {
+                Side::First => $first.is_quorum(partition.first),
+                Side::Second => $second.is_quorum(partition.second),
             };
             let apart = if !possible {
                 false
-            } else if shared_max == 0 && division.open.len() <= VARYING {
-                // Whoever is not in one quorum may be in the other, so that each answer meets the opposite one.
+            } else if shared_max == 0 && partition.open.len() <= VARYING {
+                // The second quorum gets the complement of the first, so bit `i` pairs with bit
+                // `63 - i`.
                 steps += 63;
-                let first = $first.quorums_among(division.first, division.open);
-                let second = $second.quorums_among(division.second, division.open);
-                division.finish(first & second.reverse_bits())
-            } else if division.refine(shared_max) {
+                let first = $first.quorums_among(partition.first, partition.open);
+                let second = $second.quorums_among(partition.second, partition.open);
+                partition.finish(first & second.reverse_bits())
+            } else if partition.refine(shared_max) {
                 continue;
             } else {
                 true
             };
             if apart {
                 return Err(IntersectionError::Apart {
-                    first: without_spare!($first, division.first),
-                    second: without_spare!($second, division.second),
+                    first: minimal_quorum!($first, partition.first),
+                    second: minimal_quorum!($second, partition.second),
                 });
             }
-            if !division.pass_over(shared_max) {
+            if !partition.backtrack(shared_max) {
                 return Ok(());
             }
         }
@@ -127,8 +126,8 @@ macro_rules! search {
     }};
 }
 
-/// A quorum within `quorum` from which nobody can be missing.
-macro_rules! without_spare {
+/// A minimal quorum within `quorum`.
+macro_rules! minimal_quorum {
     ($system:expr, $quorum:expr) => {{
         let mut quorum = $quorum;
         let mut tried = $quorum;
@@ -143,9 +142,9 @@ macro_rules! without_spare {
     }};
 }
 
-/// Checks that every quorum of `first` shares a member with every quorum of `second`.
+/// Checks that every quorum of `first` intersects every quorum of `second`.
 ///
-/// For a rule that must meet itself, as in Raft, pass it twice.
+/// For a rule that must intersect itself, as in Raft, pass it twice.
 ///
 /// ```
 /// use quorum::intersection::{IntersectionError, always_meet};
@@ -165,16 +164,18 @@ macro_rules! without_spare {
 ///
 /// # Errors
 ///
-/// [`Apart`](IntersectionError::Apart) with a counterexample; [`NoQuorum`](IntersectionError::NoQuorum) if a system can
-/// decide nothing; [`TooLarge`](IntersectionError::TooLarge) if there is no answer within [`STEPS_MAX`].
+/// [`Apart`](IntersectionError::Apart) with a counterexample;
+/// [`NoQuorum`](IntersectionError::NoQuorum) if a system can decide nothing;
+/// [`TooLarge`](IntersectionError::TooLarge) if there is no answer within [`STEPS_MAX`].
 pub fn always_meet<A: System, B: System>(first: &A, second: &B) -> Result<(), IntersectionError> {
     always_share(first, second, 1)
 }
 
-/// Checks that every quorum of `first` shares at least `shared_min` members with every quorum of `second`.
+/// Checks that every quorum of `first` shares at least `shared_min` members with every quorum of
+/// `second`.
 ///
-/// Of `f + 1` shared members one is honest if at most `f` lie; of `2 * f + 1` the honest ones outvote the liars
-/// `[Malkhi98]`.
+/// With at most `f` Byzantine members, `f + 1` shared members include an honest one, and among
+/// `2 * f + 1` the honest ones are a majority `[Malkhi98]`.
 ///
 /// # Errors
 ///
@@ -193,8 +194,8 @@ pub fn always_share<A: System, B: System>(
 }
 
 impl<const STEPS: usize> Expression<STEPS> {
-    /// Checks that every quorum of this expression shares at least `shared_min` members with every one of `other`: like
-    /// [`always_share`], but also when a program is built. The compiler has the patience for about a dozen members.
+    /// [`always_share`] for two expressions, as a `const fn`. The compiler's evaluation limit
+    /// allows about a dozen members.
     ///
     /// ```
     /// use quorum::MemberSet;
@@ -213,7 +214,7 @@ impl<const STEPS: usize> Expression<STEPS> {
     /// const { assert!(SITES.always_shares(&SITES, 1).is_ok()) }
     /// ```
     ///
-    /// One site alone can miss another, so this is no program:
+    /// Quorums of different sites do not intersect, so this does not compile:
     ///
     /// ```compile_fail,E0080
     /// use quorum::MemberSet;
@@ -243,16 +244,16 @@ impl<const STEPS: usize> Expression<STEPS> {
     }
 }
 
-/// Who may still be in a quorum of the first system and who in one of the second, while members are divided between
-/// them, one after the other. The first ones matter most in many systems, so that deciding on them settles most.
-struct Division {
+/// The state of the search: the members still available to each system. Members are assigned in
+/// ascending order, because the first ones matter most in many systems, which prunes early.
+struct Partition {
     first: MemberSet,
     second: MemberSet,
     /// Members of both systems.
     common: MemberSet,
-    /// Those of them that nobody has decided on. They are in `first` and in `second`.
+    /// The common members that are not assigned yet. They are in both `first` and `second`.
     open: MemberSet,
-    /// Who lost a member last.
+    /// The system that last lost a member.
     lost: Side,
 }
 
@@ -261,7 +262,7 @@ enum Side {
     Second,
 }
 
-impl Division {
+impl Partition {
     const fn new(first: MemberSet, second: MemberSet) -> Self {
         let common = first.intersection(second);
         Self {
@@ -273,12 +274,13 @@ impl Division {
         }
     }
 
-    /// Gives the next member to the first system alone; `false` if few enough are shared already.
+    /// Assigns the next member to the first system only. Returns `false` if at most `shared_max`
+    /// are still shared.
     const fn refine(&mut self, shared_max: usize) -> bool {
         if self.first.intersection(self.second).len() <= shared_max {
             return false;
         }
-        // The members shared by decision are at most `shared_max`, so that one is open.
+        // At most `shared_max` members are assigned to both, so an open one exists.
         let next = Member::lowest(self.open.bits());
         self.open.remove(next);
         self.second.remove(next);
@@ -286,8 +288,9 @@ impl Division {
         true
     }
 
-    /// Divides the open members in one of the `ways`, of which bit `i` gives the first system those that
-    /// [`System::quorums_among`] means by it, and the second system the others; `false` if there is no way.
+    /// Assigns all open members by the lowest bit of `ways`. The first system gets the subset that
+    /// this bit means in [`System::quorums_among`], and the second the rest. Returns `false` if
+    /// `ways` is 0.
     const fn finish(&mut self, ways: u64) -> bool {
         let mut way = ways.trailing_zeros();
         while ways != 0 && !self.open.is_empty() {
@@ -303,9 +306,9 @@ impl Division {
         ways != 0
     }
 
-    /// Leaves out everything that continues like this: the last member decided on goes elsewhere. `false` if all
-    /// divisions have been seen.
-    const fn pass_over(&mut self, shared_max: usize) -> bool {
+    /// Abandons this branch, and tries the next assignment of the last assigned member. Returns
+    /// `false` when the search is exhausted.
+    const fn backtrack(&mut self, shared_max: usize) -> bool {
         loop {
             let decided = self.common.difference(self.open);
             if decided.is_empty() {

@@ -1,18 +1,15 @@
-//! Two configurations at once, while one replaces the other.
+//! Joint consensus: two configurations at once, during a membership change.
 //!
-//! # The problem
+//! Members learn of a new configuration at different times. If each used the one that it knows, an
+//! old majority and a new majority could be disjoint, and both could decide.
 //!
-//! Members do not learn about a new configuration at the same moment. If each decides by the one that it knows, a
-//! majority of the old and a majority of the new need not share a member, and both decide.
+//! A majority of *all* members does not fix that. In a change from three members to three others,
+//! four of the six can agree while two old members that have not heard of the change decide alone.
+//! So until the change is committed, a decision needs a majority of the old **and** a majority of
+//! the new members [Ongaro14 §4.3]. That intersects every quorum of either configuration.
 //!
-//! Counting a majority of *all* members, old and new, fails: from three members to three others, four of the six
-//! can agree while two of the three old ones, who have not heard of it, decide alone. What works is to ask for a
-//! majority of the old **and** a majority of the new until the change is committed [Ongaro14 §4.3]: whoever decides
-//! by either one then shares a member with it.
-//!
-//! # Bounds
-//!
-//! Twice those of [`Majority`]. The union of both halves has at most 64 members, by its type.
+//! Operations cost twice as much as those of [`Majority`]. Both halves together have at most 64
+//! members.
 
 use crate::{Majority, Member, MemberSet, Outcome};
 
@@ -53,7 +50,7 @@ impl Joint {
 
     /// The transition to `incoming` from `outgoing`, or no transition if `outgoing` is `None`.
     ///
-    /// `Some` of an empty set is a transition that never agrees to anything, like every empty [`Majority`].
+    /// With `Some` of an empty set there is no quorum at all, as for any empty [`Majority`].
     #[inline]
     #[must_use]
     pub const fn new(incoming: MemberSet, outgoing: Option<MemberSet>) -> Self {
@@ -81,14 +78,14 @@ impl Joint {
         self.outgoing
     }
 
-    /// Whether this is a transition, so that two majorities are asked.
+    /// Whether a membership change is in progress, so that two majorities are needed.
     #[inline]
     #[must_use]
     pub const fn is_joint(&self) -> bool {
         self.outgoing.is_some()
     }
 
-    /// The members of either configuration: whom to send to, not whom to count.
+    /// The members of either configuration. Use this to address messages, not to count votes.
     #[inline]
     #[must_use]
     pub const fn members(&self) -> MemberSet {
@@ -109,9 +106,9 @@ impl Joint {
         }
     }
 
-    /// What a vote has come to: won if won in each configuration, lost if lost in either.
+    /// The result of a vote: won if won in both configurations, and lost if lost in either.
     ///
-    /// Contradicting answers and those of strangers count as in [`Majority::outcome`].
+    /// Contradictory responses and non-members are treated as in [`Majority::outcome`].
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     #[must_use]

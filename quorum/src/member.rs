@@ -1,8 +1,8 @@
-//! A position in a configuration: a dense index for arrays and bit sets.
+//! A member's position in a configuration: a dense index for arrays and bit sets.
 //!
-//! Vote counting and commit counting happen on every message. Looking processes up by name there costs a search;
-//! a small index costs nothing. The price is that an index means something only together with the configuration
-//! that assigned it: never put a [`Member`] into a message, send the [`NodeId`](crate::NodeId).
+//! Votes and acknowledgements are counted on every message, and an index avoids a lookup by node
+//! id. But it is only meaningful in the configuration that assigned it. Never put a [`Member`] into
+//! a message; send the [`NodeId`](crate::NodeId).
 
 use core::fmt;
 
@@ -20,7 +20,8 @@ use core::fmt;
 pub struct Member(pub(crate) u8);
 
 impl Member {
-    /// How many members a configuration can have: one for each bit of a [`MemberSet`](crate::MemberSet).
+    /// How many members a configuration can have: one for each bit of a
+    /// [`MemberSet`](crate::MemberSet).
     pub const COUNT_MAX: usize = 64;
 
     /// The member at index 0.
@@ -46,14 +47,16 @@ impl Member {
         (self.0 & 63) as usize
     }
 
-    /// The member of the lowest set bit; member 0 when no bit is set, so that there is no failing path.
+    /// The member of the lowest set bit; member 0 when no bit is set, so that there is no failing
+    /// path.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(crate) const fn lowest(bits: u64) -> Self {
         Self((bits.trailing_zeros() & 63) as u8)
     }
 
-    /// The member of the highest set bit; member 0 when no bit is set, so that there is no failing path.
+    /// The member of the highest set bit; member 0 when no bit is set, so that there is no failing
+    /// path.
     #[inline]
     #[expect(
         clippy::cast_possible_truncation,
@@ -63,7 +66,7 @@ impl Member {
         Self((bits | 1).ilog2() as u8)
     }
 
-    /// The one bit that stands for this member.
+    /// This member's bit in a `MemberSet`.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(crate) const fn bit(self) -> u64 {

@@ -1,12 +1,13 @@
-//! The name by which a process is known everywhere.
+//! The stable id of a node.
 //!
-//! A [`NodeId`] outlives configurations: it is what messages carry and what an operator types. Inside one
-//! configuration a process also has a small dense index, the [`Member`](crate::Member), for arrays and bit sets.
-//! The 64 bits leave room for an EUI-64 hardware address, so that a board can be its own name.
+//! A [`NodeId`] outlives configurations. Messages carry it, and operators type it. Within one
+//! configuration a node also has a dense index, its [`Member`](crate::Member), for arrays and bit
+//! sets. The 64 bits fit an EUI-64 hardware address, so a device can use that as its id.
 
 use core::fmt;
 
-/// The stable name of a process: any 64-bit number, unique among all processes that may ever talk to each other.
+/// The stable id of a node: any 64-bit number that is unique among all nodes that may ever
+/// communicate.
 ///
 /// ```
 /// use quorum::NodeId;
@@ -22,7 +23,7 @@ use core::fmt;
 pub struct NodeId(u64);
 
 impl NodeId {
-    /// The process whose name is `value`. Every value is valid, zero included.
+    /// The id with this value. Every value is valid, including zero.
     #[inline]
     #[must_use]
     pub const fn new(value: u64) -> Self {

@@ -2,8 +2,9 @@
 
 /// The result of a vote, from the responses so far.
 ///
-/// `Won` and `Lost` are final as long as answers are only added: see [`Majority::outcome`](crate::Majority::outcome)
-/// for what happens to a member that answers both ways.
+/// `Won` and `Lost` are final as long as answers are only added: see
+/// [`Majority::outcome`](crate::Majority::outcome) for what happens to a member that answers both
+/// ways.
 ///
 /// ```
 /// use quorum::{Majority, MemberSet, Outcome};
@@ -18,11 +19,11 @@
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Outcome {
-    /// A quorum granted.
+    /// A quorum has granted the vote.
     Won,
-    /// So many refused that no quorum can grant any more.
+    /// Enough members have refused that no quorum can grant the vote.
     Lost,
-    /// The answers still missing decide.
+    /// The result depends on responses that are still missing.
     Pending,
 }
 

@@ -1,4 +1,4 @@
-//! `serde` for [`Member`], which not every byte is.
+//! `serde` for [`Member`], which rejects indexes of 64 and above.
 
 use serde::de::{Error, Unexpected};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -1,11 +1,12 @@
 //! A set of members in one machine word.
 //!
-//! Who granted, who is reachable, who must be sent to: all of these are sets of at most 64 members. As a sorted list
-//! each question is a loop; as bits in a `u64` union, intersection and counting are single instructions on most
-//! CPUs, the set is `Copy`, and two equal sets are equal bit for bit, whatever the order of insertion.
+//! Protocols track many sets of at most 64 members, such as votes, reachable peers and pending
+//! recipients. With a sorted list each operation would be a loop. With bits in a `u64`, union,
+//! intersection and counting are single instructions on most CPUs, the set is `Copy`, and equal
+//! sets have equal bits whatever the order of insertion.
 //!
-//! Every operation is constant time; iterating is one step per member that is present. Nothing can fail: a
-//! [`Member`] always fits.
+//! Every operation is constant time; iterating is one step per member that is present. Nothing can
+//! fail: a [`Member`] always fits.
 
 use core::fmt;
 use core::iter::FusedIterator;
@@ -16,8 +17,8 @@ use crate::Member;
 /// A set of up to 64 members.
 ///
 /// `|`, `&` and `-` are [`union`](Self::union), [`intersection`](Self::intersection) and
-/// [`difference`](Self::difference). The order between sets is that of their [`bits`](Self::bits); it means nothing
-/// except that sorting is deterministic.
+/// [`difference`](Self::difference). The order between sets is that of their [`bits`](Self::bits);
+/// it means nothing except that sorting is deterministic.
 ///
 /// ```
 /// use quorum::{Member, MemberSet};
@@ -147,17 +148,18 @@ impl MemberSet {
         Members(self.0)
     }
 
-    /// This set but for its first member; empty stays empty.
+    /// This set without its lowest member. An empty set stays empty.
     #[inline]
     pub(crate) const fn without_lowest(self) -> Self {
         Self(self.0 & self.0.wrapping_sub(1))
     }
 }
 
-/// The subset of `members` that follows `subset` when their bits are read as numbers; after the last comes the empty set.
+/// The subset of `members` that follows `subset` when their bits are read as numbers; after the
+/// last comes the empty set.
 #[inline]
 pub(crate) const fn next_subset(subset: MemberSet, members: MemberSet) -> MemberSet {
-    // Adds one. Bits outside of `members` are set before, so that the carry runs through them.
+    // Adds one with all bits outside `members` set, so that the carry passes through them.
     MemberSet(subset.0.wrapping_sub(members.0) & members.0)
 }
 

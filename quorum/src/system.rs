@@ -1,10 +1,10 @@
-//! What all quorum systems have in common.
+//! The trait of all quorum systems.
 //!
-//! A rule says whether a set is a quorum, and nothing else. Votes, committed values, intersections
-//! and availability follow from asking that about other sets, so no rule can count votes in one way
-//! and logs in another. Price: the committed value of a general rule takes a few questions.
-//! [`Majority`] and [`Joint`], which `raft-core` asks with each acknowledgement, keep their own
-//! ways to it, and tests hold them to the same answers.
+//! A system only has to say whether a set is a quorum. Votes, commit indexes, intersection and
+//! availability are all derived from that predicate, so they cannot disagree. The cost is that a
+//! general commit index takes several quorum checks. [`Majority`] and [`Joint`], which `raft-core`
+//! uses for every acknowledgement, have faster implementations, and tests check that the results
+//! are the same.
 
 mod tally;
 
@@ -17,32 +17,35 @@ use crate::{Joint, Majority, Member, MemberSet, Outcome};
 
 /// A quorum system: which sets of members suffice to decide.
 ///
-/// An implementation must be *monotone*: who adds members to a quorum still has one. It should answer in a nanosecond or
-/// so, because the analyses ask it for every set there is.
+/// An implementation must be *monotone*: every superset of a quorum is a quorum. A check should
+/// take about a nanosecond, because the analyses run it for every subset of the members.
 #[doc(alias("QuorumSystem", "coterie"))]
 pub trait System {
-    /// Everybody whose answer can count.
+    /// All members whose votes can count.
     fn members(&self) -> MemberSet;
 
-    /// Whether `agreeing` contains a quorum. Whoever is not a [member](System::members) does not count.
+    /// Whether `agreeing` contains a quorum. Anything outside [`members`](System::members) is
+    /// ignored.
     fn is_quorum(&self, agreeing: MemberSet) -> bool;
 
-    /// The `k` for which a quorum is any `k` [members](System::members) or more, if the rule is as simple as that.
+    /// `Some(k)` if the quorums are exactly the sets of at least `k` [members](System::members).
     ///
-    /// `None` is always right. Questions about systems that only count have answers in closed form, for any size.
+    /// `None` is always correct. A threshold lets checks use a closed form, which works at any
+    /// size.
     #[inline]
     fn threshold(&self) -> Option<usize> {
         None
     }
 
-    /// Answers 64 questions at once, for those who try all sets: whether `agreeing` contains a quorum, for each way that
-    /// six `varying` members can answer.
+    /// Runs 64 quorum checks at once: `agreeing` together with each subset of six `varying`
+    /// members.
     ///
-    /// Bit `i` is for the way in which those of them agree whose bits are set in `i`: bit 0 of it for the first one, bit 1
-    /// for the second. With fewer members the answers repeat; with more, those after the sixth do not agree.
+    /// Bit `i` of the result is for the subset that the bits of `i` select, where bit 0 selects the
+    /// first varying member. With fewer than six members the results repeat. With more, those after
+    /// the sixth never agree.
     ///
-    /// The answers must be those of [`is_quorum`](System::is_quorum), which is asked unless an implementation knows a
-    /// faster way.
+    /// The results must match [`is_quorum`](System::is_quorum), which the default implementation
+    /// calls.
     ///
     /// ```
     /// use quorum::{Majority, MemberSet, System};
@@ -56,17 +59,18 @@ pub trait System {
         let agreeing = agreeing.difference(varying);
         let mut set = MemberSet::EMPTY;
         let mut quorums = 0;
-        for place in 0..1 << varying.len().min(6) {
-            // Whatever has all members of a quorum need not be asked about.
-            if quorums >> place & 1 == 0 && self.is_quorum(agreeing.union(set)) {
-                quorums |= supersets(place);
+        for subset in 0..1 << varying.len().min(6) {
+            // Supersets of a known quorum need no check.
+            if quorums >> subset & 1 == 0 && self.is_quorum(agreeing.union(set)) {
+                quorums |= supersets(subset);
             }
             set = next_subset(set, varying);
         }
         quorums
     }
 
-    /// What a vote has come to when `granted` said yes and `refused` said no. Who said both has refused.
+    /// The result of a vote that `granted` have granted and `refused` have rejected. A member in
+    /// both sets counts as having refused.
     #[inline]
     fn outcome(&self, granted: MemberSet, refused: MemberSet) -> Outcome {
         if self.is_quorum(granted.difference(refused)) {
@@ -80,8 +84,8 @@ pub trait System {
 
     /// The largest `v` such that a quorum has a `value` of at least `v`; 0 if there is none.
     ///
-    /// With `value` the log index that each member has stored, this is how far a quorum has stored the log. `value` is
-    /// called several times for each member, and must not change meanwhile.
+    /// With `value` the log index that each member has stored, this is how far a quorum has stored
+    /// the log. `value` is called several times for each member, and must not change meanwhile.
     ///
     /// ```
     /// use quorum::systems::Threshold;

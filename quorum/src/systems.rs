@@ -1,36 +1,33 @@
 //! Threshold, flexible, Fast Paxos, Byzantine, weighted, hierarchical, grid and tree quorums.
 //!
-//! # The problem
+//! Majorities are not always the best choice. Reads may be frequent, and members may be unequal,
+//! Byzantine, or spread over sites. Each case has its own quorum system, with a safety condition
+//! that is easy to get wrong and whose violation shows only when data is lost.
 //!
-//! Majorities are not always the best rule: reads may be frequent, members may differ, or lie, or stand in three places.
-//! There is a rule for each of these cases, and for each a condition that is easy to get wrong and that shows only when
-//! data is lost.
+//! The constructors here check those conditions, and return two disjoint quorums if one fails. The
+//! returned type records that the check has passed.
 //!
-//! # The idea
-//!
-//! Each rule is a constructor that checks its condition, and refuses with the two quorums that would miss each other.
-//! What has been checked is a type, so that nobody has to remember it.
-//!
-//! | for | constructor |
+//! | For | Constructor |
 //! |---|---|
 //! | any number of equal members | [`Threshold::new`] |
-//! | reads that are more frequent than writes, or the other way round | [`read_write`], [`ReadWrite::new`] |
+//! | more reads than writes, or the reverse | [`read_write`], [`ReadWrite::new`] |
 //! | the two phases of Paxos | [`flexible`] |
 //! | elections and commits of Raft | [`ElectCommit::new`] |
-//! | the two kinds of round of Fast Paxos | [`fast`] |
-//! | members that lie | [`dissemination`], [`masking`] |
+//! | classic and fast rounds of Fast Paxos | [`fast`] |
+//! | Byzantine members | [`dissemination`], [`masking`] |
 //! | members with different numbers of votes | [`weighted_majority`] |
 //! | sites, racks and machines | [`hierarchical`] |
-//! | little work for each of many members | [`grid`], [`wall`] |
-//! | one member that is better than the others | [`tree`], [`wall`] |
-//! | writes that must always be taken | [`Sloppy::new`], which is no quorum system |
+//! | a low load on each of many members | [`grid`], [`wall`] |
+//! | one member that is stronger than the others | [`tree`], [`wall`] |
+//! | writes that must always be accepted | [`Sloppy::new`], which is not a quorum system |
 //!
-//! [`change()`] says how to get from one rule to another while the group is running.
+//! [`change()`] says how to switch safely from one system to another in a running group.
 //!
-//! # Bounds
+//! # Costs
 //!
-//! Up to 64 members; a system takes as much memory as its type says. Constructors that compare two arbitrary rules are
-//! as slow as [`always_meet`](crate::intersection::always_meet); the others take a few steps for each member.
+//! A system has at most 64 members and a fixed size. Constructors that compare two arbitrary
+//! systems are as slow as [`always_meet`](crate::intersection::always_meet). The others take a few
+//! steps per member.
 
 mod change;
 mod counting;

@@ -1,8 +1,8 @@
 //! Sets of more than 64 members, as several words.
 //!
-//! A [`MemberSet`] is one machine word because almost every configuration fits into it, and then nothing is faster. The
-//! few systems that are larger, such as the validators of a chain or the sensors of a plant, put as many of them side
-//! by side as they need. Every operation takes one step for each word.
+//! A [`MemberSet`] is one machine word, which is fastest and fits almost every configuration.
+//! Larger systems, such as the validators of a blockchain or the sensors of a plant, use an array
+//! of them. Every operation takes one step per word.
 
 #[cfg(feature = "serde")]
 mod serde;
@@ -57,7 +57,8 @@ impl<const WORDS: usize> WideSet<WORDS> {
         set
     }
 
-    /// Adds the member at `index`; `true` if it was not there before, `false` also if there is no such member.
+    /// Adds the member at `index`; `true` if it was not there before, `false` also if there is no
+    /// such member.
     #[inline]
     pub const fn insert(&mut self, index: usize) -> bool {
         match (
@@ -127,7 +128,7 @@ impl<const WORDS: usize> WideSet<WORDS> {
     #[inline]
     pub fn iter(&self) -> impl Iterator<Item = usize> + use<WORDS> {
         self.0.into_iter().enumerate().flat_map(|(word, members)| {
-            // Below 64 times the words, which are in memory: it fits.
+            // Cannot overflow: it is below 64 times the length of an array in memory.
             let first = word.wrapping_mul(Member::COUNT_MAX);
             members
                 .iter()
@@ -135,7 +136,7 @@ impl<const WORDS: usize> WideSet<WORDS> {
         })
     }
 
-    /// One word; empty if there is none.
+    /// The word with this index, or the empty set if it is out of range.
     #[inline]
     pub(crate) const fn word(&self, word: usize) -> MemberSet {
         match self.0.as_slice().split_at_checked(word) {

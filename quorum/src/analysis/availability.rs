@@ -1,21 +1,20 @@
-//! How many failures a system survives, and how probably it can decide.
+//! Resilience and availability.
 //!
-//! # The idea
+//! For each size `k`, count the sets of `k` members that contain a quorum. These counts are the
+//! coefficients of the availability polynomial `[Naor98]`. If each member is up independently with
+//! probability `p`, the availability is the sum of `count[k] * p^k * (1 - p)^(n - k)`. They also
+//! give the resilience: any `f` failures are tolerated if all sets of `n - f` members contain a
+//! quorum.
 //!
-//! Take every set of members that could be up, and count by size how many of them hold a quorum. These counts are the
-//! coefficients of the availability polynomial `[Naor98]`: for members that are up with probability `p`, independently,
-//! a quorum is available with the sum of `count[k] * p^k * (1 - p)^(n - k)`. The resilience can be read off as well:
-//! `f` failures are harmless, whichever they are, if all sets of `n - f` members hold a quorum.
-//!
-//! # Bounds
-//!
-//! 88 bytes. Computing it asks the system once for each of the 2^n sets; there is no other memory.
+//! The result takes 88 bytes. Computing it checks each of the 2^n sets once, and needs no other
+//! memory.
 
 use super::{BILLION, MEMBERS_MAX, TooManyMembers};
 pub(super) use crate::set::next_subset;
 use crate::{MemberSet, System};
 
-/// For each number of the six varying members of [`System::quorums_among`] the sets with as many.
+/// Entry `k` marks the bits of a [`System::quorums_among`] result in which `k` of the six varying
+/// members agree.
 const SETS_OF: [u64; 7] = [
     0x0000_0000_0000_0001,
     0x0000_0001_0001_0116,
@@ -26,7 +25,8 @@ const SETS_OF: [u64; 7] = [
     0x8000_0000_0000_0000,
 ];
 
-/// For each number of members that are up, how many of the possible sets hold a quorum.
+/// The availability polynomial: for each number of live members, how many such sets contain a
+/// quorum.
 ///
 /// ```
 /// use quorum::analysis::Availability;
@@ -48,24 +48,24 @@ pub struct Availability {
 }
 
 impl Availability {
-    /// Certainty, in the unit of [`Availability::at`]: 10^18.
+    /// Probability 1, in the unit of [`Availability::at`]: 10^18.
     pub const CERTAIN: u64 = 1_000_000_000_000_000_000;
 
     /// Counts the sets of members of `system` that hold a quorum.
     ///
     /// # Errors
     ///
-    /// [`TooManyMembers`], which is the caller's mistake.
+    /// [`TooManyMembers`] if `system` has more than [`MEMBERS_MAX`].
     pub fn of<S: System + ?Sized>(system: &S) -> Result<Self, TooManyMembers> {
         let members = system.members();
         TooManyMembers::check(members)?;
         let mut sets = [0; MEMBERS_MAX + 1];
         let varying: MemberSet = members.iter().take(SETS_OF.len() - 1).collect();
-        // With fewer members the answers repeat.
-        let different = u64::MAX >> (64 - (1u32 << varying.len()));
+        // With fewer than six varying members the bits repeat, so mask off the copies.
+        let distinct = u64::MAX >> (64 - (1u32 << varying.len()));
         let mut up = MemberSet::EMPTY;
         loop {
-            let quorums = system.quorums_among(up, varying) & different;
+            let quorums = system.quorums_among(up, varying) & distinct;
             for (count, sets_of) in sets.iter_mut().skip(up.len()).zip(SETS_OF) {
                 *count += (quorums & sets_of).count_ones();
             }
@@ -80,17 +80,18 @@ impl Availability {
         })
     }
 
-    /// How many of the sets of `up` members hold a quorum; none if there are not as many members.
+    /// How many sets of exactly `up` members contain a quorum. It is 0 if `up` exceeds the number
+    /// of members.
     #[inline]
     #[must_use]
     pub fn sets(&self, up: usize) -> u32 {
         self.sets.get(up).copied().unwrap_or(0)
     }
 
-    /// How many members may fail, whichever they are, so that a quorum is left. `None` if there is none even when
-    /// everybody is up.
+    /// How many arbitrary members may fail while a quorum remains, or `None` if there is no quorum
+    /// at all.
     ///
-    /// One more failure, if it hits the wrong members, stops the system: a smallest set that meets every quorum has one
+    /// One more failure can stop the system: the smallest set that intersects every quorum has one
     /// member more than this.
     #[must_use]
     pub fn resilience(&self) -> Option<u32> {
@@ -102,19 +103,21 @@ impl Availability {
                 break;
             }
             survived = Some(failed);
-            // From the sets of `up` members to those of one less. The product is below 2^23.
+            // Update the binomial coefficient from `up` to `up - 1` members. The product is below
+            // 2^23.
             all = all * up / failed.saturating_add(1);
         }
         survived
     }
 
-    /// The probability that a quorum is up when each member is up with `up_ppb` parts per billion, independently.
+    /// The probability that a quorum is up if each member is up independently with probability
+    /// `up_ppb`, in parts per billion.
     ///
-    /// In parts of [`CERTAIN`](Self::CERTAIN), so that eighteen nines can be told apart. Rounded down; the exact value is
-    /// less than 2 parts above. More than a billion counts as a billion.
+    /// The unit of the result is 1 / [`CERTAIN`](Self::CERTAIN), which resolves eighteen nines. It
+    /// is rounded down by less than 2 units. `up_ppb` is capped at a billion.
     #[must_use]
     pub fn at(&self, up_ppb: u32) -> u64 {
-        // Products of 29 decimals and a number of parts per billion fit into 128 bits.
+        // A fixed-point number with 29 decimals, times parts per billion, fits 128 bits.
         const ONE: u128 = 100_000_000_000_000_000_000_000_000_000;
         let up_ppb = up_ppb.min(BILLION);
         let scale = |value, ppb: u32| value * u128::from(ppb) / u128::from(BILLION);

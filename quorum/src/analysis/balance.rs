@@ -1,23 +1,17 @@
-//! The strategy that spreads work best, with the proof that none is much better.
+//! The load-optimal strategy, with a lower bound that certifies it.
 //!
-//! # The problem
+//! A group's throughput is limited by its busiest member. Minimising that member's load is a linear
+//! program `[Naor98]` with one variable per quorum. There can be thousands, and a microcontroller
+//! has room for dozens, so the module `program` solves it by column generation.
 //!
-//! The throughput of a group is limited by its busiest member. Choosing the quorums so that it has as little to do as
-//! possible is a linear program `[Naor98]`, with one variable for each quorum: thousands of them, where a device has room
-//! for dozens.
+//! The solver need not be trusted. [`Balance`] reports the recomputed load of its strategy, and a
+//! lower bound for all strategies. The optimum lies between them.
 //!
-//! # The idea
-//!
-//! The program is solved without ever being written down; the module `program` tells how. Nobody has to trust it:
-//! [`Balance`] states the load of its strategy, counted anew, and a lower bound that holds for all. The truth lies between
-//! both.
-//!
-//! # Bounds
-//!
-//! The program takes 4.5 KiB of stack, or 32 KiB for several workloads, and twice that while it changes. It looks at all
-//! minimal quorums at most a thousand times. What remains between the bounds is rounding: the tests allow 20 parts per
-//! billion. Should the search ever end early, because capacities or shares without common factors have made the numbers
-//! too large, the bounds say what may be missing.
+//! The solver takes 4.5 KiB of stack, or 32 KiB for several workloads, and twice that during a
+//! pivot. It scans the minimal quorums at most 1,000 times. The bounds normally differ only by
+//! rounding, for which the tests allow 20 parts per billion. Capacities or shares without common
+//! factors can overflow the arithmetic and end the search early. The bounds then show how far from
+//! optimal the result may be.
 
 use core::iter;
 use core::num::NonZeroU8;
@@ -28,7 +22,7 @@ use super::{
 };
 use crate::{Member, MemberSet};
 
-/// A strategy for reads and writes with the least load, and how far from the least it can be.
+/// A load-optimal strategy for reads and writes, with bounds on the optimal load.
 ///
 /// ```
 /// use quorum::analysis::{Balance, Quorums};
@@ -55,17 +49,18 @@ pub struct Balance {
 }
 
 impl Balance {
-    /// How many workloads times members [`Balance::over`] takes: 3 for 20 members, 12 for 5.
+    /// The most workloads times members that [`Balance::over`] accepts: 3 workloads for 20 members,
+    /// 12 for 5.
     pub const LIMITS_MAX: usize = 60;
 
-    /// Balances reads from one system and writes to another, or to the same, among members that can all do the same.
+    /// Balances reads and writes among members of equal capacity. Both may use the same system.
     ///
-    /// `reads_ppb` parts per billion of all operations are reads; more than a billion counts as a billion. What never
-    /// happens always asks the same quorum.
+    /// `reads_ppb` is the share of reads in parts per billion, capped at a billion. An operation
+    /// with a share of zero is given a single fixed quorum.
     ///
     /// # Errors
     ///
-    /// [`TooManyMembers`] if both systems together have too many, which is the caller's mistake.
+    /// [`TooManyMembers`] if the two systems together have more than [`MEMBERS_MAX`].
     pub fn of(
         reads: &Quorums<'_>,
         writes: &Quorums<'_>,
@@ -74,9 +69,9 @@ impl Balance {
         Self::by_capacity(reads, writes, reads_ppb, |_| NonZeroU8::MIN)
     }
 
-    /// Balances like [`Balance::of`] among members that differ in what they can do.
+    /// Like [`Balance::of`], for members of different capacities.
     ///
-    /// `capacity` returns a [`Capacity`], or a single number if reads and writes are the same work.
+    /// `capacity` returns a [`Capacity`], or a single number if reads and writes cost the same.
     ///
     /// ```
     /// use core::num::NonZeroU8;
@@ -85,10 +80,10 @@ impl Balance {
     ///
     /// let mut memory = [0; Quorums::words(3)];
     /// let quorums = Quorums::of(&Majority::new(MemberSet::first(3)), &mut memory)?;
-    /// // Everybody does ten reads in the time of a write.
+    /// // On every member a write costs as much as ten reads.
     /// let capacity = Capacity { reads: NonZeroU8::new(10).unwrap(), writes: NonZeroU8::MIN };
     /// let balance = Balance::by_capacity(&quorums, &quorums, 900_000_000, |_| capacity)?;
-    /// // Two of three members have (0.9 / 10 + 0.1) to do.
+    /// // The load is 2/3 of (0.9 / 10 + 0.1).
     /// assert_eq!(balance.load_lower_ppb(), 126_666_666);
     /// # Ok::<(), Box<dyn core::error::Error>>(())
     /// ```
@@ -120,11 +115,12 @@ impl Balance {
         })
     }
 
-    /// Balances for the least average load over several `workloads` by their weights, as the share of reads changes more
-    /// often than the strategy can.
+    /// Minimises the weighted mean load over several `workloads`, for when the share of reads
+    /// changes more often than the strategy can.
     ///
-    /// `capacity` is as for [`Balance::by_capacity`]. All loads of the result are averages. `None` if no workload has a
-    /// weight, or if their number times that of the members is above [`Balance::LIMITS_MAX`].
+    /// `capacity` is as for [`Balance::by_capacity`]. All loads in the result are means. Returns
+    /// `None` if all weights are zero, or if workloads times members exceeds
+    /// [`Balance::LIMITS_MAX`].
     ///
     /// ```
     /// use core::num::NonZeroU8;
@@ -160,7 +156,7 @@ impl Balance {
             &capacity,
         );
         let (strategy, lower_ppb) = program.solve();
-        // The program counts a load for as many operations as its mix has, and weighs it the more the fewer these are.
+        // The program reduces each mix to lowest terms and scales up its weight, so undo that.
         let mixed = mixes.fold(0, |sum, mix| sum + mix.weight.unsigned_abs());
         let weights = workloads.iter().map(|workload| u64::from(workload.weight));
         let lower_ppb = lower_ppb
@@ -173,9 +169,11 @@ impl Balance {
         })
     }
 
-    /// Balances systems in which any `reads` or any `writes` of the `members` are a quorum, without looking at any.
+    /// Balances threshold systems, with quorums of any `reads` and any `writes` members, in closed
+    /// form.
     ///
-    /// `None` if one of these numbers is 0 or above that of the members, or if there are more than [`MEMBERS_MAX`].
+    /// Returns `None` if either size is 0 or exceeds the number of members, or if there are more
+    /// than [`MEMBERS_MAX`] members.
     ///
     /// ```
     /// use quorum::MemberSet;
@@ -208,7 +206,7 @@ impl Balance {
         })
     }
 
-    /// Whom to ask how often.
+    /// The probability of each read and write quorum.
     #[inline]
     #[must_use]
     pub const fn strategy(&self) -> &Strategy {
@@ -222,14 +220,15 @@ impl Balance {
         self.load_lower_ppb
     }
 
-    /// The load of the [`strategy`](Self::strategy), in parts per billion: see [`Strategy::load_ppb`].
+    /// The load of the [`strategy`](Self::strategy), in parts per billion: see
+    /// [`Strategy::load_ppb`].
     #[inline]
     #[must_use]
     pub const fn load_upper_ppb(&self) -> u32 {
         self.load_upper_ppb
     }
 
-    /// The capacity: how many operations the group does while a member of capacity 1 can do one, in billionths.
+    /// The group's throughput relative to one member of capacity 1, in billionths.
     ///
     /// The inverse of [`load_upper_ppb`](Self::load_upper_ppb), rounded down.
     #[must_use]

@@ -1,21 +1,17 @@
-//! The strategy that costs least, with a load that is still bearable.
+//! The cheapest strategy under a load limit.
 //!
-//! # The problem
+//! The load-optimal strategy also uses distant members. Always using the nearest quorum is faster,
+//! but overloads it. `[Whittaker21]` trades the two off by minimising latency or messages subject
+//! to a load limit.
 //!
-//! The strategy with the least load also asks members that are far away. Always asking the nearest quorum is faster, and
-//! wears it out. `[Whittaker21]` chooses between both: the least latency, or the fewest messages, with a load of at most
-//! so much.
-//!
-//! # Bounds
-//!
-//! The stack of a [`Balance`](super::Balance). It asks for the cost of each minimal quorum in each of at most a thousand
-//! steps.
+//! This takes the same stack as a [`Balance`](super::Balance). It evaluates the cost of every
+//! minimal quorum in each of at most 1,000 steps.
 
 use super::program::{Mix, Program};
 use super::{BILLION, Capacity, MEMBERS_MAX, Quorums, Strategy, TooManyMembers};
 use crate::{Member, MemberSet};
 
-/// A strategy with the least cost within a limit of the load, and how far from the least it can be.
+/// A strategy of minimal cost under a load limit, with bounds on the optimal cost.
 ///
 /// ```
 /// use core::num::NonZeroU8;
@@ -29,7 +25,7 @@ use crate::{Member, MemberSet};
 ///     let times = quorum.iter().map(|member| milliseconds[member.index()]);
 ///     times.max().unwrap_or(0)
 /// };
-/// // If nobody may take part in more than 9 of 10 operations, the slow member has to in 2 of them.
+/// // With a load of at most 0.9, the slow member must take part in 2 of 10 operations.
 /// let same = |_| NonZeroU8::MIN;
 /// let least = LeastCost::of([&quorums, &quorums], 500_000_000, same, 900_000_000, slowest).unwrap();
 /// assert!(least.cost_upper_ppb().abs_diff(22_000_000_000) < 1000);
@@ -45,13 +41,15 @@ pub struct LeastCost {
 }
 
 impl LeastCost {
-    /// Minimises the average `cost` of the quorums that `reads_ppb` parts per billion of reads and the writes ask.
+    /// Minimises the mean `cost` of the quorums used, with a share of `reads_ppb` reads in parts
+    /// per billion.
     ///
-    /// `cost` may be anything that a minimal quorum has, such as its slowest answer or its size. `capacity` is as for
-    /// [`Balance::by_capacity`](super::Balance::by_capacity). The load is at most `load_max_ppb`, give or take rounding.
+    /// `cost` is any property of a minimal quorum, such as its size or its slowest member's
+    /// latency. `capacity` is as for [`Balance::by_capacity`](super::Balance::by_capacity). The
+    /// load is at most `load_max_ppb`, up to rounding.
     ///
-    /// `None` if there are more than [`MEMBERS_MAX`] members, or if the load is above `load_max_ppb` even with the strategy
-    /// of a [`Balance`](super::Balance).
+    /// Returns `None` if there are more than [`MEMBERS_MAX`] members, or if even a
+    /// [`Balance`](super::Balance) exceeds `load_max_ppb`.
     #[must_use]
     pub fn of<C: Into<Capacity>>(
         [reads, writes]: [&Quorums<'_>; 2],
@@ -76,7 +74,7 @@ impl LeastCost {
         })
     }
 
-    /// Whom to ask how often.
+    /// The probability of each read and write quorum.
     #[inline]
     #[must_use]
     pub const fn strategy(&self) -> &Strategy {

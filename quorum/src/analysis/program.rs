@@ -1,16 +1,16 @@
-//! The linear program behind a balance, with one variable for each quorum, of which only a few are ever written down.
+//! The linear program for the optimal load, solved by the simplex method with column generation.
 //!
-//! # The idea
+//! There is one variable per quorum, but only those in the basis are stored. The dual assigns a
+//! weight (a price) to each member, and for any weights no strategy has a load below the weight of
+//! the lightest quorum. The solver starts with one read and one write quorum, prices the members,
+//! and finds the lightest quorum. If that is lighter than those in the basis, it enters and another
+//! variable leaves. Otherwise the prices prove optimality.
 //!
-//! The best strategy is a draw in a game: one side chooses quorums, the other one gives weights to members so that even
-//! the lightest quorum is heavy. Whatever the weights, no strategy has a load below that of the lightest quorum. So we
-//! start with one quorum for reads and one for writes, weigh the members by how much they hold us back, and ask for the
-//! lightest quorum. If it is lighter than what we have, it joins; one that has become useless leaves (the simplex method
-//! with column generation). If not, the weights prove that we are done.
+//! A *mix* is a ratio of reads to writes, and a *limit* is a member's capacity constraint. With
+//! several mixes there is one limit per member and mix, and one load variable per mix.
 //!
-//! For several mixes of reads and writes there is one limit for each member and mix, and one load for each mix.
-//!
-//! Multiplicative weights would be shorter, and need thousands of rounds for the third digit.
+//! The multiplicative weights method would be shorter, but needs thousands of rounds for three
+//! digits.
 
 mod cheapest;
 
@@ -18,20 +18,20 @@ use super::simplex::{Basis, Vector};
 use super::{Capacity, Distribution, Quorums, Strategy};
 use crate::{Member, MemberSet};
 
-/// How many times a quorum or a limit enters before the best strategy so far is taken.
-const EXCHANGES_MAX: u32 = 1000;
+/// The most pivots before the solver settles for the best strategy so far.
+const PIVOTS_MAX: u32 = 1000;
 
-/// Probabilities are computed in these parts of a billionth.
+/// Probabilities are computed in billionths times this factor.
 const SCALE: i64 = 1 << 16;
 
-/// What can be in the basis.
+/// A variable of the program.
 #[derive(Clone, Copy)]
 enum Entry {
     /// The load of the busiest member in a mix.
     Load(usize),
-    /// What the load of the first mix lacks to the most that it may be.
+    /// The slack between the first mix's load and its upper bound.
     Spare,
-    /// What could be done in addition within a limit.
+    /// The slack of a limit: a member's unused capacity.
     Idle(usize),
     /// A quorum to read from.
     Read(MemberSet),
@@ -39,7 +39,8 @@ enum Entry {
     Write(MemberSet),
 }
 
-/// So many reads for each share of them, so many writes for each share of those, and how much the load then matters.
+/// Multipliers for the shares of reads and writes, and the weight of the resulting load in the
+/// objective.
 #[derive(Clone, Copy)]
 pub(super) struct Mix {
     pub(super) reads: i64,
@@ -48,17 +49,17 @@ pub(super) struct Mix {
 }
 
 impl Mix {
-    /// The shares as they are.
+    /// Leaves the shares unchanged.
     pub(super) const ONE: Self = Self {
         reads: 1,
         writes: 1,
         weight: 1,
     };
 
-    /// So many reads for so many writes, in the smallest numbers; the load of fewer operations has to weigh more.
+    /// Reduces the ratio to lowest terms, and scales up the weight to compensate.
     pub(super) fn new([reads, writes]: [u32; 2], weight: u8) -> Self {
         let [reads, writes] = [reads, writes].map(i64::from);
-        let common = divisor(reads, writes).max(1);
+        let common = gcd(reads, writes).max(1);
         Self {
             reads: reads / common,
             writes: writes / common,
@@ -67,21 +68,22 @@ impl Mix {
     }
 }
 
-/// Reads or writes.
+/// The part of the program for either reads or writes.
 struct Side<'a, const ROWS: usize> {
     quorums: &'a Quorums<'a>,
-    /// How many of a billion operations they are, times what their costs have in common.
+    /// Their share of all operations in parts per billion, times `common`.
     share: i64,
-    /// What the costs had in common.
+    /// The common factor that was divided out of `costs`.
     common: i64,
-    /// What one of them costs a member, by limit, in the unit of its capacity.
+    /// For each limit, the capacity that one operation uses.
     costs: Vector<ROWS>,
 }
 
 impl<'a, const ROWS: usize> Side<'a, ROWS> {
-    /// Keeps the costs small, as they multiply in the basis: they are 1 where members differ in the same way in both.
+    /// Divides out the common factor, because costs multiply in the basis. They all become 1 if
+    /// members have the same ratio of read to write capacity.
     fn new(quorums: &'a Quorums<'a>, share_ppb: u32, mut costs: Vector<ROWS>) -> Self {
-        let common = costs.into_iter().fold(0, divisor).max(1);
+        let common = costs.into_iter().fold(0, gcd).max(1);
         for cost in &mut costs {
             *cost /= common;
         }
@@ -93,29 +95,30 @@ impl<'a, const ROWS: usize> Side<'a, ROWS> {
         }
     }
 
-    /// What one more of them takes from a limit.
+    /// The capacity that one operation uses in a limit.
     fn cost(&self, limit: usize) -> i64 {
         self.costs.get(limit).copied().unwrap_or(0)
     }
 }
 
-/// The greatest common divisor (Euclid); that of 0 and another number is the other one.
-const fn divisor(mut a: i64, mut b: i64) -> i64 {
+/// The greatest common divisor, by Euclid's algorithm.
+const fn gcd(mut a: i64, mut b: i64) -> i64 {
     while b != 0 {
         (a, b) = (b, a.wrapping_rem(b));
     }
     a
 }
 
-/// Minimise the sum of the weighted loads so that for each member and mix its capacity times the load is the work that it
-/// gets and what is idle.
+/// Minimises the weighted sum of the loads, subject to `capacity * load = work + idle` for each
+/// member and mix.
 ///
-/// The limits of the first mix come first, by rank among the members. The last two rows are for all reads and all writes.
+/// The rows are the limits, ordered by mix and then by member. The last two rows fix the totals of
+/// reads and writes.
 pub(super) struct Program<'a, const ROWS: usize> {
     members: MemberSet,
-    /// By mix. What is not used is 0.
+    /// Indexed by mix. Unused entries are 0.
     weights: Vector<ROWS>,
-    /// By limit. What is not used is 0.
+    /// Indexed by limit. Unused entries are 0.
     capacities: Vector<ROWS>,
     reads: Side<'a, ROWS>,
     writes: Side<'a, ROWS>,
@@ -125,7 +128,7 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
     const READS: usize = ROWS - 2;
     const WRITES: usize = ROWS - 1;
 
-    /// There must be rows for each member and mix, and two more.
+    /// `ROWS` must be at least members times mixes, plus two.
     pub(super) fn new<C: Into<Capacity>>(
         [reads, writes]: [&'a Quorums<'a>; 2],
         [reads_ppb, writes_ppb]: [u32; 2],
@@ -142,8 +145,8 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         for (((all, read), write), (mix, member)) in slots.zip(&mut write_costs).zip(limits) {
             let capacity = capacity(member).into();
             let [reads, writes] = [capacity.reads, capacity.writes].map(|of| i64::from(of.get()));
-            // In the least time in which it can do a whole number of either.
-            let common = divisor(reads, writes).max(1);
+            // Scale to the least common multiple, so that both costs are integers.
+            let common = gcd(reads, writes).max(1);
             *all = reads / common * writes;
             *read = writes / common * mix.reads;
             *write = reads / common * mix.writes;
@@ -157,7 +160,7 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         }
     }
 
-    /// The best strategy, and the weighted mean of the loads that none can go below, in parts per billion.
+    /// The best strategy, and a lower bound on the weighted mean load in parts per billion.
     pub(super) fn solve(&self) -> (Strategy, u64) {
         let (basis, lower_ppb) = self.least_loads();
         (self.strategy(&basis), lower_ppb)
@@ -167,7 +170,7 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         let mut lower_ppb = 0;
         let mut basis = Basis::new(&self.right_side());
         if self.start(&mut basis).is_some() {
-            for _ in 0..EXCHANGES_MAX {
+            for _ in 0..PIVOTS_MAX {
                 if self.improve(&mut basis, &mut lower_ppb).is_none() {
                     break;
                 }
@@ -185,7 +188,7 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
             Entry::Write(quorum) => Some((quorum, value)),
             Entry::Read(_) | Entry::Load(_) | Entry::Spare | Entry::Idle(_) => None,
         });
-        // A side that never happens has no weights.
+        // A side with a share of zero has no weights, so give it the smallest quorum.
         let smallest = |side: &Side<'_, ROWS>| Distribution::always(side.quorums.lightest(|_| 1).0);
         Strategy {
             reads: Distribution::new(reads).unwrap_or_else(|_| smallest(&self.reads)),
@@ -193,16 +196,16 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         }
     }
 
-    /// The shares of reads and writes, and a little work for each limit that no quorum gives it.
+    /// The right-hand side: the shares of reads and writes, and a small perturbation of each limit.
     ///
-    /// This little, far below a billionth, is different for each, so that no two limits are reached at once. Without it
-    /// many steps would lead nowhere, and possibly in a circle.
+    /// The perturbations are far below a billionth and all different, so that no two limits become
+    /// tight at once. Without them many pivots would be degenerate, and could cycle.
     fn right_side(&self) -> Vector<ROWS> {
         let mut right = [0; ROWS];
-        let mut little = 1;
+        let mut perturbation = 1;
         for (slot, _) in right.iter_mut().zip(self.limits()) {
-            little = little * 37 % 1009;
-            *slot = little;
+            perturbation = perturbation * 37 % 1009;
+            *slot = perturbation;
         }
         if let Some([reads, writes]) = right.last_chunk_mut() {
             *reads = self.reads.share * SCALE;
@@ -217,7 +220,7 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         capacities.take_while(|capacity| *capacity > 0)
     }
 
-    /// Always reads from and writes to the same quorum.
+    /// Builds a feasible basis with a single read quorum and a single write quorum.
     fn start(&self, basis: &mut Basis<Entry, ROWS>) -> Option<()> {
         let (read, _) = self.reads.quorums.lightest(|_| 1);
         let (write, _) = self.writes.quorums.lightest(|_| 1);
@@ -226,7 +229,7 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         };
         enter(basis, Entry::Read(read), Self::READS)?;
         enter(basis, Entry::Write(write), Self::WRITES)?;
-        // The rows of the limits hold their work now. The load of a mix is that of its busiest member.
+        // Each limit's row now holds its work. The load of a mix is that of its busiest member.
         let mut first = 0;
         for mix in 0..self.limits().count() / self.width() {
             let mut busiest = (first, 0, 1);
@@ -248,7 +251,7 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         Some(())
     }
 
-    /// Lets in what reduces the loads most. `None` if nothing does, or if the numbers have become too large.
+    /// One pivot. Returns `None` at the optimum, or on overflow.
     fn improve(&self, basis: &mut Basis<Entry, ROWS>, lower_ppb: &mut u64) -> Option<()> {
         let mut prices = [0i64; ROWS];
         for row in basis.rows() {
@@ -266,11 +269,12 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         basis.exchange(entry, &column, leaving)
     }
 
-    /// What reduces the loads if it is used more, by the prices of the limits; `None` if nothing does.
+    /// The variable that should enter the basis at these prices, or `None` if none reduces the
+    /// load.
     ///
-    /// If no price is negative, they prove a lower bound, and `lower_ppb` is raised to it.
+    /// If no price is negative, the prices prove a lower bound, and `lower_ppb` is raised to it.
     fn entering(&self, prices: &Vector<ROWS>, lower_ppb: &mut u64) -> Option<Entry> {
-        if let Some(limit) = self.overpriced(prices) {
+        if let Some(limit) = self.negative_price(prices) {
             return Some(Entry::Idle(limit));
         }
         let lightest = |side: &Side<'_, ROWS>| {
@@ -285,7 +289,8 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         let (read, read_price) = lightest(&self.reads);
         let (write, write_price) = lightest(&self.writes);
 
-        // The price of what all members can do together, against that of the least that must be done.
+        // Weak duality: the load is at least the price of the necessary work over that of all
+        // capacity.
         let capacity: i128 = (prices.iter().zip(self.limits()))
             .map(|(price, capacity)| i128::from(*price) * i128::from(capacity))
             .sum();
@@ -297,21 +302,21 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         self.cheaper(prices, (read, read_price), (write, write_price))
     }
 
-    /// A limit whose price is negative, so that leaving it idle is a gain.
-    fn overpriced(&self, prices: &Vector<ROWS>) -> Option<usize> {
+    /// A limit with a negative price, whose slack should enter the basis.
+    fn negative_price(&self, prices: &Vector<ROWS>) -> Option<usize> {
         let by_limit = prices.iter().zip(self.limits()).enumerate();
         let (limit, (least, _)) = by_limit.min_by_key(|(_, (price, _))| **price)?;
         (*least < 0).then_some(limit)
     }
 
-    /// The quorum that is cheaper than those in use, if there is one.
+    /// The read or write quorum that is cheaper than those in the basis, if either is.
     fn cheaper(
         &self,
         prices: &Vector<ROWS>,
         (read, read_price): (MemberSet, i64),
         (write, write_price): (MemberSet, i64),
     ) -> Option<Entry> {
-        // Nothing is gained where nothing happens.
+        // A side with a share of zero gains nothing.
         let [reads_used, writes_used] = prices.last_chunk()?;
         let gain = |share, used: i64, least| {
             if share == 0 {

@@ -1,15 +1,12 @@
-//! The minimal quorums of a system: those that need all of their members.
+//! The minimal quorums of a system: those from which no member can be removed.
 //!
-//! # The idea
+//! A strategy needs only minimal quorums, because any further member adds useless work. A majority
+//! of 15 has 6,435 of them, and a list would have to be sized for the worst case. So they are
+//! stored as a bitmap with one bit per set of members, and processed 64 sets at a time. A quorum is
+//! minimal if no set with one member fewer is a quorum.
 //!
-//! Whoever chooses a quorum to ask needs only the minimal ones; each further member is work for nothing. A majority of
-//! 15 has 6,435 of them, and a list would have to be as long as the longest. Here each set of members has one bit
-//! instead. Sixty-four sets are compared at a time: a quorum is minimal if no set with one member less is a quorum.
-//!
-//! # Bounds
-//!
-//! 2^n bits of lent memory for `n` members, and at most one question to the system for each set; two where quorums have
-//! to survive failures.
+//! For `n` members that takes a buffer of 2^n bits and at most one quorum check per set, or two if
+//! the quorums must survive failures.
 
 use core::error::Error;
 use core::fmt;
@@ -18,10 +15,10 @@ use super::availability::{Availability, next_subset};
 use super::{MEMBERS_MAX, TooManyMembers};
 use crate::{Member, MemberSet, System};
 
-/// So many members are told apart within a word.
+/// One word holds all subsets of this many members.
 const MEMBERS_PER_WORD: usize = 6;
 
-/// For each member of a word the sets without it.
+/// For each of those members, the bits of the sets that do not contain it.
 const WITHOUT: [u64; MEMBERS_PER_WORD] = [
     0x5555_5555_5555_5555,
     0x3333_3333_3333_3333,
@@ -31,7 +28,7 @@ const WITHOUT: [u64; MEMBERS_PER_WORD] = [
     0x0000_0000_ffff_ffff,
 ];
 
-/// The minimal quorums of a system, in lent memory.
+/// The minimal quorums of a system, stored in a borrowed buffer.
 ///
 /// ```
 /// use quorum::analysis::Quorums;
@@ -46,13 +43,15 @@ const WITHOUT: [u64; MEMBERS_PER_WORD] = [
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Quorums<'a> {
     members: MemberSet,
-    /// Bit `i` of all words together is the `i`-th subset of `members`, in the order of [`next_subset`].
+    /// A bitmap: bit `i` is the `i`-th subset of `members`, in the order of [`next_subset`].
     minimal: &'a [u64],
 }
 
 impl<'a> Quorums<'a> {
-    /// How many words the minimal quorums of so many members take: 1 up to 6 members, then twice as many for each
-    /// further one; 512 for 15 and 16,384 for 20 members. More members than [`MEMBERS_MAX`] are refused anyway.
+    /// The buffer length in words for this number of members, which is capped at [`MEMBERS_MAX`].
+    ///
+    /// It is 1 for up to 6 members and doubles with each further one: 512 for 15, and 16,384 for
+    /// 20.
     #[inline]
     #[must_use]
     pub const fn words(members: usize) -> usize {
@@ -64,19 +63,21 @@ impl<'a> Quorums<'a> {
         1 << members.saturating_sub(MEMBERS_PER_WORD)
     }
 
-    /// Finds the minimal quorums of `system`. What `memory` holds does not matter; it may be longer than needed.
+    /// Finds the minimal quorums of `system`. `memory` may have any contents, and may be longer
+    /// than needed.
     ///
     /// # Errors
     ///
-    /// Each variant of [`QuorumsError`] is the caller's mistake. `memory` is written only if there is none.
+    /// [`QuorumsError`] if the system or the buffer is unsuitable. `memory` is then unchanged.
     pub fn of<S: System + ?Sized>(system: &S, memory: &'a mut [u64]) -> Result<Self, QuorumsError> {
         Self::surviving(system, 0, memory)
     }
 
-    /// Finds the smallest sets that still hold a quorum after any `failures` of their members have failed.
+    /// Finds the smallest sets that still hold a quorum after any `failures` of their members have
+    /// failed.
     ///
-    /// Who asks one of these need not ask again when a few do not answer, and pays with a higher load
-    /// `[Whittaker21]`.
+    /// A client that asks such a set need not retry when a few members do not answer, at the cost
+    /// of a higher load `[Whittaker21]`.
     ///
     /// ```
     /// use quorum::analysis::Quorums;
@@ -108,7 +109,7 @@ impl<'a> Quorums<'a> {
         let Some(memory) = memory.get_mut(..words) else {
             return Err(QuorumsError::MemoryTooSmall { words });
         };
-        // Asks for each set twice, so that the memory is not written in vain.
+        // This enumerates the sets an extra time, so that an error leaves `memory` unchanged.
         if failures > 0 {
             let survived = Availability::of(system).map_err(QuorumsError::TooManyMembers)?;
             if survived.resilience() < Some(failures) {
@@ -143,9 +144,10 @@ impl<'a> Quorums<'a> {
         })
     }
 
-    /// A minimal quorum whose members have the least sum of weights, and this sum.
+    /// The minimal quorum with the least total weight, and that total.
     ///
-    /// `weight` must not be negative; the sums must not overflow, which they saturate at.
+    /// Weights must not be negative. Sums saturate, so the result is only right if they do not
+    /// overflow.
     pub(super) fn lightest(&self, weight: impl Fn(Member) -> i64) -> (MemberSet, i64) {
         let mut weights = [0; MEMBERS_MAX];
         for (slot, member) in weights.iter_mut().zip(self.members) {
@@ -184,16 +186,17 @@ impl<'a> Quorums<'a> {
 fn tabulate<S: System + ?Sized>(system: &S, memory: &mut [u64]) {
     let members = system.members();
     let low: MemberSet = members.iter().take(MEMBERS_PER_WORD).collect();
-    // With fewer members the answers repeat.
-    let different = u64::MAX >> (64 - (1u32 << low.len()));
+    // With fewer than six members the bits repeat, so mask off the copies.
+    let distinct = u64::MAX >> (64 - (1u32 << low.len()));
     let mut base = MemberSet::EMPTY;
     for word in memory {
-        *word = system.quorums_among(base, low) & different;
+        *word = system.quorums_among(base, low) & distinct;
         base = next_subset(base, members.difference(low));
     }
 }
 
-/// Clears the bit of each quorum that holds another one. From the end, as each word depends on earlier ones.
+/// Clears the bit of each quorum that contains another. It runs backwards, because each word
+/// depends on earlier ones.
 fn keep_minimal(memory: &mut [u64]) {
     for index in (0..memory.len()).rev() {
         let mut larger = without_one(memory, index).fold(0, |any, word| any | word);
@@ -206,7 +209,8 @@ fn keep_minimal(memory: &mut [u64]) {
     }
 }
 
-/// Keeps the bit of each set that stays one of the table whichever of its members fails. From the end, as above.
+/// Keeps only the sets that stay in the bitmap when any one member is removed. It also runs
+/// backwards.
 fn keep_surviving(memory: &mut [u64]) {
     for index in (0..memory.len()).rev() {
         let mut surviving = without_one(memory, index).fold(u64::MAX, |all, word| all & word);
@@ -219,39 +223,41 @@ fn keep_surviving(memory: &mut [u64]) {
     }
 }
 
-/// For each of the members that the `index` stands for, the word of the sets without it.
+/// For each member whose bit is set in the word index, the word with the same sets minus that
+/// member.
 fn without_one(memory: &[u64], index: usize) -> impl Iterator<Item = u64> {
     let members = MemberSet::from_bits(index as u64).iter();
     members.filter_map(move |member| memory.get(index ^ 1 << member.index()).copied())
 }
 
-/// The subset of `members` that bit `place` of the word at `index` stands for.
-fn spread(index: usize, place: Member, members: MemberSet) -> MemberSet {
-    let number = index << MEMBERS_PER_WORD | place.index();
-    let places = members.iter().enumerate();
-    places
-        .filter(|(place, _)| number >> place & 1 == 1)
+/// The subset of `members` that bit `bit` of word `index` represents.
+fn spread(index: usize, bit: Member, members: MemberSet) -> MemberSet {
+    let number = index << MEMBERS_PER_WORD | bit.index();
+    let positions = members.iter().enumerate();
+    positions
+        .filter(|(bit, _)| number >> bit & 1 == 1)
         .map(|(_, member)| member)
         .collect()
 }
 
-/// Why there is no list of minimal quorums. Nothing changed.
+/// Why the minimal quorums could not be listed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum QuorumsError {
-    /// The system has more than [`MEMBERS_MAX`] members. Analyse a smaller one that is built by the same rule.
+    /// The system has more than [`MEMBERS_MAX`] members. Analyse a smaller one of the same
+    /// construction.
     TooManyMembers(TooManyMembers),
-    /// The lent memory is too short. Lend as many `words`; [`Quorums::words`] tells them beforehand.
+    /// The buffer is too short. [`Quorums::words`] computes its length in advance.
     MemoryTooSmall {
         /// How many words are needed.
         words: usize,
     },
-    /// All members together are no quorum. Correct the rule: it can never decide.
+    /// Not even all members are a quorum, so the system can never decide. Correct its definition.
     NoQuorum,
-    /// The empty set is a quorum. Correct the rule: it decides without asking anybody.
+    /// The empty set is a quorum, so the system decides without any member. Correct its definition.
     NobodyNeeded,
-    /// No set survives so many failures. Ask for fewer: [`Availability::resilience`] tells how many are possible.
+    /// No set survives that many failures. [`Availability::resilience`] returns the maximum.
     TooManyFailures,
 }
 

@@ -1,14 +1,10 @@
-//! A quorum drawn by chance, in constant time.
+//! Draws a random quorum in constant time, by the alias method.
 //!
-//! # The idea
+//! A cumulative search would take one step per quorum. The alias method splits the probabilities
+//! into columns of equal height with at most two quorums each. One multiplication selects the
+//! column, and one comparison the quorum.
 //!
-//! Adding up probabilities until a random number is passed takes a step for each quorum. The alias method cuts the
-//! probabilities so that they fill columns of equal height with at most two quorums in each: one multiplication finds
-//! the column, one comparison the quorum in it.
-//!
-//! # Bounds
-//!
-//! 512 bytes. A draw costs two multiplications and a comparison; nothing divides.
+//! The table takes 512 bytes. A draw costs two multiplications and a comparison, and no division.
 
 use super::{BILLION, Distribution};
 use crate::MemberSet;
@@ -22,7 +18,7 @@ struct Column {
     cut_ppb: u32,
 }
 
-/// Draws quorums as a [`Distribution`] says.
+/// Draws random quorums from a [`Distribution`].
 ///
 /// ```
 /// use quorum::MemberSet;
@@ -50,7 +46,7 @@ impl Sampler {
             upper: MemberSet::EMPTY,
             cut_ppb: BILLION,
         }; Distribution::QUORUMS_MAX];
-        // What is left of each quorum, so that the average is a full column.
+        // The unassigned probability of each quorum, scaled so that the mean is one full column.
         let mut left = [0; Distribution::QUORUMS_MAX];
         for ((slot, column), (quorum, ppb)) in
             left.iter_mut().zip(&mut columns).zip(distribution.iter())
@@ -62,29 +58,29 @@ impl Sampler {
                 cut_ppb: BILLION,
             };
         }
-        // Each round fills the column of a quorum that has too little with one that has too much, for good.
+        // Each round completes an underfull column from an overfull one.
         let full = u64::from(BILLION);
         let mut open = MemberSet::first(len as usize);
         for _ in 0..len {
             let has = |fits: fn(u64, u64) -> bool| {
                 let mut all = open.iter();
-                all.find(|place| {
-                    left.get(place.index())
+                all.find(|position| {
+                    left.get(position.index())
                         .is_some_and(|left| fits(*left, full))
                 })
             };
-            let (Some(poor), Some(rich)) =
+            let (Some(underfull), Some(overfull)) =
                 (has(|left, full| left < full), has(|left, full| left > full))
             else {
                 break;
             };
-            open.remove(poor);
-            let cut = left.get(poor.index()).copied().unwrap_or(full);
-            if let Some(left) = left.get_mut(rich.index()) {
+            open.remove(underfull);
+            let cut = left.get(underfull.index()).copied().unwrap_or(full);
+            if let Some(left) = left.get_mut(overfull.index()) {
                 *left -= full - cut;
             }
-            let upper = columns.get(rich.index()).map(|column| column.lower);
-            if let (Some(column), Some(upper)) = (columns.get_mut(poor.index()), upper) {
+            let upper = columns.get(overfull.index()).map(|column| column.lower);
+            if let (Some(column), Some(upper)) = (columns.get_mut(underfull.index()), upper) {
                 column.upper = upper;
                 column.cut_ppb = u32::try_from(cut).unwrap_or(BILLION);
             }
@@ -92,24 +88,25 @@ impl Sampler {
         Self { columns, len }
     }
 
-    /// The quorum that `random` stands for, a number drawn uniformly from all of `u64`.
+    /// The quorum for `random`, which must be uniformly distributed over `u64`.
     ///
     /// Equal numbers give equal quorums. The probabilities are exact to 1 in 10^17.
     #[inline]
     #[must_use]
     #[expect(
         clippy::cast_possible_truncation,
-        reason = "the halves of a product of two words"
+        reason = "takes the halves of a 128-bit product"
     )]
     pub const fn sample(&self, random: u64) -> MemberSet {
-        // The whole part of random / 2^64 * len is the column, the fraction the height in it.
-        let place = random as u128 * self.len as u128;
-        let height = ((place as u64 as u128 * BILLION as u128) >> 64) as u32;
-        let column = (place >> 64) as usize;
+        // The integer part of random / 2^64 * len is the column, and the fraction is the height in
+        // it.
+        let position = random as u128 * self.len as u128;
+        let height = ((position as u64 as u128 * BILLION as u128) >> 64) as u32;
+        let column = (position >> 64) as usize;
         let Some((_, [column, ..])) = self.columns.as_slice().split_at_checked(column) else {
             return MemberSet::EMPTY;
         };
-        // No branch: half of the guesses would be wrong.
+        // Branchless, because a branch would be mispredicted half of the time.
         let above = 0u64.wrapping_sub((height >= column.cut_ppb) as u64);
         let (lower, upper) = (column.lower.bits(), column.upper.bits());
         MemberSet::from_bits((lower & !above) | (upper & above))

@@ -1,10 +1,8 @@
-//! A basis of a linear program and its inverse, in whole numbers.
+//! A simplex basis and its inverse, in integer arithmetic.
 //!
-//! # The idea
-//!
-//! The inverse of a matrix of whole numbers, times its determinant, is a matrix of whole numbers. Kept in this form,
-//! exchanging one column for another needs only divisions without remainder (Bareiss, 1968). With columns of zeros and
-//! ones the numbers stay small, so that words are enough where floating point would have to guess what is zero.
+//! The inverse of an integer matrix, times its determinant, is an integer matrix. In this form a
+//! pivot needs only exact divisions (Bareiss, 1968). With columns of zeros and ones the numbers fit
+//! machine words, and there is no floating-point tolerance for what counts as zero.
 
 /// A column of the program, or a row of the inverse.
 pub(super) type Vector<const ROWS: usize> = [i64; ROWS];
@@ -17,16 +15,16 @@ pub(super) struct Basis<T, const ROWS: usize> {
 
 #[derive(Clone, Copy)]
 pub(super) struct Row<T, const ROWS: usize> {
-    /// Whose value this is.
+    /// The basic variable of this row.
     pub(super) column: Option<T>,
-    /// The value in the solution, times the determinant; wider, as the right side need not be small.
+    /// Its value times the determinant. It is wider, because the right-hand side can be large.
     pub(super) value: i128,
     /// The row of the inverse, times the determinant.
     pub(super) inverse: Vector<ROWS>,
 }
 
 impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
-    /// One column without a name for each row, whose value is the right side.
+    /// The identity basis of artificial variables, whose values are the right-hand side.
     pub(super) fn new(right: &Vector<ROWS>) -> Self {
         let mut rows = [Row {
             column: None,
@@ -49,7 +47,7 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
         &self.rows
     }
 
-    /// What is in the solution, with its value rounded down.
+    /// The basic variables, with their values rounded down.
     pub(super) fn solution(&self) -> impl Iterator<Item = (T, u64)> {
         let determinant = i128::from(self.determinant);
         self.rows.iter().filter_map(move |row| {
@@ -58,14 +56,15 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
         })
     }
 
-    /// By what all values and the inverse are multiplied; above 0.
+    /// The positive factor by which all values and the inverse are scaled.
     pub(super) const fn determinant(&self) -> i64 {
         self.determinant
     }
 
-    /// Bounds what is in a row by `most`: in its place comes what it lacks, whose column is the same times -1.
+    /// Gives the variable in `row` the upper bound `most`, by replacing it with its slack `name`,
+    /// whose column is negated.
     ///
-    /// `None` if it is above: nothing changed.
+    /// Returns `None` and changes nothing if the variable is above the bound.
     pub(super) fn bound(&mut self, name: T, row: usize, most: i64) -> Option<()> {
         let most = i128::from(most) * i128::from(self.determinant);
         let row = self.rows.get_mut(row).filter(|row| row.value <= most)?;
@@ -75,7 +74,8 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
         Some(())
     }
 
-    /// The row whose value reaches zero first when `column` grows: it has to leave. `None` if nothing limits it.
+    /// The ratio test: the row whose value reaches zero first as `column` enters, or `None` if it
+    /// is unbounded.
     pub(super) fn leaving(&self, column: &Vector<ROWS>) -> Option<usize> {
         let mut leaving: Option<(usize, i128, i128)> = None;
         for (index, row) in self.rows.iter().enumerate() {
@@ -93,7 +93,7 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
         leaving.map(|(index, ..)| index)
     }
 
-    /// Puts `column` in the place of the one in the row at `leaving`. `None` if a number does not fit: nothing changed.
+    /// Pivots `column` into the row `leaving`. Returns `None` and changes nothing on overflow.
     pub(super) fn exchange(
         &mut self,
         name: T,

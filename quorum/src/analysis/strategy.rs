@@ -1,15 +1,12 @@
-//! Which quorum to ask how often, and what that costs.
+//! Access strategies, and their load, network load and latency.
 //!
-//! # The problem
+//! A quorum system says which sets suffice, but not which to use. Always using the same quorum
+//! overloads its members while the others idle, and asking all members sends the most messages. A
+//! strategy gives each quorum a probability `[Naor98]`, separately for reads and writes
+//! `[Whittaker21]`.
 //!
-//! A rule says which sets suffice, not which one to ask. Who always asks the same quorum wears out its members while the
-//! others idle; who asks everybody sends the most messages. A strategy in the sense of `[Naor98]` gives each quorum a
-//! probability, one choice for reads and one for writes `[Whittaker21]`.
-//!
-//! # Bounds
-//!
-//! 256 bytes for each [`Distribution`]: a strategy that is the best in some way never needs more quorums than there are
-//! members, and one more if its load is limited.
+//! A [`Distribution`] takes 256 bytes. That is enough because an optimal strategy never needs more
+//! quorums than there are members, plus one under a load limit.
 
 #[cfg(feature = "serde")]
 mod serde;
@@ -26,16 +23,16 @@ use crate::{Member, MemberSet};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Distribution {
     quorums: [MemberSet; Distribution::QUORUMS_MAX],
-    /// Together a billion. What is not used is 0.
+    /// They sum to a billion. Unused entries are 0.
     ppb: [u32; Distribution::QUORUMS_MAX],
     len: u32,
 }
 
 impl Distribution {
-    /// How many quorums there can be: one more than [`MEMBERS_MAX`].
+    /// The most quorums in a distribution: one more than [`MEMBERS_MAX`].
     pub const QUORUMS_MAX: usize = MEMBERS_MAX + 1;
 
-    /// Asks the same quorum each time.
+    /// A distribution that always picks `quorum`.
     #[must_use]
     pub const fn always(quorum: MemberSet) -> Self {
         let mut quorums = [MemberSet::EMPTY; Self::QUORUMS_MAX];
@@ -50,13 +47,14 @@ impl Distribution {
         }
     }
 
-    /// Asks each quorum in proportion to its weight.
+    /// A distribution that picks each quorum in proportion to its weight.
     ///
-    /// Probabilities are rounded to parts per billion, whose sum is exact. Quorums that round to nothing are left out.
+    /// Probabilities are rounded to parts per billion, and sum to exactly a billion. Quorums that
+    /// round to zero are dropped.
     ///
     /// # Errors
     ///
-    /// Each variant of [`DistributionError`] is the caller's mistake.
+    /// [`DistributionError`] if there are too many quorums, or all weights are zero.
     pub fn new(
         weights: impl IntoIterator<Item = (MemberSet, u64)>,
     ) -> Result<Self, DistributionError> {
@@ -94,11 +92,13 @@ impl Distribution {
         Ok(distribution)
     }
 
-    /// Asks `size` neighbours in a circle of the `members`, starting anywhere with the same probability.
+    /// Picks `size` consecutive members, wrapping around, from a uniformly random start.
     ///
-    /// This is the optimum for systems in which any `size` members are a quorum: each member takes part in `size` of as
-    /// many decisions as there are members, and no strategy can do with less `[Naor98]`. `None` if there are fewer members
-    /// than `size` or more than [`MEMBERS_MAX`], or if `size` is 0.
+    /// This is optimal for threshold systems. Each of `n` members takes part in `size / n` of the
+    /// decisions, and no strategy has a lower load `[Naor98]`.
+    ///
+    /// Returns `None` if `size` is 0 or exceeds the number of members, or if there are more than
+    /// [`MEMBERS_MAX`] members.
     #[must_use]
     pub fn rotating(members: MemberSet, size: usize) -> Option<Self> {
         if size == 0 || size > members.len() || members.len() > MEMBERS_MAX {
@@ -111,7 +111,8 @@ impl Distribution {
         Self::new((0..members.len()).map(start_at)).ok()
     }
 
-    /// Each quorum with its probability in parts per billion, which is never 0. The sum is a billion.
+    /// Each quorum with its probability in parts per billion, which is never 0. The sum is a
+    /// billion.
     pub fn iter(&self) -> impl Iterator<Item = (MemberSet, u32)> {
         let all = self.quorums.iter().copied().zip(self.ppb.iter().copied());
         all.take(self.len as usize)
@@ -136,11 +137,11 @@ impl Distribution {
     }
 }
 
-/// How much a member can do, beside others: with 2 it does two operations in the time in which one with 1 does one.
+/// A member's relative throughput: with 2 it handles twice as many operations as with 1.
 ///
-/// Made from a single number if reads and writes are the same work. If they are not, small numbers are best, such as 10 and
-/// 1: with many members and large numbers without common factors a [`Balance`](super::Balance) can be far from the best,
-/// which its bounds show.
+/// It converts from a single number if reads and writes cost the same. Otherwise prefer small
+/// numbers, such as 10 and 1. With many members and large numbers without common factors, a
+/// [`Balance`](super::Balance) can be far from optimal, as its bounds then show.
 ///
 /// ```
 /// use core::num::NonZeroU8;
@@ -153,9 +154,9 @@ impl Distribution {
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Capacity {
-    /// How many reads it can do in the time that they share.
+    /// Reads per unit of time. All members must use the same unit.
     pub reads: NonZeroU8,
-    /// How many writes it can do in the same time.
+    /// Writes per unit of time.
     pub writes: NonZeroU8,
 }
 
@@ -168,29 +169,29 @@ impl From<NonZeroU8> for Capacity {
     }
 }
 
-/// A share of reads that occurs now and then.
+/// A share of reads, and how often it occurs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Workload {
-    /// How many of a hundred operations are reads. More than 100 counts as 100.
+    /// The percentage of operations that are reads, capped at 100.
     pub reads_percent: u8,
-    /// How often it is like this, beside the weights of the others.
+    /// How often this workload occurs, relative to the others.
     pub weight: u8,
 }
 
 impl Workload {
-    /// How many of a hundred operations are reads, and how many writes.
+    /// The percentages of reads and writes.
     pub(super) fn percent(self) -> [u32; 2] {
         let reads = u32::from(self.reads_percent.min(100));
         [reads, 100 - reads]
     }
 }
 
-/// Which quorums to read from and which to write to.
+/// An access strategy: the probability of each read quorum and each write quorum.
 ///
-/// Its costs depend on how many operations are reads: `reads_ppb` parts per billion, where more than a billion counts as
-/// a billion. All costs are rounded up.
+/// Its costs depend on `reads_ppb`, the share of reads in parts per billion, which is capped at a
+/// billion. All costs are rounded up.
 ///
 /// ```
 /// use quorum::MemberSet;
@@ -215,16 +216,17 @@ impl Workload {
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Strategy {
-    /// Whom reads ask.
+    /// The quorums for reads.
     pub reads: Distribution,
-    /// Whom writes ask.
+    /// The quorums for writes.
     pub writes: Distribution,
 }
 
 impl Strategy {
-    /// The load: the part of all operations in which the busiest member takes part, in parts per billion.
+    /// The load: the share of operations in which the busiest member takes part, in parts per
+    /// billion.
     ///
-    /// Its inverse is the capacity, the number of operations that are done while one member can do one.
+    /// Its inverse is the capacity, the group's throughput relative to a single member.
     #[must_use]
     pub fn load_ppb(&self, reads_ppb: u32) -> u32 {
         self.load_by_capacity_ppb(reads_ppb, |_| NonZeroU8::MIN)
@@ -241,7 +243,7 @@ impl Strategy {
         self.load_of([reads_ppb, BILLION - reads_ppb], capacity)
     }
 
-    /// The average load over several [`Workload`]s by their weights; 0 if none has any.
+    /// The weighted mean load over several [`Workload`]s, or 0 if all weights are zero.
     ///
     /// `capacity` is as for [`load_by_capacity_ppb`](Self::load_by_capacity_ppb).
     #[must_use]
@@ -259,7 +261,7 @@ impl Strategy {
         u32::try_from(loads.div_ceil(weights.max(1))).unwrap_or(BILLION)
     }
 
-    /// The load when there are so many reads for so many writes.
+    /// The load for this ratio of reads to writes.
     fn load_of<C: Into<Capacity>>(
         &self,
         [reads, writes]: [u32; 2],
@@ -293,9 +295,9 @@ impl Strategy {
         u64::try_from(cost).unwrap_or(u64::MAX)
     }
 
-    /// How long an operation waits on average when it waits for everybody whom it has asked.
+    /// The mean latency of an operation that waits for every member of its quorum.
     ///
-    /// `answer` is the time that a member takes, in any unit.
+    /// `answer` returns a member's response time, in any unit.
     #[must_use]
     pub fn latency(&self, reads_ppb: u32, answer: impl Fn(Member) -> u64) -> u64 {
         let slowest = |quorum: MemberSet| quorum.iter().map(&answer).max().unwrap_or(0);
@@ -304,7 +306,7 @@ impl Strategy {
         u64::try_from(latency.div_ceil(billion * billion)).unwrap_or(u64::MAX)
     }
 
-    /// The expected value of `cost` over reads and writes, times a billion and once more a billion.
+    /// The expected value of `cost` over reads and writes, times 10^18.
     fn expected(&self, reads_ppb: u32, cost: impl Fn(MemberSet) -> u64) -> u128 {
         let reads_ppb = reads_ppb.min(BILLION);
         u128::from(reads_ppb) * self.reads.expected(&cost)
@@ -312,14 +314,15 @@ impl Strategy {
     }
 }
 
-/// Why there is no [`Distribution`]. Nothing changed.
+/// Why a [`Distribution`] could not be built.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum DistributionError {
-    /// There are more than [`Distribution::QUORUMS_MAX`] quorums. Leave some out: the best strategy does not need more.
+    /// There are more than [`Distribution::QUORUMS_MAX`] quorums. Drop some; an optimal strategy
+    /// needs no more.
     TooManyQuorums,
-    /// No quorum has a weight above 0. Give one to those that are to be asked.
+    /// All weights are zero. Give at least one quorum a positive weight.
     NoWeight,
 }
 

@@ -1,14 +1,14 @@
-//! Expressions for 64 sets of members at once: the same steps, over words of answers.
+//! Evaluates an expression for 64 sets of members at once, bit-sliced.
 
 use super::{Expression, Step};
 use crate::MemberSet;
 use crate::system::Tally;
 
-/// Six members of this weight and all groups that can wait add up to 8 digits.
+/// The highest weight for which six members plus a full stack of groups sum to at most 8 bits.
 const LIGHT_MAX: u32 = 32;
 
 impl<const STEPS: usize> Expression<STEPS> {
-    /// [`System::quorums_among`](crate::System::quorums_among), but also when a program is built.
+    /// [`System::quorums_among`](crate::System::quorums_among) as a `const fn`.
     #[inline]
     pub(crate) const fn quorums_among(&self, agreeing: MemberSet, varying: MemberSet) -> u64 {
         match self.tally::<8>(agreeing, varying, LIGHT_MAX) {
@@ -29,7 +29,7 @@ impl<const STEPS: usize> Expression<STEPS> {
         weight_max: u32,
     ) -> Option<u64> {
         let mut tally = Tally::<DIGITS>::new(agreeing, varying);
-        // Results that wait for a later gate, and how many. Each is of a step of its own.
+        // The stack of results. Each comes from a different step, so `STEPS` entries are enough.
         let mut results = [0; STEPS];
         let mut waiting = 0usize;
         let mut steps = self.steps.as_slice();

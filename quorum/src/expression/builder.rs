@@ -1,12 +1,13 @@
-//! Writing expressions down, groups first.
+//! Builds and validates expressions, in postfix order.
 
 use super::{Expression, ExpressionError, Step};
 use crate::{Member, MemberSet, WideSet};
 
-/// Writes an [`Expression`] gate by gate; what a gate counts comes before it.
+/// Builds an [`Expression`] gate by gate, in postfix order.
 ///
-/// Each call adds a group. Those that end in `_of` put the last groups together into one. The first mistake is
-/// remembered and reported by [`build`](Self::build), so that a `const` needs no error handling in between.
+/// Each call pushes a group. The methods that end in `_of` pop the last groups and combine them
+/// into one. The first error is kept and returned by [`build`](Self::build), so that a `const`
+/// needs no error handling in between.
 ///
 /// ```
 /// use quorum::MemberSet;
@@ -28,11 +29,11 @@ use crate::{Member, MemberSet, WideSet};
 #[must_use]
 pub struct Builder<const STEPS: usize, const WORDS: usize = 1> {
     expression: Expression<STEPS, WORDS>,
-    /// Also counts the steps that did not fit.
+    /// The number of steps, including those that did not fit.
     steps: usize,
-    /// How many groups wait to be counted.
+    /// The number of groups on the stack.
     groups: u8,
-    /// Whom the next gate counts already, and how much they weigh.
+    /// The members already added to the next gate. `weight` is their total weight.
     weighed: WideSet<WORDS>,
     weight: u32,
     error: Option<ExpressionError>,
@@ -52,7 +53,7 @@ impl<const STEPS: usize> Builder<STEPS> {
 }
 
 impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
-    /// How many groups can wait to be counted at the same time.
+    /// The most groups that can be waiting to be combined.
     pub const GROUPS_MAX: u8 = 63;
 
     /// [`new`](Builder::new) for up to `64 * WORDS` members.
@@ -70,42 +71,43 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         }
     }
 
-    /// A group: any `needed` of `members`.
+    /// Adds a group of any `needed` of `members`.
     pub const fn choose(self, needed: u32, members: MemberSet) -> Self {
         self.choose_with(needed, members, 0)
     }
 
-    /// A group: more than half of `members`.
+    /// Adds a group of more than half of `members`.
     pub const fn majority(self, members: MemberSet) -> Self {
         self.choose(members.bits().count_ones() / 2 + 1, members)
     }
 
-    /// A group: all of `members`.
+    /// Adds a group of all of `members`.
     pub const fn all(self, members: MemberSet) -> Self {
         self.choose(members.bits().count_ones(), members)
     }
 
-    /// A group: any one of `members`.
+    /// Adds a group of any one of `members`.
     pub const fn any(self, members: MemberSet) -> Self {
         self.choose(1, members)
     }
 
-    /// Puts the last `groups` groups together: any `needed` of them.
+    /// Combines the last `groups` groups into one that needs any `needed` of them.
     pub const fn choose_of(self, needed: u32, groups: u8) -> Self {
         self.choose_with(needed, MemberSet::EMPTY, groups)
     }
 
-    /// Puts the last `groups` groups together: all of them.
+    /// Combines the last `groups` groups into one that needs all of them.
     pub const fn all_of(self, groups: u8) -> Self {
         self.choose_of(groups as u32, groups)
     }
 
-    /// Puts the last `groups` groups together: any one of them.
+    /// Combines the last `groups` groups into one that needs any one of them.
     pub const fn any_of(self, groups: u8) -> Self {
         self.choose_of(1, groups)
     }
 
-    /// Puts the last `groups` groups together with `members`: any `needed` of them all.
+    /// Combines the last `groups` groups and `members` into one group that needs any `needed` of
+    /// them.
     pub const fn choose_with(mut self, needed: u32, members: MemberSet, groups: u8) -> Self {
         if groups == 0 {
             return self.step(Step::Choose { members, needed });
@@ -120,9 +122,10 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         self.step(Step::Combine { groups, needed })
     }
 
-    /// A group: members whose weights add up to at least `needed`.
+    /// Adds a group of any members whose weights sum to at least `needed`.
     ///
-    /// Takes one step, and one more for each different weight above 1. The order of `weights` does not matter.
+    /// Takes one step, and one more for each different weight above 1. The order of `weights` does
+    /// not matter.
     pub const fn weighted(mut self, needed: u32, weights: &[(Member, u32)]) -> Self {
         let mut listed = MemberSet::EMPTY;
         let mut unread = weights;
@@ -150,13 +153,13 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         self.step(Step::Choose { members, needed })
     }
 
-    /// A group: whatever suffices for `expression`.
+    /// Adds `expression` as a group.
     pub const fn group<const OTHER: usize>(
         mut self,
         expression: &Expression<OTHER, WORDS>,
     ) -> Self {
         if !self.weighed.is_empty() {
-            // They would count in its first gate.
+            // The pending weighted members would otherwise count in its first gate.
             return self.refuse(ExpressionError::Empty);
         }
         let mut steps = expression.steps.as_slice();
@@ -171,7 +174,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
     ///
     /// # Errors
     ///
-    /// The first mistake that was made; [`ExpressionError`] says how to mend each.
+    /// The first error of any call. [`ExpressionError`] says how to fix each.
     pub const fn build(self) -> Result<Expression<STEPS, WORDS>, ExpressionError> {
         if let Some(error) = self.error {
             Err(error)
@@ -186,7 +189,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         }
     }
 
-    /// Checks one step and adds it: the only way into an expression.
+    /// Validates a step and appends it. Every step of an expression passes through here.
     pub(super) const fn step(mut self, step: Step) -> Self {
         self = match step {
             Step::Weigh { members, .. } if members.is_empty() => {
@@ -214,7 +217,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         self
     }
 
-    /// The next gate counts `members` too.
+    /// Adds `members` to the next gate.
     const fn weigh(mut self, word: u8, members: MemberSet, weight: u32) -> Self {
         let twice = self.weighed.word(word as usize).intersection(members);
         if !twice.is_empty() {
@@ -241,7 +244,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         self
     }
 
-    /// One result in place of the last `groups`.
+    /// Closes a gate, which replaces the last `groups` results with its own.
     const fn decide(mut self, groups: u8, needed: u32) -> Self {
         let Some(left) = self.groups.checked_sub(groups) else {
             return self.refuse(ExpressionError::MissingGroups);

@@ -1,17 +1,17 @@
-//! Expressions as a person writes them: `2 of {0, 1, 2} and 2 of {3, 4}`.
+//! Formats expressions in infix notation: `2 of {0, 1, 2} and 2 of {3, 4}`.
 //!
-//! The steps are in postfix order, so what belongs before a group follows from gates behind it. They are looked up
-//! again for each group, which is slow for hundreds of steps, and needs no memory.
+//! The steps are in postfix order, so the text before a group depends on later gates. They are
+//! searched again for each group, which is slow for hundreds of steps but needs no memory.
 
 use core::fmt::{self, Debug, Display, Formatter};
 
 use super::{Expression, Step};
 use crate::{Member, MemberSet};
 
-/// The gate that counts a result.
+/// The gate that consumes a result.
 struct Parent {
     index: usize,
-    /// How many results it counts before this one, and after it.
+    /// How many of its operands come before this one, and how many after it.
     before: u8,
     after: u8,
 }
@@ -28,7 +28,7 @@ impl<const STEPS: usize, const WORDS: usize> Display for Expression<STEPS, WORDS
                     self.members_of_gate(f, index, members, "")?;
                     f.write_str("}")?;
                 }
-                Step::Combine { .. } if self.word(index).is_none() => {
+                Step::Combine { .. } if self.operator(index).is_none() => {
                     self.members_of_gate(f, index, MemberSet::EMPTY, ", ")?;
                     f.write_str(")")?;
                 }
@@ -39,7 +39,7 @@ impl<const STEPS: usize, const WORDS: usize> Display for Expression<STEPS, WORDS
             if let Some(parent) = self.parent(index)
                 && parent.after > 0
             {
-                f.write_str(self.word(parent.index).unwrap_or(", "))?;
+                f.write_str(self.operator(parent.index).unwrap_or(", "))?;
             }
         }
         Ok(())
@@ -77,8 +77,9 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
         None
     }
 
-    /// What stands between the groups of a gate that needs all or one of them, and nobody else.
-    fn word(&self, index: usize) -> Option<&'static str> {
+    /// The infix operator, " and " or " or ", of a gate that needs all or one of its groups and has
+    /// no members.
+    fn operator(&self, index: usize) -> Option<&'static str> {
         match self.steps.get(index) {
             Some(Step::Combine { groups, needed }) if self.weighed(index).next().is_none() => {
                 match *needed {
@@ -91,7 +92,7 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
         }
     }
 
-    /// Who counts in the gate at `index` by weight, the heaviest first.
+    /// The weighted members of the gate at `index`, heaviest first.
     fn weighed(&self, index: usize) -> impl Iterator<Item = (u8, MemberSet, u32)> {
         let before = self.steps.get(..index).unwrap_or_default();
         before.iter().rev().map_while(|step| match *step {
@@ -104,7 +105,7 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
         })
     }
 
-    /// Writes what stands before the first group of each gate that begins with the group at `index`, outermost first.
+    /// Writes the opening text of each gate whose first operand starts at `index`, outermost first.
     fn open_gates(&self, f: &mut Formatter<'_>, index: usize) -> fmt::Result {
         let first_of = |index: &usize| {
             let parent = self.parent(*index)?;
@@ -116,7 +117,7 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
                 continue;
             };
             match self.steps.get(gate) {
-                Some(Step::Combine { needed, .. }) if self.word(gate).is_none() => {
+                Some(Step::Combine { needed, .. }) if self.operator(gate).is_none() => {
                     write!(f, "{needed} of (")?;
                 }
                 _ if self.parent(gate).is_some() => f.write_str("(")?,

@@ -1,40 +1,41 @@
-//! What is wrong with an expression.
+//! The errors of building an expression.
 
 use core::fmt;
 
 use crate::Member;
 
-/// Why a [`Builder`](super::Builder) refused. Whoever wrote the expression has to change it; the first mistake is named.
+/// The first error that a [`Builder`](super::Builder) found in an expression.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ExpressionError {
-    /// There is no gate, a gate that counts nobody, or somebody whom no gate counts.
+    /// There is no gate, a gate has no inputs, or weighted members belong to no gate.
     Empty,
-    /// A gate needs nothing, so that nobody would be a quorum.
+    /// A gate has a threshold of 0, so the empty set would be a quorum.
     NothingNeeded,
-    /// A gate needs more than all that it counts together have.
+    /// A gate's threshold exceeds the total weight of its inputs.
     TooMuchNeeded {
-        /// What the gate asks for.
+        /// The gate's threshold.
         needed: u32,
-        /// What there is: the members and groups of the gate, by their weights.
+        /// The total weight of the gate's members and groups.
         total: u32,
     },
     /// A member has weight 0. Leave it out instead.
     ZeroWeight(Member),
-    /// The weights of a gate do not add up within a `u32`. Divide all of them, and what is needed, by the same number.
+    /// The weights of a gate overflow a `u32`. Divide them and the threshold by a common factor.
     WeightOverflow,
-    /// A gate lists a member twice. (Of a wide set: the member with this index in its word.)
+    /// A gate lists a member twice. For a wide set, this is the member's index within its word.
     DuplicateMember(Member),
-    /// A gate counts more groups than wait for it.
+    /// A gate combines more groups than precede it.
     MissingGroups,
     /// More than one group is left at the end. Say how many of them are needed.
     GroupsLeft(u8),
-    /// More than [`Builder::GROUPS_MAX`](super::Builder::GROUPS_MAX) groups wait at once. Combine them earlier.
+    /// More than [`Builder::GROUPS_MAX`](super::Builder::GROUPS_MAX) groups are uncombined at once.
+    /// Combine them earlier.
     TooDeep,
     /// There are members beyond the `64 * WORDS` that a set can hold.
     TooWide,
-    /// The expression does not fit.
+    /// The expression has more steps than `STEPS`.
     TooLarge {
         /// How many `STEPS` it takes.
         steps: usize,

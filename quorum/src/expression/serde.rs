@@ -1,4 +1,4 @@
-//! `serde` for [`Expression`], as the list of its steps, each checked as if it were just being built.
+//! `serde` for [`Expression`], as a list of steps. Deserializing validates each with a `Builder`.
 
 use core::fmt;
 

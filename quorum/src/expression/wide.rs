@@ -1,4 +1,4 @@
-//! Expressions over more than 64 members: the same steps, over several words.
+//! Expressions over more than 64 members.
 
 use super::{Builder, Expression, Step};
 use crate::{Outcome, WideSet};
@@ -55,7 +55,8 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
 }
 
 impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
-    /// A group: any `needed` of `members`, and of those that [`weigh_wide`](Self::weigh_wide) put before it.
+    /// Adds a group of any `needed` of `members` and of the members that
+    /// [`weigh_wide`](Self::weigh_wide) has just added.
     ///
     /// Takes one step, and one more for each further word that has members.
     pub const fn choose_wide(mut self, needed: u32, members: &WideSet<WORDS>) -> Self {
@@ -67,7 +68,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         self.choose(needed, members.word(0))
     }
 
-    /// Each of `members` counts `weight` in the next group.
+    /// Adds `members` to the next group, each with this `weight`.
     ///
     /// Takes one step for each word that has members.
     pub const fn weigh_wide(mut self, weight: u32, members: &WideSet<WORDS>) -> Self {

@@ -1,14 +1,14 @@
-//! Counting votes for 64 sets of members at once.
+//! Bit-sliced vote counting, for 64 sets of members at once.
 //!
-//! # The idea
-//!
-//! Whoever tries all sets asks nearly the same question again and again. If only six members vary, there are 64 sets,
-//! and one bit for each of them fits into a word. Whether a member is in them is then a fixed word, and "and" and "or"
-//! are single instructions. Sums are kept digit by digit, one word for each binary digit, and added as on paper.
+//! Enumerating all sets repeats nearly the same check many times. If only six members vary, there
+//! are 64 sets, and a word has one bit for each. A member's presence is then a constant word, and
+//! "and" and "or" are single instructions. Sums are kept as one word per binary digit, and added
+//! with a ripple carry.
 
 use crate::{Member, MemberSet};
 
-/// For each varying member the sets that it is in: set `i` has the `j`-th one if bit `j` of `i` is set.
+/// For each varying member, the sets that contain it. Set `i` contains member `j` if bit `j` of `i`
+/// is set.
 const SETS_WITH: [u64; 6] = [
     0xaaaa_aaaa_aaaa_aaaa,
     0xcccc_cccc_cccc_cccc,
@@ -18,24 +18,24 @@ const SETS_WITH: [u64; 6] = [
     0xffff_ffff_0000_0000,
 ];
 
-/// The sets that have all members of set `place`, itself included.
-pub(super) fn supersets(place: u32) -> u64 {
+/// The supersets of set `subset`, including itself.
+pub(super) fn supersets(subset: u32) -> u64 {
     let members = SETS_WITH.iter().enumerate();
     members
-        .filter(|(member, _)| place >> member & 1 == 1)
+        .filter(|(member, _)| subset >> member & 1 == 1)
         .fold(u64::MAX, |sets, (_, with)| sets & with)
 }
 
-/// A sum for each of the 64 sets, below `2^32`. What it has beyond the members that do not vary must be below `2^DIGITS`;
-/// more digits take longer to clear.
+/// A sum below `2^32` for each of the 64 sets. The part that varies must be below `2^DIGITS`. More
+/// digits take longer to clear.
 pub(crate) struct Tally<const DIGITS: usize> {
     agreeing: MemberSet,
     varying: MemberSet,
-    /// What all sums have in common.
+    /// The part that all sums have in common.
     certain: u32,
-    /// Word `i` holds the digit of value `2^i` of what each sum has beyond that.
+    /// Word `i` holds bit `i` of the varying part of each sum.
     digits: [u64; DIGITS],
-    /// The most that it can have.
+    /// An upper bound on the varying part.
     digits_max: u32,
 }
 
@@ -92,7 +92,7 @@ impl<const DIGITS: usize> Tally<DIGITS> {
     #[inline]
     pub(crate) const fn take_reached(&mut self, needed: u32) -> u64 {
         let mut needed = needed.saturating_sub(self.certain);
-        // From the lowest digit up: a higher one decides unless it is equal.
+        // Compare from the lowest digit up. A higher digit overrides the result unless it is equal.
         let mut reached = u64::MAX;
         let mut digits = self.digits.as_mut_slice();
         while let ([digit, rest @ ..], 1..) = (digits, needed | self.digits_max) {
@@ -107,7 +107,7 @@ impl<const DIGITS: usize> Tally<DIGITS> {
             digits = rest;
         }
         self.certain = 0;
-        // What is still needed has more digits than any sum.
+        // If bits of `needed` remain, it exceeds every sum.
         if needed == 0 { reached } else { 0 }
     }
 }

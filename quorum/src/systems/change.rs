@@ -1,27 +1,23 @@
-//! How to get from one rule to another without two of them deciding apart.
+//! Safe reconfiguration from one quorum system to another.
 //!
-//! # The problem
+//! Members learn of a new rule at different times, so for a while both rules are in use. If an old
+//! quorum and a new quorum can be disjoint, both can decide.
 //!
-//! Members learn of a new rule at different moments, and for a while some decide by the old one and some by the new
-//! one. If a quorum of the old one can miss a quorum of the new one, both decide.
-//!
-//! # The idea
-//!
-//! If they cannot miss each other, nothing is needed in between: this is why Raft may add or remove one voter at a time
-//! [Ongaro14 §4.1]. Otherwise [`Both`] is put in between, which asks for a quorum of each, and therefore meets whatever
-//! meets one of them [Ongaro14 §4.3].
+//! If they always intersect, the change can be direct. That is why Raft may add or remove one voter
+//! at a time [Ongaro14 §4.1]. Otherwise the group goes through [`Both`], which needs a quorum of
+//! each rule and so intersects both [Ongaro14 §4.3].
 
 use crate::intersection::{IntersectionError, always_meet};
 use crate::{Member, MemberSet, System};
 
-/// A quorum of each of two systems: [`Joint`](crate::Joint) for any rules.
+/// Requires a quorum of each of two systems. It generalises [`Joint`](crate::Joint).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Both<A, B> {
-    /// The one, such as the old rule.
+    /// The first system, such as the old rule.
     pub first: A,
-    /// The other, such as the new rule.
+    /// The second system, such as the new rule.
     pub second: B,
 }
 
@@ -56,22 +52,24 @@ impl<A: System, B: System> System for Both<A, B> {
 pub enum Change<A, B> {
     /// Replace it in one step.
     ///
-    /// This is safe if only these two rules can be in use at the same time: the change that led to the old rule must be
-    /// committed, and in Raft the leader must have committed an entry of its own term before `[Ongaro15]`.
+    /// This is safe only if no third rule can still be in use. The change that introduced the old
+    /// rule must be committed, and a Raft leader must first commit an entry of its own term
+    /// `[Ongaro15]`.
     Direct,
-    /// Decide by `rule` until that is committed, and by the new rule only then.
+    /// Use the joint `rule` until it is committed, and only then the new rule.
     Joint {
         /// A quorum of the old rule and a quorum of the new one.
         rule: Both<A, B>,
-        /// Why one step is not safe: an old quorum and a new one that miss each other, or that nobody knows.
+        /// Why a direct change is unsafe: two disjoint quorums, or a check that was too large to
+        /// finish.
         reason: IntersectionError,
     },
 }
 
 /// How to get from the rule `old`, which is in use, to the rule `new`.
 ///
-/// It is for protocols that elect and commit by one rule, any two quorums of which meet. That `new` is such a rule is
-/// checked; that `old` is one is taken for granted.
+/// This is for protocols that elect and commit by one rule, which must intersect itself. That is
+/// checked for `new`, and assumed for `old`.
 ///
 /// ```
 /// use quorum::systems::{Change, change};
@@ -86,8 +84,8 @@ pub enum Change<A, B> {
 ///
 /// # Errors
 ///
-/// What is wrong with `new` itself, which must meet itself, or [`IntersectionError::NoQuorum`] if `old` can decide
-/// nothing, not even to change.
+/// [`IntersectionError`] if `new` does not intersect itself, or [`IntersectionError::NoQuorum`] if
+/// `old` has no quorum and so cannot commit the change.
 pub fn change<A: System, B: System>(old: A, new: B) -> Result<Change<A, B>, IntersectionError> {
     always_meet(&new, &new)?;
     match always_meet(&old, &new) {

@@ -1,4 +1,4 @@
-//! Systems of members that are alike: only the sizes differ, and what must be shared.
+//! Threshold systems: read and write, flexible, Fast Paxos and Byzantine quorums.
 
 use core::error::Error;
 use core::fmt;
@@ -7,16 +7,16 @@ use super::{ReadWrite, Threshold};
 use crate::MemberSet;
 use crate::intersection::IntersectionError;
 
-/// How many members must answer a read, and how many a write: by name, so that nobody swaps the two numbers unnoticed.
+/// The sizes of read and write quorums, named so that they cannot be swapped unnoticed.
 ///
-/// Small reads make reading fast and large writes fragile, and the other way round: of `n` members reads survive the loss of
-/// `n - read`, writes that of `n - write`.
+/// Small read quorums make reads fast but writes less available, and vice versa. Of `n` members,
+/// reads tolerate `n - read` failures and writes `n - write`.
 ///
 /// ```
 /// use quorum::MemberSet;
 /// use quorum::systems::{ReadWrite, Sizes, Threshold};
 ///
-/// // Checked when the program is built.
+/// // Checked at compile time.
 /// const STORE: ReadWrite<Threshold, Threshold> = match (Sizes { read: 2, write: 4 }).among(MemberSet::first(5)) {
 ///     Ok(store) => store,
 ///     Err(_) => panic!("reads miss writes"),
@@ -27,9 +27,9 @@ use crate::intersection::IntersectionError;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Sizes {
-    /// Any so many members are a quorum for reading.
+    /// The size of a read quorum.
     pub read: usize,
-    /// Any so many members are a quorum for writing.
+    /// The size of a write quorum.
     pub write: usize,
 }
 
@@ -50,11 +50,12 @@ impl Sizes {
 /// Any `read_size` members to read and any `write_size` to write, with `read_size + write_size > n`
 /// `[Gifford79]`.
 ///
-/// Where the two sizes differ take [`Sizes`], which names them: swapped, they pass every check here.
+/// If the sizes differ, prefer [`Sizes`], which names them. Swapped arguments pass every check
+/// here.
 ///
 /// # Errors
 ///
-/// [`Apart`](IntersectionError::Apart) with a read that misses a write, which is so for a size of 0 as well;
+/// [`Apart`](IntersectionError::Apart) with a disjoint read and write quorum, also if a size is 0;
 /// [`NoQuorum`](IntersectionError::NoQuorum) if a size is above the number of members.
 pub const fn read_write(
     members: MemberSet,
@@ -69,13 +70,14 @@ pub const fn read_write(
     }
 }
 
-/// Any `accept_size` members for the second phase of Paxos, and for the first phase as many as it takes to meet them:
-/// `n + 1 - accept_size` `[Howard16]`.
+/// Flexible Paxos quorums: any `accept_size` members for phase 2, and `n + 1 - accept_size` for
+/// phase 1 `[Howard16]`.
 ///
-/// The second phase happens for every value, the first only when the leader changes. With 2 of 6 accepting, a value
-/// waits for one member besides the leader, and a new leader needs 5.
+/// Phase 2 runs for every value, and phase 1 only when the leader changes. If 2 of 6 accept, a
+/// value waits for one member besides the leader, and a new leader needs 5.
 ///
-/// Two first phases need not meet, so **this is no rule for Raft**; see [`ElectCommit`](super::ElectCommit).
+/// Two phase 1 quorums need not intersect, so **this is not safe for Raft**; see
+/// [`ElectCommit`](super::ElectCommit).
 ///
 /// # Errors
 ///
@@ -100,14 +102,15 @@ pub struct Fast {
 }
 
 impl Fast {
-    /// Who must accept in a classic round, and promise before any round. Two of these meet.
+    /// The quorums that accept in a classic round, and promise in any round. Any two of them
+    /// intersect.
     #[inline]
     #[must_use]
     pub const fn classic(&self) -> Threshold {
         self.classic
     }
 
-    /// Who must accept in a fast round, where clients write without asking the leader.
+    /// The quorums that accept in a fast round, in which clients bypass the leader.
     #[inline]
     #[must_use]
     pub const fn fast(&self) -> Threshold {
@@ -115,12 +118,13 @@ impl Fast {
     }
 }
 
-/// Any `classic_size` members for classic rounds of Fast Paxos, and the fewest that are safe for fast ones
-/// `[Lamport06]`.
+/// Fast Paxos quorums: any `classic_size` members for classic rounds, and the smallest safe size
+/// for fast ones `[Lamport06]`.
 ///
-/// Two clients can write different values in one fast round. Whoever cleans up asks a classic quorum, and must see
-/// there which value can have been chosen. So two fast quorums and a classic one must have a member in common:
-/// `2 * fast + classic > 2 * n`. With majorities for classic rounds that is 3 of 4, 4 of 5, 6 of 7.
+/// Two clients can write different values in one fast round. The coordinator that recovers must be
+/// able to tell from a classic quorum which value may have been chosen. So any two fast quorums and
+/// a classic one must share a member: `2 * fast + classic > 2 * n`. With classic majorities that is
+/// 3 of 4, 4 of 5, or 6 of 7.
 ///
 /// ```
 /// use quorum::MemberSet;
@@ -133,7 +137,7 @@ impl Fast {
 ///
 /// # Errors
 ///
-/// [`Apart`](IntersectionError::Apart) with two classic quorums that do not meet;
+/// [`Apart`](IntersectionError::Apart) with two disjoint classic quorums;
 /// [`NoQuorum`](IntersectionError::NoQuorum) if `classic_size` is above the number of members.
 pub const fn fast(members: MemberSet, classic_size: usize) -> Result<Fast, IntersectionError> {
     let classic = Threshold::unchecked(members, classic_size);
@@ -151,7 +155,7 @@ pub const fn fast(members: MemberSet, classic_size: usize) -> Result<Fast, Inter
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct TooFewMembers {
-    /// How many members it takes.
+    /// The number of members required.
     pub members_min: usize,
 }
 
@@ -167,34 +171,34 @@ impl fmt::Display for TooFewMembers {
 
 impl Error for TooFewMembers {}
 
-/// Quorums for values that are signed, while up to `faulty` members lie: any two share `faulty + 1` members, one of
-/// them honest `[Malkhi98]`.
+/// Byzantine quorums for signed values, with up to `faulty` Byzantine members `[Malkhi98]`.
 ///
-/// It takes `3 * faulty + 1` members; `(n + faulty + 1) / 2` of them, rounded up, are a quorum. So 3 of 4 bear one liar
-/// and 5 of 7 bear two.
+/// Any two quorums share `faulty + 1` members, so at least one honest one. That requires
+/// `3 * faulty + 1` members, and a quorum is `(n + faulty + 1) / 2` of them, rounded up. So 3 of 4
+/// tolerate one Byzantine member, and 5 of 7 tolerate two.
 ///
 /// # Errors
 ///
-/// [`TooFewMembers`].
+/// [`TooFewMembers`] if there are at most `3 * faulty`.
 pub const fn dissemination(members: MemberSet, faulty: usize) -> Result<Threshold, TooFewMembers> {
     byzantine(members, faulty, 3, faulty)
 }
 
-/// Quorums for values that are not signed, while up to `faulty` members lie: any two share `2 * faulty + 1` members, so
-/// that the honest ones outvote the others `[Malkhi98]`.
+/// Byzantine quorums for unsigned values, with up to `faulty` Byzantine members `[Malkhi98]`.
 ///
-/// It takes `4 * faulty + 1` members; `(n + 2 * faulty + 1) / 2` of them, rounded up, are a quorum. So 4 of 5 bear one
-/// liar and 7 of 9 bear two.
+/// Any two quorums share `2 * faulty + 1` members, so that the honest ones outvote the others. That
+/// requires `4 * faulty + 1` members, and a quorum is `(n + 2 * faulty + 1) / 2` of them, rounded
+/// up. So 4 of 5 tolerate one Byzantine member, and 7 of 9 tolerate two.
 ///
 /// # Errors
 ///
-/// [`TooFewMembers`].
+/// [`TooFewMembers`] if there are at most `4 * faulty`.
 pub const fn masking(members: MemberSet, faulty: usize) -> Result<Threshold, TooFewMembers> {
     byzantine(members, faulty, 4, faulty.saturating_mul(2))
 }
 
-/// The smallest quorums of which two share more than `shared`, which any `faulty` members can be missing from if there
-/// are more than `times * faulty` members.
+/// The smallest threshold whose quorums share more than `shared` members. With more than
+/// `times * faulty` members, a quorum remains after `faulty` failures.
 const fn byzantine(
     members: MemberSet,
     faulty: usize,

@@ -1,26 +1,22 @@
-//! Systems of members that differ: by their votes, or by their place in an arrangement.
+//! Weighted, hierarchical, grid, wall and tree quorums.
 //!
-//! # The problem
+//! A majority of 49 members takes 25 messages per decision. Arranging the members in a structure
+//! gives much smaller quorums that still intersect.
 //!
-//! A majority of 49 members is 25 messages for each decision. Who arranges the members can decide with far fewer, and
-//! any two quorums still meet.
-//!
-//! # The idea
-//!
-//! Each arrangement is an [`Expression`], so that votes are counted and values committed by the same evaluator as for
-//! any other rule. `STEPS` is how much memory it takes; each constructor says how many it needs.
+//! Each system is an [`Expression`], so it shares the evaluator for votes and commit indexes.
+//! `STEPS` sets its size, and each constructor says how many steps it needs.
 
 use super::ReadWrite;
 use super::threshold::lowest;
 use crate::expression::{Builder, Expression, ExpressionError};
 use crate::{Member, MemberSet};
 
-/// Members with different numbers of votes; more than half of all votes are a quorum `[Gifford79]`.
+/// Weighted voting: a quorum has more than half of all votes `[Gifford79]`.
 ///
-/// For members that differ in reliability, or a site that shall not be outvoted. Takes one step, and one more for each
-/// different number of votes above 1.
+/// Use it for members of different reliability, or for a site that must not be outvoted. It takes
+/// one step, plus one for each distinct weight above 1.
 ///
-/// Other numbers of votes for reading and writing are two [weighted](Builder::weighted) expressions in a
+/// For different read and write thresholds, pass two [weighted](Builder::weighted) expressions to
 /// [`ReadWrite::new`].
 ///
 /// ```
@@ -37,7 +33,8 @@ use crate::{Member, MemberSet};
 ///
 /// # Errors
 ///
-/// Nobody, a member listed twice, or votes that are zero or exceed 32 bits together: see [`ExpressionError`].
+/// [`ExpressionError`] if there are no members, a member is listed twice, a weight is zero, or the
+/// total exceeds 32 bits.
 pub const fn weighted_majority<const STEPS: usize>(
     votes: &[(Member, u32)],
 ) -> Result<Expression<STEPS>, ExpressionError> {
@@ -51,7 +48,7 @@ pub const fn weighted_majority<const STEPS: usize>(
     Builder::new().weighted(total / 2 + 1, votes).build()
 }
 
-/// One level of [`hierarchical`]: how many of how many must agree.
+/// One level of [`hierarchical`]: a threshold of `needed` out of `of`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -74,13 +71,16 @@ impl Level {
     }
 }
 
-/// Groups of groups of members: at each level some must agree, the top one first `[Kumar91]`.
+/// Hierarchical quorums: nested groups with a threshold at each level `[Kumar91]`. `levels` starts
+/// at the top.
 ///
-/// With majorities at each level any two quorums meet, and of `n` members in groups of three `n^0.63` are enough: 4 of
-/// 9, 8 of 27. For sites, racks and machines it also says whose failure matters. With other numbers, reads meet writes
-/// if `needed` of both come to more than `of` at each level.
+/// With majorities at each level, any two quorums intersect. In groups of three, `n^0.63` of `n`
+/// members suffice: 4 of 9, or 8 of 27. The levels can also model failure domains, such as sites,
+/// racks and machines. With other thresholds, reads intersect writes if their `needed` sum to more
+/// than `of` at each level.
 ///
-/// Members are grouped in ascending order; the last group may be smaller. Takes one step for each group.
+/// Members are grouped in ascending order; the last group may be smaller. Takes one step for each
+/// group.
 ///
 /// ```
 /// use quorum::MemberSet;
@@ -95,7 +95,8 @@ impl Level {
 ///
 /// # Errors
 ///
-/// Nobody, more or fewer groups than the levels say, or more needed than there are: see [`ExpressionError`].
+/// [`ExpressionError`] if there are no members, the number of groups does not match the levels, or
+/// a threshold is too high.
 pub const fn hierarchical<const STEPS: usize>(
     members: MemberSet,
     levels: &[Level],
@@ -116,7 +117,7 @@ pub const fn hierarchical<const STEPS: usize>(
         ungrouped = ungrouped.difference(group);
         builder = builder.choose(machines.needed, group);
         groups += 1;
-        // Whatever is complete with this group is put together, from the lowest level up.
+        // Combine each level that this group completes, from the lowest up.
         let mut complete = groups;
         incomplete = above;
         while let Some((level, above)) = incomplete.split_last() {
@@ -134,10 +135,12 @@ pub const fn hierarchical<const STEPS: usize>(
     }
 }
 
-/// Members in rows: one of each row to read; one of each row and all of one row to write `[Cheung92]`.
+/// Grid quorums `[Cheung92]`: a read needs one member of each row, and a write also needs one full
+/// row.
 ///
-/// A read meets each write in the row that the write has all of, and so do two writes. Of `n` members in a square,
-/// `√n` are read, and `2√n - 1` written. Reading and writing are spread evenly; but one row that is down stops both.
+/// Every read and write intersects a write in its full row. With `n` members in a square, a read
+/// needs `√n` and a write `2√n - 1`. The load is spread evenly, but the loss of one whole row
+/// blocks both.
 ///
 /// Takes `2 * rows + 3` steps.
 ///
@@ -154,7 +157,7 @@ pub const fn hierarchical<const STEPS: usize>(
 ///
 /// # Errors
 ///
-/// No rows, an empty row, or a member in two of them: see [`ExpressionError`].
+/// [`ExpressionError`] if there are no rows, a row is empty, or a member is in two rows.
 pub const fn grid<const STEPS: usize>(
     rows: &[MemberSet],
 ) -> Result<ReadWrite<Expression<STEPS>, Expression<STEPS>>, ExpressionError> {
@@ -168,7 +171,7 @@ pub const fn grid<const STEPS: usize>(
         }
         read = read.any(*row);
         write = write.any(*row);
-        // There are no more rows than members, or one of them is refused.
+        // No overflow: rows are disjoint and not empty, so there are at most 64.
         count += 1;
         unread = rest;
     }
@@ -187,11 +190,12 @@ pub const fn grid<const STEPS: usize>(
     }
 }
 
-/// Members in rows of any length: all of one row and one of each row below it `[Peleg97]`.
+/// A crumbling wall `[Peleg97]`: rows of any length, where a quorum is one full row and one member
+/// of each row below it.
 ///
-/// Of two quorums the one with the higher full row has a member in the full row of the other. With a first row of one
-/// member this is the *wheel*: the hub and any other, or all others. Rows that grow slowly downwards give small quorums
-/// that bear many failures.
+/// Of two quorums, the one with the higher full row has a member in the other's full row. With a
+/// first row of one member this is the *wheel*: the hub and any other member, or all the others.
+/// Rows that grow slowly downwards give small quorums that tolerate many failures.
 ///
 /// Takes `4 * rows - 3` steps.
 ///
@@ -220,7 +224,7 @@ pub const fn wall<const STEPS: usize>(
         if let Err(error) = add_row(&mut seen, *row) {
             return Err(error);
         }
-        // A quorum of the rows above needs one more member here; or this row is the full one.
+        // Either a quorum of the rows above plus one member of this row, or this whole row.
         builder = if first {
             builder.all(*row)
         } else {
@@ -245,14 +249,14 @@ const fn add_row(seen: &mut MemberSet, row: MemberSet) -> Result<(), ExpressionE
     }
 }
 
-/// Members in a binary tree: a path from the root to a leaf, where both subtrees can stand in for a member that is
-/// missing `[Agrawal90]`.
+/// Tree quorums `[Agrawal90]`: a path from the root of a binary tree to a leaf. Paths in both
+/// subtrees can replace a missing member.
 ///
-/// While the root is up, `log2(n + 1)` members decide: 3 of 7, 4 of 15. Without it they are more, at most
-/// `(n + 1) / 2`. The root has a part in most decisions, so this is for members that differ: the best one first.
+/// A full path has `log2(n + 1)` members: 3 of 7, or 4 of 15. With failures quorums grow, to at
+/// most `(n + 1) / 2`. The root takes part in most decisions, so put the strongest member first.
 ///
-/// The children of the `i`-th member are the `2i`-th and the next, counted from 1. Takes at most as many steps as
-/// there are members.
+/// Counted from 1, the children of member `i` are `2i` and `2i + 1`. It takes at most one step per
+/// member.
 ///
 /// ```
 /// use quorum::MemberSet;
@@ -268,7 +272,7 @@ const fn add_row(seen: &mut MemberSet, row: MemberSet) -> Result<(), ExpressionE
 ///
 /// # Errors
 ///
-/// Nobody, or too few `STEPS`: see [`ExpressionError`].
+/// [`ExpressionError`] if there are no members, or too few `STEPS`.
 pub const fn tree<const STEPS: usize>(
     members: MemberSet,
 ) -> Result<Expression<STEPS>, ExpressionError> {
@@ -276,8 +280,8 @@ pub const fn tree<const STEPS: usize>(
     if count < 2 {
         return Builder::new().all(members).build();
     }
-    // A path through a member or through both subtrees instead: two of the member and its two subtrees. Those that have
-    // children are `0..parents`, and come after them.
+    // Each inner node is a gate that needs two of three: the member and its two subtrees. The inner
+    // nodes are `0..parents`, and are visited in postorder.
     let parents = count / 2;
     let mut builder = Builder::new();
     let mut parent = leftmost(0, parents);
@@ -307,7 +311,7 @@ pub const fn tree<const STEPS: usize>(
     }
 }
 
-/// The first parent below `parent` that comes before all others there.
+/// The first inner node in postorder of the subtree at `parent`.
 const fn leftmost(mut parent: usize, parents: usize) -> usize {
     while 2 * parent + 1 < parents {
         parent = 2 * parent + 1;
@@ -315,7 +319,7 @@ const fn leftmost(mut parent: usize, parents: usize) -> usize {
     parent
 }
 
-/// The member with `index` others before it, if there is one.
+/// The `index`-th member, counted from 0, or the empty set.
 const fn nth(members: MemberSet, index: usize) -> MemberSet {
     lowest(members.difference(lowest(members, index)), 1)
 }

@@ -1,36 +1,34 @@
-//! Two rules that belong together, checked once.
+//! Pairs of quorum systems that are known to intersect.
 //!
-//! # The problem
+//! A store with small read quorums and large write quorums is safe only if every read intersects
+//! every write, and a typo in either size goes unnoticed until data is lost. Which quorums must
+//! intersect depends on the protocol:
 //!
-//! A store that reads from few members and writes to many is safe as long as every read meets every write; a typing
-//! error in one of the two numbers is not noticed before data is lost. And which rules must meet differs between
-//! protocols:
-//!
-//! | protocol | the two rules | who must meet |
+//! | Protocol | The two rules | What must intersect |
 //! |---|---|---|
-//! | registers `[Attiya95]` | read, write | each read each write |
-//! | Paxos `[Howard16]` | first phase, second phase | each first phase each second phase |
-//! | Raft `[Ongaro14]` | elect, commit | each election each commit **and each other election** |
+//! | registers `[Attiya95]` | read, write | reads with writes |
+//! | Paxos `[Howard16]` | phase 1, phase 2 | phase 1 with phase 2 |
+//! | Raft `[Ongaro14]` | elect, commit | elections with commits **and with other elections** |
 //!
-//! Paxos numbers its ballots so that no two proposers have the same one. Raft's terms belong to nobody: only the votes
-//! keep two leaders out of one term, so elections must meet themselves.
+//! Each Paxos ballot belongs to one proposer. A Raft term has no owner, and only the votes prevent
+//! two leaders in one term, so elections must intersect each other.
 //!
-//! # The idea
-//!
-//! One type for each promise, which only a successful check can make: [`ReadWrite`] and [`ElectCommit`].
+//! [`ReadWrite`] and [`ElectCommit`] stand for these two guarantees, and can only be built in ways
+//! that ensure them.
 
 use crate::System;
 use crate::expression::Expression;
 use crate::intersection::{IntersectionError, always_meet};
 
-/// A rule to read by and a rule to write by; every read meets every write.
+/// A read and a write quorum system, such that every read quorum intersects every write quorum.
 ///
-/// For Paxos, the first phase reads and the second writes. This is **not enough for Raft**: see [`ElectCommit`].
-/// Two writes need not meet. Who numbers versions by writing alone, without reading first, has to check that as well:
-/// `always_meet(pair.write(), pair.write())` `[Gifford79]`.
+/// In Paxos, phase 1 reads and phase 2 writes. This is **not enough for Raft**: see
+/// [`ElectCommit`]. Two write quorums need not intersect. A protocol that assigns versions without
+/// reading first must also check `always_meet(pair.write(), pair.write())` `[Gifford79]`.
 ///
-/// With the feature `serde` a pair is checked again when it is read. One that is too large for [`always_meet`], such as a
-/// [`grid`](crate::systems::grid) of 25 members, is refused then. Store what it was built from instead.
+/// Deserializing with `serde` repeats the check. It rejects a pair that is too large for
+/// [`always_meet`], such as a [`grid`](crate::systems::grid) of 25 members. Store the constructor's
+/// arguments in that case.
 ///
 /// ```
 /// use quorum::MemberSet;
@@ -44,7 +42,8 @@ use crate::intersection::{IntersectionError, always_meet};
 /// assert_eq!(Sizes { read: 2, write: 3 }.among(five), Err(IntersectionError::Apart { first, second }));
 /// ```
 ///
-/// A [`Sloppy`](crate::systems::Sloppy) quorum promises no intersection, so it cannot be part of a pair:
+/// A [`Sloppy`](crate::systems::Sloppy) quorum promises no intersection, so it cannot be part of a
+/// pair:
 ///
 /// ```compile_fail,E0277
 /// use quorum::MemberSet;
@@ -86,14 +85,14 @@ impl<R, W> ReadWrite<R, W> {
         Ok(Self { read, write })
     }
 
-    /// Who must answer a read, or promise in the first phase of Paxos.
+    /// The quorums for reads, or for phase 1 of Paxos.
     #[inline]
     #[must_use]
     pub const fn read(&self) -> &R {
         &self.read
     }
 
-    /// Who must store a write, or accept in the second phase of Paxos.
+    /// The quorums for writes, or for phase 2 of Paxos.
     #[inline]
     #[must_use]
     pub const fn write(&self) -> &W {
@@ -102,9 +101,10 @@ impl<R, W> ReadWrite<R, W> {
 }
 
 impl<const STEPS: usize> ReadWrite<Expression<STEPS>, Expression<STEPS>> {
-    /// Reads by `read`, and writes by the least that meets all reads: its [dual](Expression::dual).
+    /// Pairs `read` with its [dual](Expression::dual), the smallest write quorums that intersect
+    /// all reads.
     ///
-    /// Exchange the two to get the least read rule for a write rule.
+    /// Swap the two to get the smallest read quorums for a write rule.
     #[must_use]
     pub const fn with_dual(read: Expression<STEPS>) -> Self {
         Self {
@@ -114,19 +114,20 @@ impl<const STEPS: usize> ReadWrite<Expression<STEPS>, Expression<STEPS>> {
     }
 }
 
-/// A rule to elect by and a rule to commit by, for protocols whose terms belong to nobody, like Raft.
+/// Election and commit quorums, for protocols like Raft whose terms have no fixed owner.
 ///
-/// Every election meets every commit, so that a new leader knows what was committed, and every other election, so that
-/// no term has two leaders. Commits need not meet each other.
+/// Every election quorum intersects every commit quorum, so that a new leader has all committed
+/// entries. It also intersects every other election quorum, so that no term has two leaders. Commit
+/// quorums need not intersect each other.
 ///
 /// ```
 /// use quorum::MemberSet;
 /// use quorum::systems::{ElectCommit, Threshold};
 ///
 /// let of_six = |size| Threshold::new(MemberSet::first(6), size).unwrap();
-/// // Three of six commit what four of six elect for.
+/// // Four of six elect, and three of six commit.
 /// assert!(ElectCommit::new(of_six(4), of_six(3)).is_ok());
-/// // Good for Paxos, but two leaders of one term in Raft.
+/// // Safe for Paxos, but Raft could elect two leaders in one term.
 /// assert!(ElectCommit::new(of_six(3), of_six(4)).is_err());
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -148,8 +149,8 @@ pub struct ElectCommit<E, C> {
 }
 
 impl<E: System, C: System> ElectCommit<E, C> {
-    /// The pair, if every quorum of `elect` shares a member with every quorum of `elect` and with every one of
-    /// `commit`.
+    /// The pair, if every quorum of `elect` shares a member with every quorum of `elect` and with
+    /// every one of `commit`.
     ///
     /// # Errors
     ///
@@ -162,14 +163,14 @@ impl<E: System, C: System> ElectCommit<E, C> {
 }
 
 impl<E, C> ElectCommit<E, C> {
-    /// Who must vote for a leader.
+    /// The quorums that elect a leader.
     #[inline]
     #[must_use]
     pub const fn elect(&self) -> &E {
         &self.elect
     }
 
-    /// Who must have stored an entry before it is committed.
+    /// The quorums that must store an entry to commit it.
     #[inline]
     #[must_use]
     pub const fn commit(&self) -> &C {

@@ -1,4 +1,4 @@
-//! What `serde` reads, before it is checked by the constructors that everybody uses.
+//! Unchecked forms for `serde`, which are validated by the public constructors.
 
 use serde::Deserialize;
 

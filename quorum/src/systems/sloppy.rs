@@ -1,21 +1,18 @@
-//! Enough answers, from whoever can be reached.
+//! Sloppy quorums, as in Dynamo.
 //!
-//! # The problem
+//! A store that must always accept writes cannot insist on the members that own a key. Other
+//! members stand in for unreachable owners, and pass the value on later (hinted handoff)
+//! `[DeCandia07]`. That improves availability, but it is not a quorum system. A write to stand-ins
+//! and a read from owners can be disjoint, even if `R + W > N`.
 //!
-//! A store that must always take a write cannot insist on the members that own the key. It lets others stand in for
-//! those that are unreachable, and they hand the value over later `[DeCandia07]`. This is worth a lot, but it is not a
-//! quorum: a write taken by stand-ins and a read answered by owners need not share anybody, whatever `R + W > N` says.
-//!
-//! # The idea
-//!
-//! [`Sloppy`] is no [`System`](crate::System). Whatever asks for intersection does not accept it, and the compiler says
-//! so. What it can say is when enough have answered ([`Sloppy::is_enough`]), and by which rule of the owners alone a
-//! write has become a strict one ([`Sloppy::strict`]).
+//! So [`Sloppy`] does not implement [`System`](crate::System), and passing it where intersection is
+//! required is a compile error. It says when enough members have answered ([`Sloppy::is_enough`]),
+//! and when the owners alone form a strict quorum ([`Sloppy::strict`]).
 
 use crate::MemberSet;
 use crate::systems::{Threshold, ThresholdError};
 
-/// Any `size` of the owners and their stand-ins. Two of these need not meet.
+/// A sloppy quorum: any `size` of the owners and their stand-ins. Two of these need not intersect.
 ///
 /// ```
 /// use quorum::MemberSet;
@@ -25,7 +22,7 @@ use crate::systems::{Threshold, ThresholdError};
 /// let write = Sloppy::new(MemberSet::first(3), MemberSet::from_bits(0b11000), 2).unwrap();
 /// let stored = MemberSet::from_bits(0b01001);
 /// assert!(write.is_enough(stored));
-/// // Not before the stand-in has handed over can a read of two owners rely on it.
+/// // A read of two owners can miss it until the stand-in has handed it off.
 /// assert!(!write.strict().is_quorum(stored));
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -53,7 +50,7 @@ impl Sloppy {
         }
     }
 
-    /// Whether enough have answered, so that the client can be told.
+    /// Whether enough members have answered to acknowledge the request.
     #[inline]
     #[must_use]
     pub const fn is_enough(&self, answering: MemberSet) -> bool {
@@ -63,7 +60,8 @@ impl Sloppy {
             >= self.strict.size()
     }
 
-    /// The same number of owners alone. Only what this rule has accepted can be relied on to meet others.
+    /// The same threshold over the owners only. Only these quorums can be relied on to intersect
+    /// others.
     #[inline]
     #[must_use]
     pub const fn strict(&self) -> Threshold {

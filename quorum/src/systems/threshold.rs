@@ -1,14 +1,10 @@
-//! A number of members, no matter which.
+//! Threshold quorums: any `k` of `n` members.
 //!
-//! # The idea
+//! Any `a` and any `b` of `n` members share at least `a + b - n`, so every intersection condition
+//! is simple arithmetic. Two majorities need one shared member, and `f` Byzantine members require
+//! `f + 1` or more `[Malkhi98]`.
 //!
-//! If members are alike, only their number matters. Any `a` and any `b` of `n` members share at least `a + b - n`, so
-//! that every condition on intersections is a line of arithmetic: one shared member for two majorities, `f + 1` or more
-//! where `f` members may lie `[Malkhi98]`.
-//!
-//! # Bounds
-//!
-//! Two words. Every question is answered in constant time.
+//! A threshold takes two words, and a quorum check takes constant time.
 
 use core::error::Error;
 use core::fmt;
@@ -17,7 +13,7 @@ use crate::intersection::IntersectionError;
 use crate::system::Tally;
 use crate::{MemberSet, System};
 
-/// Any `size` of the members.
+/// A system whose quorums are any `size` of the members.
 ///
 /// ```
 /// use quorum::MemberSet;
@@ -40,14 +36,14 @@ pub struct Threshold {
     size: usize,
 }
 
-/// Why there is no such [`Threshold`]. Nothing was made; the caller's numbers are wrong.
+/// Why a [`Threshold`] could not be built.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ThresholdError {
-    /// A quorum of no members would agree to everything. Demand at least one.
+    /// The size is 0, so the empty set would be a quorum. Require at least one member.
     Zero,
-    /// More members are demanded than there are. Demand fewer; with no members at all there is no quorum.
+    /// The size exceeds the number of members, or there are no members.
     AboveMembers,
 }
 
@@ -69,7 +65,7 @@ impl Threshold {
     ///
     /// # Errors
     ///
-    /// See [`ThresholdError`].
+    /// [`ThresholdError`] if `size` is 0 or exceeds the number of members.
     pub const fn new(members: MemberSet, size: usize) -> Result<Self, ThresholdError> {
         if size == 0 {
             Err(ThresholdError::Zero)
@@ -80,7 +76,7 @@ impl Threshold {
         }
     }
 
-    /// For sizes that are checked by what follows.
+    /// Skips validation. The caller checks the size afterwards.
     pub(crate) const fn unchecked(members: MemberSet, size: usize) -> Self {
         Self { members, size }
     }
@@ -99,19 +95,19 @@ impl Threshold {
         self.size
     }
 
-    /// Whether `agreeing` contains a quorum. Who is not a [member](Self::members) does not count.
+    /// Whether `agreeing` contains a quorum. Anything outside [`members`](Self::members) is
+    /// ignored.
     #[inline]
     #[must_use]
     pub const fn is_quorum(&self, agreeing: MemberSet) -> bool {
         agreeing.intersection(self.members).len() >= self.size
     }
 
-    /// Checks that every quorum of this system shares at least `shared_min` members with every one of `other`: like
-    /// [`always_share`](crate::intersection::always_share), but also when a program is built.
+    /// [`always_share`](crate::intersection::always_share) for two thresholds, as a `const fn`.
     ///
     /// # Errors
     ///
-    /// As there, but never [`IntersectionError::TooLarge`].
+    /// As for `always_share`, but never [`IntersectionError::TooLarge`].
     pub const fn always_shares(
         &self,
         other: &Self,
@@ -120,8 +116,8 @@ impl Threshold {
         if self.size > self.members.len() || other.size > other.members.len() {
             return Err(IntersectionError::NoQuorum);
         }
-        // They avoid each other as well as they can: each takes the members that only it has, then one the lowest and
-        // the other the highest of the common ones.
+        // Build the two quorums with the least overlap. Each takes its exclusive members first.
+        // Then one takes the lowest common members, and the other the highest.
         let common = self.members.intersection(other.members);
         let own = lowest(self.members.difference(common), self.size);
         let first = own.union(lowest(common, self.size - own.len()));
@@ -164,7 +160,7 @@ impl System for Threshold {
 
     #[inline]
     fn quorums_among(&self, agreeing: MemberSet, varying: MemberSet) -> u64 {
-        // Six of them vary.
+        // At most six members vary, so three bits are enough.
         let mut tally = Tally::<3>::new(agreeing, varying);
         tally.add_members(self.members, 1);
         tally.take_reached(u32::try_from(self.size).unwrap_or(u32::MAX))

@@ -1,4 +1,5 @@
-//! `serde` for [`WideSet`], as its words: arrays of any length are not derived.
+//! `serde` for [`WideSet`], as a tuple of its words. `serde` cannot derive arrays of generic
+//! length.
 
 use core::fmt;
 

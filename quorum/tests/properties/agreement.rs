@@ -1,4 +1,4 @@
-//! What everything rests on: two decisions have a member in common who knows both.
+//! The basic safety property: any two quorums share a member.
 
 use proptest::prelude::*;
 use quorum::{Joint, Majority, MemberSet};
@@ -40,9 +40,9 @@ fn joint_quorums_share_a_member_with_quorums_of_both_configurations() {
     }
 }
 
-/// Why there are joint configurations: the same check finds the fault without them.
+/// The same check fails without a joint configuration, which is why one is needed.
 #[test]
-fn quorums_of_two_configurations_alone_need_not_meet() {
+fn quorums_of_two_plain_configurations_need_not_intersect() {
     let (old, new) = (
         Majority::new(MemberSet::first(3)),
         Majority::new(MemberSet::first(5)),
@@ -51,7 +51,7 @@ fn quorums_of_two_configurations_alone_need_not_meet() {
 }
 
 proptest! {
-    /// If some set is a quorum, what it leaves out is none: so no two quorums are disjoint.
+    /// The complement of a quorum is never a quorum, so no two quorums are disjoint.
     #[test]
     fn no_quorum_is_disjoint_from_another_up_to_64_members(
         incoming in members(),

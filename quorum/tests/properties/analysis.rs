@@ -1,4 +1,4 @@
-//! Analyses against trying everything, against the literature, and against another tool.
+//! Checks the analyses against brute force, the literature, and quoracle.
 
 use std::num::NonZeroU8;
 
@@ -16,7 +16,7 @@ mod load;
 
 const BILLION: u32 = 1_000_000_000;
 
-/// Whoever holds one of these sets has a quorum: any monotone system can be written like this.
+/// A system whose quorums are the supersets of these sets. Every monotone system has this form.
 #[derive(Clone, Debug)]
 struct AnyOf {
     members: MemberSet,
@@ -81,14 +81,14 @@ fn system(members_max: usize) -> impl Strategy<Value = AnyOf> {
     })
 }
 
-/// Every monotone system of up to five members that is not decided from the start. Bit `i` of a table says whether the
-/// set with the bits `i` holds a quorum.
+/// Every non-constant monotone system of up to five members. Bit `i` of a truth table says whether
+/// the set with the bits `i` is a quorum.
 #[test]
-fn everything_agrees_with_trying_for_all_systems_of_up_to_five_members() {
+fn analyses_agree_with_brute_force_for_all_systems_of_up_to_five_members() {
     let mut tables = vec![0u32, 1];
-    // As many as Dedekind counted.
+    // The Dedekind numbers.
     for (members, count) in (1..).zip([3, 6, 20, 168, 7_581]) {
-        // Whoever has a quorum without the last member has one with it.
+        // Monotonicity: a quorum without the last member is also one with it.
         let grow = |without: u32| {
             let larger = tables.iter().filter(move |with| without & !**with == 0);
             larger.map(move |with| without | with << (1 << (members - 1)))
@@ -132,12 +132,12 @@ fn check(system: &AnyOf) {
     );
 
     let mut memory = vec![u64::MAX; Quorums::words(system.members.len())];
-    let quorums = Quorums::of(system, &mut memory).expect("a system that needs somebody");
+    let quorums = Quorums::of(system, &mut memory).expect("the empty set is no quorum");
     assert_eq!(quorums.members(), system.members);
     assert_eq!(quorums.iter().collect::<Vec<_>>(), minimal, "{system:?}");
 }
 
-/// Takes away every set of so many members from every set.
+/// Checks `Quorums::surviving` by removing every possible set of failures from every set.
 fn check_surviving(system: &AnyOf) {
     let subsets = system.subsets();
     for failures in 1..=3 {
@@ -168,7 +168,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn everything_agrees_with_trying_for_random_systems(system in system(9)) {
+    fn analyses_agree_with_brute_force_for_random_systems(system in system(9)) {
         check(&system);
         check_surviving(&system);
     }
@@ -189,7 +189,8 @@ proptest! {
         let exact: u128 = system.subsets().iter().filter(|set| system.is_quorum(**set)).map(probability).sum();
         let all = u128::from(BILLION).pow(system.members.len() as u32);
         let at = u128::from(Availability::of(&system).unwrap().at(up_ppb));
-        // Compared as at / 10^18 with exact / all, whose products would not fit: all is a power of ten.
+        // Compared as at / 10^18 with exact / all, whose products would not fit: all is a power of
+        // ten.
         let exact = if all >= 10u128.pow(18) { exact / (all / 10u128.pow(18)) } else { exact * (10u128.pow(18) / all) };
         prop_assert!(at <= exact && exact <= at + 1, "{} {}", at, exact);
     }
@@ -199,7 +200,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(8))]
 
     #[test]
-    fn quorums_and_failures_agree_with_trying_for_larger_systems(system in system(16)) {
+    fn quorums_and_failures_agree_with_brute_force_for_larger_systems(system in system(16)) {
         check(&system);
     }
 }
@@ -219,7 +220,7 @@ fn availability_of_majorities_is_what_textbooks_say() {
 }
 
 #[test]
-fn majorities_survive_failures_with_as_many_members_more() {
+fn surviving_quorums_of_a_majority_grow_by_one_for_each_failure() {
     for members in 1..=12 {
         let majority = Majority::new(MemberSet::first(members));
         for failures in 0..=members - majority.size() {

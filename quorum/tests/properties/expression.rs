@@ -1,4 +1,5 @@
-//! Expressions against rules that are evaluated by recursion: every vote of up to 7 members, samples for up to 64.
+//! Checks expressions against a recursive evaluator, exhaustively for up to 7 members and by
+//! sampling for up to 64.
 
 mod refusals;
 pub(crate) mod rule;
@@ -104,7 +105,8 @@ proptest! {
                 prop_assert!(expression.is_quorum(more) || !is_quorum(granted), "not monotone");
             }
             for refused in all_sets(7) {
-                // Who can still grant, and who has already: nothing else decides, because rules are monotone.
+                // Rules are monotone, so only the members that have granted and those that still
+                // can matter.
                 let expected = match (is_quorum(granted - refused), is_quorum(all - refused)) {
                     (true, _) => Outcome::Won,
                     (false, true) => Outcome::Pending,
@@ -120,7 +122,7 @@ proptest! {
         (count, rule) in prop_oneof![8..=16usize, Just(64)].prop_flat_map(|count| (Just(count), rules(count))),
         sets in prop::collection::vec(any::<u64>(), 32),
         values in prop::collection::vec(0..20u64, 64),
-        strangers: u64,
+        non_members: u64,
     ) {
         let expression = rule.build();
         let all = MemberSet::first(count);
@@ -128,14 +130,14 @@ proptest! {
             let agrees = expression.is_quorum(set);
             prop_assert_eq!(agrees, rule.is_quorum(set));
             prop_assert_eq!(expression.dual().is_quorum(all - set), !agrees);
-            let strangers = MemberSet::from_bits(strangers) - rule.members();
-            prop_assert_eq!(expression.is_quorum(set | strangers), agrees);
+            let non_members = MemberSet::from_bits(non_members) - rule.members();
+            prop_assert_eq!(expression.is_quorum(set | non_members), agrees);
         }
         prop_assert_eq!(expression.committed(by_member(&values)), rule.value(&values));
     }
 
-    /// "And" is the smaller value, "or" the larger, "choose `k`" the `k`-th largest; and that is the largest value
-    /// that a quorum has reached.
+    /// "And" is the smaller value, "or" the larger, "choose `k`" the `k`-th largest; and that is
+    /// the largest value that a quorum has reached.
     #[test]
     fn committed_is_the_rule_over_values(rule in rules(7), values in prop::collection::vec(0..9u64, 7)) {
         let committed = rule.build().committed(by_member(&values));
@@ -147,7 +149,7 @@ proptest! {
 }
 
 #[test]
-fn text_is_what_a_person_would_write() {
+fn expressions_display_in_infix_notation() {
     let three = |site: u32| MemberSet::from_bits(0b111 << (3 * site));
     let text = |builder: Builder<16>| builder.build().unwrap().to_string();
     let new = Builder::new;

@@ -1,4 +1,4 @@
-//! Intersections against every pair of quorums, written down one by one.
+//! Checks the intersection search against all pairs of explicitly listed quorums.
 
 use proptest::prelude::*;
 use quorum::expression::{Builder, Expression};
@@ -23,7 +23,8 @@ impl Listed {
         )
     }
 
-    /// The fewest members that a quorum of this system shares with one of `other`; `None` if one system has none.
+    /// The fewest members that a quorum of this system shares with one of `other`; `None` if one
+    /// system has none.
     pub(crate) fn fewest_shared(&self, other: &Self) -> Option<usize> {
         let pairs = self
             .0
@@ -45,7 +46,7 @@ impl System for Listed {
     }
 }
 
-/// A system that does not say that it only counts.
+/// Hides a system's threshold, to force the general search.
 struct Silent<S>(S);
 
 impl<S: System> System for Silent<S> {
@@ -58,7 +59,7 @@ impl<S: System> System for Silent<S> {
     }
 }
 
-/// The answer is the one expected, and a counterexample is one: two quorums without spare members, that share too few.
+/// Checks the answer, and that a counterexample is two minimal quorums that share too few members.
 fn check(a: &impl System, b: &impl System, shared_min: usize, fewest: Option<usize>) {
     let Some(fewest) = fewest else {
         assert_eq!(
@@ -116,7 +117,7 @@ fn majorities_of_any_size_are_answered() {
     }
 }
 
-/// The reason for joint configurations, found by the checker instead of on a drawing.
+/// The checker finds the counterexample that makes joint consensus necessary.
 #[test]
 fn counterexample_shows_two_configurations_deciding_alone() {
     let old = Majority::new(MemberSet::first(3));
@@ -146,7 +147,7 @@ fn joint_configurations_that_are_not_in_transition_are_answered_for_any_size() {
     assert_eq!(Joint::new(new, Some(old)).threshold(), None);
 }
 
-/// An expression that only counts says so, and one that only looks like it does not.
+/// A flat expression reports its threshold, and one that only resembles it does not.
 #[test]
 fn flat_expressions_of_any_size_are_answered() {
     let flat = |size| {
@@ -172,9 +173,9 @@ fn flat_expressions_of_any_size_are_answered() {
     assert_eq!(nested.threshold(), None);
 }
 
-/// As large as promised, and refused by the compiler if it were wrong.
+/// The documented size for a `const` check. A wrong result would be a compile error.
 #[test]
-fn dozen_members_are_checked_when_the_program_is_built() {
+fn dozen_members_are_checked_at_compile_time() {
     const TWELVE: Expression<2> = match Builder::new().majority(MemberSet::first(12)).build() {
         Ok(expression) => expression,
         Err(_) => panic!("no expression"),

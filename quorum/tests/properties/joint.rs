@@ -43,7 +43,7 @@ fn transition_has_the_members_of_both() {
 }
 
 #[test]
-fn transition_from_nobody_agrees_to_nothing() {
+fn transition_from_an_empty_configuration_has_no_quorum() {
     let three = MemberSet::first(3);
     let change = Joint::new(three, Some(MemberSet::EMPTY));
     assert!(change.is_joint());
@@ -52,7 +52,7 @@ fn transition_from_nobody_agrees_to_nothing() {
     assert_eq!(change.committed(|_| 9), 0);
 }
 
-/// The history of [Ongaro14 §4.3] in one line: four of six are a majority of all, and still not of the old ones.
+/// [Ongaro14 §4.3]: four of six are a majority of all members, but not necessarily of the old ones.
 #[test]
 fn majority_of_the_union_is_not_enough() {
     let (old, new) = (

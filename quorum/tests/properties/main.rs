@@ -1,4 +1,4 @@
-//! The crate against a model that counts on its fingers.
+//! Checks the crate against naive reference models.
 
 mod agreement;
 mod analysis;

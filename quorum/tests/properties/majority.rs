@@ -18,16 +18,16 @@ fn quorum_is_more_than_half() {
 
 #[test]
 fn empty_majority_agrees_to_nothing() {
-    let nobody = Majority::new(MemberSet::EMPTY);
-    let everybody = MemberSet::first(64);
-    assert!(!nobody.is_quorum(MemberSet::EMPTY));
-    assert!(!nobody.is_quorum(everybody));
+    let empty = Majority::new(MemberSet::EMPTY);
+    let all_members = MemberSet::first(64);
+    assert!(!empty.is_quorum(MemberSet::EMPTY));
+    assert!(!empty.is_quorum(all_members));
     assert_eq!(
-        nobody.outcome(MemberSet::EMPTY, MemberSet::EMPTY),
+        empty.outcome(MemberSet::EMPTY, MemberSet::EMPTY),
         Outcome::Lost
     );
-    assert_eq!(nobody.outcome(everybody, MemberSet::EMPTY), Outcome::Lost);
-    assert_eq!(nobody.committed(|_| u64::MAX), 0);
+    assert_eq!(empty.outcome(all_members, MemberSet::EMPTY), Outcome::Lost);
+    assert_eq!(empty.committed(|_| u64::MAX), 0);
 }
 
 #[test]
@@ -70,11 +70,17 @@ fn member_that_granted_and_refused_counts_as_refused() {
 }
 
 #[test]
-fn votes_of_strangers_do_not_count() {
+fn votes_of_non_members_do_not_count() {
     let three = Majority::new(MemberSet::first(3));
-    let strangers = MemberSet::first(64) - MemberSet::first(3);
-    assert_eq!(three.outcome(strangers, MemberSet::EMPTY), Outcome::Pending);
-    assert_eq!(three.outcome(MemberSet::EMPTY, strangers), Outcome::Pending);
+    let non_members = MemberSet::first(64) - MemberSet::first(3);
+    assert_eq!(
+        three.outcome(non_members, MemberSet::EMPTY),
+        Outcome::Pending
+    );
+    assert_eq!(
+        three.outcome(MemberSet::EMPTY, non_members),
+        Outcome::Pending
+    );
 }
 
 #[test]
@@ -90,7 +96,7 @@ fn committed_agrees_with_the_model_for_all_values_of_up_to_five_members() {
     }
 }
 
-/// What is built from minima and maxima alone is right for all values if it is right for zeros and ones.
+/// The zero-one principle: a network of minima and maxima is correct if it is for zeros and ones.
 #[test]
 fn committed_agrees_with_the_model_for_all_zeros_and_ones_of_up_to_twelve_members() {
     for count in 0..=12 {
@@ -107,7 +113,7 @@ fn committed_agrees_with_the_model_for_all_zeros_and_ones_of_up_to_twelve_member
 }
 
 #[test]
-fn committed_takes_one_member_for_its_word() {
+fn committed_of_a_single_member_is_its_value() {
     assert_eq!(
         Majority::new(MemberSet::single(member(63))).committed(|_| 7),
         7
@@ -124,7 +130,7 @@ fn committed_reaches_the_largest_value() {
     }
 }
 
-/// A member with a small value more often than a large one, so that values repeat.
+/// Mostly small values, so that they repeat.
 fn values() -> impl Strategy<Value = Vec<u64>> {
     prop::collection::vec(
         prop_oneof![4 => 0..8u64, 1 => any::<u64>(), 1 => Just(u64::MAX)],
@@ -181,7 +187,7 @@ proptest! {
     }
 
     #[test]
-    fn vote_is_decided_when_everybody_answered(members in members(), granted: u64) {
+    fn vote_is_decided_when_all_members_answered(members in members(), granted: u64) {
         let granted = MemberSet::from_bits(granted);
         let outcome = Majority::new(members).outcome(granted, members - granted);
         let expected = if model::is_quorum(members, granted) { Outcome::Won } else { Outcome::Lost };

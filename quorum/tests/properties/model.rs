@@ -1,4 +1,4 @@
-//! Majorities by the book: sorted sets of numbers, and trying every case.
+//! A reference model of majorities, with sorted sets and brute force.
 
 use std::collections::BTreeSet;
 
@@ -44,8 +44,8 @@ pub(crate) fn is_quorum_of_all(configurations: &[MemberSet], agreeing: MemberSet
         .all(|members| is_quorum(*members, agreeing))
 }
 
-/// What a vote has come to, by trying how it can end: each member that has not answered grants or refuses. Nothing is
-/// decided before each end is the same.
+/// The result of a vote, by trying every way in which the missing members can answer. It is decided
+/// only if all ways agree.
 pub(crate) fn outcome(
     configurations: &[MemberSet],
     granted: MemberSet,

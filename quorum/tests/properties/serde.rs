@@ -1,4 +1,4 @@
-//! What values look like outside, without a format: `serde` itself brings just enough.
+//! The `serde` forms of ids and sets, tested with `serde`'s own value deserializers.
 
 use std::fmt;
 

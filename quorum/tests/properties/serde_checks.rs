@@ -12,7 +12,7 @@ fn reread<T: DeserializeOwned>(value: &impl Serialize) -> Option<T> {
 }
 
 #[test]
-fn strategy_returns_with_the_same_probabilities() {
+fn strategy_round_trips_with_the_same_probabilities() {
     let members = MemberSet::from_bits(0b111_1111);
     let strategy = Strategy {
         reads: Distribution::rotating(members, 3).unwrap(),

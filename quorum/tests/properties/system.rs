@@ -1,4 +1,4 @@
-//! Sixty-four questions at once against the same questions one by one.
+//! Checks `quorums_among` against 64 separate quorum checks.
 
 use proptest::prelude::*;
 use quorum::expression::{Builder, Expression};
@@ -36,7 +36,7 @@ fn varying() -> impl Strategy<Value = MemberSet> {
 
 proptest! {
     #[test]
-    fn expressions_answer_64_questions_as_one_by_one(
+    fn quorums_among_matches_is_quorum_for_expressions(
         rule in prop_oneof![rules(7), rules(16), rules(64)],
         questions in prop::collection::vec((any::<u64>(), varying()), 16),
     ) {
@@ -48,9 +48,9 @@ proptest! {
         }
     }
 
-    /// Light and heavy ones, which are not added in the same way.
+    /// Small and large weights, which take different code paths.
     #[test]
-    fn weighted_expressions_answer_64_questions_as_one_by_one(
+    fn quorums_among_matches_is_quorum_for_weighted_expressions(
         weights in prop_oneof![Just(3u32), Just(64u32), Just(1u32 << 28)]
             .prop_flat_map(|weight_max| prop::collection::vec(1..=weight_max, 8)),
         needed: prop::sample::Index,
@@ -69,7 +69,7 @@ proptest! {
     }
 
     #[test]
-    fn every_system_answers_64_questions_as_one_by_one(
+    fn quorums_among_matches_is_quorum_for_every_system(
         (a, b) in (members(), members()),
         size in 1..=64usize,
         listed in listed(16),

@@ -1,4 +1,4 @@
-//! Every constructor against the definition in its paper, with quorums written down one by one.
+//! Checks every constructor against the definition in its paper, with explicitly listed quorums.
 
 mod change;
 mod counting;

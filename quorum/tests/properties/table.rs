@@ -1,6 +1,6 @@
 //! The README's table of all systems is what the crate computes.
 //!
-//! `UPDATE=1 cargo test -p quorum --test properties table` writes it anew.
+//! `UPDATE=1 cargo test -p quorum --test properties table` regenerates it.
 
 use std::fmt::Write as _;
 
@@ -15,7 +15,7 @@ const README: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/README.md");
 const BEGIN: &str = "| system |";
 const PPB: u32 = 1_000_000_000;
 
-/// A line: whom one asks, at least and at most; how busy the busiest member is; what is survived.
+/// One row: the range of quorum sizes, the load, the resilience and the availability.
 fn row(text: &mut String, name: &str, system: &dyn System) {
     let mut memory = vec![0; Quorums::words(system.members().len())];
     let quorums = Quorums::of(system, &mut memory).expect("few members");

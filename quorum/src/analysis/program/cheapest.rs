@@ -1,52 +1,51 @@
-//! The second half of the program: of all strategies with little enough load, the one that costs least.
+//! The second stage of the program: minimises the cost subject to a load limit.
 //!
-//! # The idea
-//!
-//! The strategy with the least load is a start that is within any possible limit. From there the load is held below the
-//! limit, and what is minimised instead is the cost: the same steps, only with other prices.
+//! It starts from the load-optimal basis, which satisfies any feasible limit. The load then becomes
+//! a bounded variable, and the same pivots continue with the cost as the objective.
 
-use super::{EXCHANGES_MAX, Entry, Program, SCALE, Side};
+use super::{Entry, PIVOTS_MAX, Program, SCALE, Side};
 use crate::analysis::Strategy;
 use crate::analysis::simplex::{Basis, Vector};
 use crate::{Member, MemberSet};
 
-/// Rounding the probabilities of at most 21 quorums on each side gives a strategy no more load than this in addition. The
-/// bound of the costs allows for it.
+/// The most load that rounding the probabilities of 21 quorums per side can add. The lower bound on
+/// the cost allows for it.
 const ROUNDING_PPB: i64 = 42;
 
 impl<const ROWS: usize> Program<'_, ROWS> {
-    /// The strategy with the least expected `cost` whose load is at most `load_max_ppb`, and below what none can go, in
-    /// billionths. `None` if no load is as small. For a single mix.
+    /// The strategy with the least expected `cost` and a load of at most `load_max_ppb`, and a
+    /// lower bound on that cost in billionths. Returns `None` if the limit is infeasible. The
+    /// program must have a single mix.
     pub(in crate::analysis) fn cheapest(
         &self,
         load_max_ppb: u32,
         cost: &impl Fn(MemberSet) -> u32,
     ) -> Option<(Strategy, u64)> {
-        // One more, as the little work that is added to each limit must not make the least load too large.
+        // Add one, so that the perturbation of the limits cannot make a feasible limit infeasible.
         let load_max_ppb = i64::from(load_max_ppb) + 1;
         let (mut basis, _) = self.least_loads();
         let is_load = |entry: Option<Entry>| matches!(entry, Some(Entry::Load(_)));
         let load = basis.rows().iter().position(|row| is_load(row.column))?;
         basis.bound(Entry::Spare, load, load_max_ppb * SCALE)?;
         let mut lower_ppb = 0;
-        for _ in 0..EXCHANGES_MAX {
-            let saved = self.save(&mut basis, load_max_ppb, cost, &mut lower_ppb);
-            if saved.is_none() {
+        for _ in 0..PIVOTS_MAX {
+            let reduced = self.reduce_cost(&mut basis, load_max_ppb, cost, &mut lower_ppb);
+            if reduced.is_none() {
                 break;
             }
         }
         Some((self.strategy(&basis), lower_ppb))
     }
 
-    /// Lets in what saves most. `None` if nothing does, or if the numbers have become too large.
-    fn save(
+    /// One pivot that reduces the cost. Returns `None` at the optimum, or on overflow.
+    fn reduce_cost(
         &self,
         basis: &mut Basis<Entry, ROWS>,
         load_max_ppb: i64,
         cost: &impl Fn(MemberSet) -> u32,
         lower_ppb: &mut u64,
     ) -> Option<()> {
-        // The variables of reads and writes are in units of their own; the costs make up for it.
+        // Read and write variables are scaled differently, so scale the costs to match.
         let [read_unit, write_unit] = [self.writes.common, self.reads.common];
         let mut prices = [0i64; ROWS];
         for row in basis.rows() {
@@ -59,7 +58,7 @@ impl<const ROWS: usize> Program<'_, ROWS> {
                 *price = price.checked_add(part.checked_mul(cost)?)?;
             }
         }
-        let entry = if let Some(limit) = self.overpriced(&prices) {
+        let entry = if let Some(limit) = self.negative_price(&prices) {
             Entry::Idle(limit)
         } else {
             let determinant = basis.determinant();
@@ -68,7 +67,7 @@ impl<const ROWS: usize> Program<'_, ROWS> {
             let read = least(&self.reads, read_unit)?;
             let write = least(&self.writes, write_unit)?;
 
-            // What must be spent, less the price of all that the members may do.
+            // The dual bound: the price of the necessary work, minus that of the allowed capacity.
             let spent = i128::from(read.1) * i128::from(self.reads.share)
                 + i128::from(write.1) * i128::from(self.writes.share);
             let allowed: i128 = (prices.iter().zip(self.limits()))
@@ -86,7 +85,8 @@ impl<const ROWS: usize> Program<'_, ROWS> {
         basis.exchange(entry, &column, leaving)
     }
 
-    /// The quorum with the least sum of its own cost, in the given unit, and the prices of its members.
+    /// The quorum with the least sum of its own cost, in the given unit, and the prices of its
+    /// members.
     fn least(
         &self,
         side: &Side<'_, ROWS>,

@@ -1,4 +1,4 @@
-//! Strategies that cost least within a limit of the load.
+//! The cheapest strategies under a load limit.
 
 use quorum::analysis::{Capacity, LeastCost};
 use quorum::expression::Builder;
@@ -59,7 +59,8 @@ fn least_cost(
     Some([lower, upper])
 }
 
-/// Half of all operations are reads. The third is the example of the tutorial: at least 1500 operations in a second.
+/// Half of all operations are reads. The third case is from quoracle's tutorial, with at least
+/// 1,500 operations a second.
 #[test]
 fn least_costs_are_those_that_quoracle_reports() {
     let rows = AnyOf::new(MemberSet::first(6), &[0b000_111, 0b111_000]);
@@ -102,7 +103,8 @@ fn least_costs_are_those_that_quoracle_reports() {
     }
 }
 
-/// Each member is as busy as it may be: with the sum of the probabilities that is an equation more than members.
+/// Every member's limit is tight. With the sum of the probabilities, that is one equation more than
+/// there are members.
 #[test]
 fn least_cost_can_take_one_quorum_more_than_there_are_members() {
     let set = |members: &[usize]| members.iter().copied().filter_map(Member::new).collect();
@@ -122,7 +124,7 @@ fn least_cost_can_take_one_quorum_more_than_there_are_members() {
     let least = LeastCost::of(both, BILLION, |_| EQUAL[0], 151_000_000, cost).unwrap();
     assert_eq!(least.strategy().reads.iter().count(), MEMBERS_MAX + 1);
     assert!(least.strategy().load_ppb(BILLION) <= 151_000_050);
-    // The members have 20 * 0.151 to do, of which the other quorums take 3 and the cheap one 5.
+    // The total work is 20 * 0.151. The cheap quorum takes 5 members, and the others 3.
     assert!(least.cost_upper_ppb().abs_diff(990_000_000_000) < 100_000);
 }
 
@@ -136,7 +138,8 @@ proptest! {
     ) {
         for cost in [milliseconds, messages] {
             if let Some([lower, upper]) = least_cost(&reads, &writes, reads_ppb, &capacity, load_max_ppb, cost) {
-                // A billionth more load can save many times as much, if members are strong and near the limit.
+                // A billionth more load can save many times as much, if members are strong and near
+                // the limit.
                 let most = 1e9 * f64::from(cost(reads.members | writes.members));
                 prop_assert!((upper - lower) as f64 <= 1e-5 * most, "{} {}", lower, upper);
             }

@@ -1,4 +1,4 @@
-//! Strategies: what they cost, that they are the best, and that draws follow them.
+//! The costs and the optimality of strategies, and the distribution of samples.
 
 use quorum::analysis::{Capacity, Workload};
 
@@ -80,7 +80,7 @@ fn assert_load([lower, upper]: [u32; 2], [numerator, denominator]: [u64; 2]) {
     );
 }
 
-/// The writes that meet each read and need no more than that.
+/// The minimal write quorums that intersect every read quorum.
 pub(super) fn dual(system: &AnyOf) -> AnyOf {
     let mut quorums = system.subsets();
     quorums.retain(|set| !system.is_quorum(system.members - *set));
@@ -90,7 +90,8 @@ pub(super) fn dual(system: &AnyOf) -> AnyOf {
     }
 }
 
-/// The loads that quoracle 0.0.4 reports for reads of 0, 25, 50, 75 and 100 %, with writes that it derives.
+/// The loads that quoracle 0.0.4 reports for reads of 0, 25, 50, 75 and 100 %, with writes that it
+/// derives.
 #[test]
 fn loads_are_those_that_quoracle_reports() {
     let cases: [(AnyOf, [[u64; 2]; 5]); 4] = [
@@ -126,7 +127,8 @@ fn loads_are_those_that_quoracle_reports() {
     }
 }
 
-/// The loads that quoracle 2.1 reports when each quorum has to survive a failure, for the same shares of reads.
+/// The loads that quoracle 2.1 reports when each quorum has to survive a failure, for the same
+/// shares of reads.
 #[test]
 fn loads_of_surviving_quorums_are_those_that_quoracle_reports() {
     let cases = [
@@ -157,7 +159,8 @@ fn loads_of_surviving_quorums_are_those_that_quoracle_reports() {
     }
 }
 
-/// a and c can do twice as much as b and d; then a majority of five in which e can do three times as much.
+/// a and c can do twice as much as b and d; then a majority of five in which e can do three times
+/// as much.
 #[test]
 fn loads_by_capacity_are_those_that_quoracle_reports() {
     let mut by_member = EQUAL;
@@ -174,7 +177,8 @@ fn loads_by_capacity_are_those_that_quoracle_reports() {
     }
 }
 
-/// a*b*c + d*e*f, where a, c and e do 10,000 reads or 1,000 writes in a second and the others half of it.
+/// a*b*c + d*e*f, where a, c and e do 10,000 reads or 1,000 writes in a second and the others half
+/// of it.
 #[test]
 fn loads_by_capacity_for_reads_and_writes_are_those_that_quoracle_reports() {
     let rows = AnyOf::new(MemberSet::first(6), &[0b000_111, 0b111_000]);
@@ -188,7 +192,8 @@ fn loads_by_capacity_for_reads_and_writes_are_those_that_quoracle_reports() {
     }
 }
 
-/// a*b + c*d with other weights than the best, and then with the best, where no two members have the same capacities.
+/// a*b + c*d with other weights than the best, and then with the best, where no two members have
+/// the same capacities.
 #[test]
 fn loads_by_any_capacity_are_those_that_quoracle_reports() {
     let set = MemberSet::from_bits;
@@ -217,7 +222,7 @@ fn loads_by_any_capacity_are_those_that_quoracle_reports() {
     }
 }
 
-/// Also with the capacities of before. Each list is of pairs of a share of reads and how often it occurs.
+/// Also with the capacities above. Each list has pairs of a share of reads and its weight.
 #[test]
 fn mean_loads_are_those_that_quoracle_reports() {
     let rows = AnyOf::new(MemberSet::first(6), &[0b000_111, 0b111_000]);
@@ -252,7 +257,8 @@ fn mean_loads_are_those_that_quoracle_reports() {
     }
 }
 
-/// Balances and checks that the bounds hold for this strategy and for those that are best for one of the workloads.
+/// Balances and checks that the bounds hold for this strategy and for those that are best for one
+/// of the workloads.
 fn mean_balance(
     reads: &AnyOf,
     writes: &AnyOf,
@@ -308,7 +314,8 @@ fn workloads_without_weight_or_too_many_are_refused() {
     assert!(balance(255, 10).unwrap().load_upper_ppb() - BILLION / 2 < 200_000_000);
 }
 
-/// a*b*c + d*e*f, where a answers after 1, b after 2, and so on: a read asks three members, a write two.
+/// a*b*c + d*e*f, where a answers after 1, b after 2, and so on: a read asks three members, a write
+/// two.
 #[test]
 fn messages_and_latency_are_those_that_quoracle_reports() {
     let reads = AnyOf::new(MemberSet::first(6), &[0b000_111, 0b111_000]);
@@ -346,8 +353,14 @@ fn majorities_need_no_search() {
     }
 }
 
-/// Another way to the same optimum: members that had much to do become expensive, and the cheapest quorum is asked.
-fn load_by_trying(reads: &AnyOf, writes: &AnyOf, share: f64, capacity: &[Capacity]) -> [f64; 2] {
+/// An independent solver by multiplicative weights: busy members become expensive, and each round
+/// picks the cheapest quorum.
+fn load_by_multiplicative_weights(
+    reads: &AnyOf,
+    writes: &AnyOf,
+    share: f64,
+    capacity: &[Capacity],
+) -> [f64; 2] {
     const ROUNDS: usize = 3000;
     let (mut price, mut work) = ([1.0f64; 64], [0.0; 64]);
     let capacity_of = |side: usize, member: Member| {
@@ -394,7 +407,7 @@ proptest! {
     ) {
         let [lower, upper] = balance(&reads, &writes, reads_ppb, &capacity);
         prop_assert!(upper - lower <= 20, "{} {}", lower, upper);
-        let [least, most] = load_by_trying(&reads, &writes, f64::from(reads_ppb) / 1e9, &capacity);
+        let [least, most] = load_by_multiplicative_weights(&reads, &writes, f64::from(reads_ppb) / 1e9, &capacity);
         prop_assert!(least * 1e9 <= f64::from(upper) + 1.0 && f64::from(lower) <= most * 1e9 + 1.0);
     }
 

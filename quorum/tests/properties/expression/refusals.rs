@@ -1,4 +1,4 @@
-//! What is not an expression, and what is said about it.
+//! Invalid expressions and their errors.
 
 use quorum::MemberSet;
 use quorum::expression::{Builder, ExpressionError};
@@ -16,7 +16,7 @@ fn refused(builder: Builder<4>) -> ExpressionError {
 }
 
 #[test]
-fn nobody_to_count_is_refused() {
+fn gate_without_inputs_is_refused() {
     assert_eq!(refused(new()), ExpressionError::Empty);
     assert_eq!(
         refused(new().majority(MemberSet::EMPTY)),

@@ -18,7 +18,7 @@ pub(crate) struct Rule {
 }
 
 impl Rule {
-    /// What the parts of this rule are worth, and how much each counts.
+    /// The value and the weight of each part of this rule.
     fn parts<T>(
         &self,
         of_member: &dyn Fn(Member) -> T,
@@ -40,8 +40,8 @@ impl Rule {
         agreed.map(|(_, weight)| weight).sum::<u32>() >= self.needed
     }
 
-    /// The largest value of a part that enough weight reaches: the smallest for "and", the largest for "or", the
-    /// `k`-th largest for "choose `k`".
+    /// The largest value of a part that enough weight reaches: the smallest for "and", the largest
+    /// for "or", the `k`-th largest for "choose `k`".
     pub(crate) fn value(&self, values: &[u64]) -> u64 {
         let mut parts = self.parts(&|member| values[member.index()], &|group| {
             group.value(values)
@@ -54,7 +54,7 @@ impl Rule {
                 return value;
             }
         }
-        unreachable!("a rule that nobody can satisfy");
+        unreachable!("an unsatisfiable rule");
     }
 
     pub(crate) fn members(&self) -> MemberSet {
@@ -111,7 +111,7 @@ pub(crate) fn rules(count: usize) -> impl Strategy<Value = Rule> {
         Just(Vec::new()),
         any::<prop::sample::Index>(),
     )
-        .prop_filter("nobody", |(members, ..)| !members.is_empty())
+        .prop_filter("empty", |(members, ..)| !members.is_empty())
         .prop_map(needed);
     leaf.prop_recursive(3, 16, 3, move |inner| {
         let members = prop_oneof![Just(Vec::new()), weights(count, 1)];

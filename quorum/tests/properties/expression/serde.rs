@@ -1,4 +1,4 @@
-//! Expressions that come from outside.
+//! Serializing and deserializing expressions.
 
 use proptest::prelude::*;
 use quorum::expression::{Builder, Expression};
@@ -15,7 +15,8 @@ proptest! {
         prop_assert_eq!(postcard::from_bytes::<Expression<STEPS>>(written), Ok(expression));
     }
 
-    /// Whatever is read could have been built. A weight has one number more than other steps, its word.
+    /// Anything that deserializes could have been built. A weight step has one extra field, its
+    /// word.
     #[test]
     fn deserialising_is_total(
         steps in prop::collection::vec((0..4u8, 0..8u8, 0..5u8), 0..6),
@@ -63,7 +64,7 @@ fn wrong_steps_are_refused() {
 }
 
 #[test]
-fn wide_set_is_its_words() {
+fn wide_set_serializes_as_its_words() {
     let set = WideSet::from_words([MemberSet::first(3), MemberSet::first(1)]);
     let mut bytes = [0; 8];
     assert_eq!(postcard::to_slice(&set, &mut bytes).unwrap(), [0b111, 0b1]);

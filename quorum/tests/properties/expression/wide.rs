@@ -56,11 +56,11 @@ proptest! {
             3 * (agreeing & &heavy).len() + (agreeing & &light).len() >= needed || three.is_subset(agreeing)
         };
 
-        let everybody = &(&heavy | &light) | &three;
-        prop_assert_eq!(expression.members_wide(), &set(&everybody));
+        let all_members = &(&heavy | &light) | &three;
+        prop_assert_eq!(expression.members_wide(), &set(&all_members));
         prop_assert_eq!(expression.is_quorum_wide(&set(&granted)), is_quorum(&granted));
-        prop_assert_eq!(expression.dual().is_quorum_wide(&set(&granted)), !is_quorum(&(&everybody - &granted)));
-        let outcome = match (is_quorum(&(&granted - &refused)), is_quorum(&(&everybody - &refused))) {
+        prop_assert_eq!(expression.dual().is_quorum_wide(&set(&granted)), !is_quorum(&(&all_members - &granted)));
+        let outcome = match (is_quorum(&(&granted - &refused)), is_quorum(&(&all_members - &refused))) {
             (true, _) => Outcome::Won,
             (false, true) => Outcome::Pending,
             (false, false) => Outcome::Lost,

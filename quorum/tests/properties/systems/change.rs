@@ -1,4 +1,4 @@
-//! Changes of the rule.
+//! Reconfiguration from one quorum system to another.
 
 use proptest::prelude::*;
 use quorum::intersection::{IntersectionError, always_meet};
@@ -8,7 +8,7 @@ use quorum::{Joint, Majority, MemberSet, System};
 use crate::intersection::listed;
 use crate::model::all_sets;
 
-/// The rule in between is the joint configuration of Raft, and one voter more or less needs none.
+/// The intermediate rule is Raft's joint configuration. Adding or removing one voter needs none.
 #[test]
 fn majorities_change_directly_or_by_a_joint_configuration() {
     for old in all_sets(5).skip(1) {
@@ -34,17 +34,17 @@ fn majorities_change_directly_or_by_a_joint_configuration() {
 }
 
 #[test]
-fn change_from_or_to_nobody_is_refused() {
-    let (some, nobody) = (
+fn change_from_or_to_an_empty_configuration_is_refused() {
+    let (some, empty) = (
         Majority::new(MemberSet::first(3)),
         Majority::new(MemberSet::EMPTY),
     );
-    assert_eq!(change(some, nobody), Err(IntersectionError::NoQuorum));
-    assert_eq!(change(nobody, some), Err(IntersectionError::NoQuorum));
+    assert_eq!(change(some, empty), Err(IntersectionError::NoQuorum));
+    assert_eq!(change(empty, some), Err(IntersectionError::NoQuorum));
 }
 
 proptest! {
-    /// Whatever the advice is, nobody who decides by one of the rules in use at the same time can miss another.
+    /// With either result, all rules that can be in use at the same time intersect.
     #[test]
     fn advice_is_safe_for_any_systems(old in listed(9), new in listed(9)) {
         prop_assume!(always_meet(&old, &old).is_ok());

@@ -1,4 +1,4 @@
-//! Systems that only count, against pairs and triples of quorums.
+//! Checks threshold systems against all pairs and triples of quorums.
 
 use quorum::MemberSet;
 use quorum::intersection::IntersectionError;
@@ -24,7 +24,7 @@ fn sets_of(size: usize, count: usize) -> Vec<MemberSet> {
 }
 
 #[test]
-fn threshold_is_that_many_of_the_members_and_nobody_else() {
+fn threshold_counts_only_its_members() {
     for members in all_sets(5) {
         for size in 0..=6 {
             let threshold = Threshold::new(members, size);
@@ -47,7 +47,7 @@ fn threshold_is_that_many_of_the_members_and_nobody_else() {
 }
 
 #[test]
-fn reads_meet_writes_exactly_if_they_are_more_than_all_members_together() {
+fn reads_intersect_writes_exactly_if_r_plus_w_exceeds_n() {
     for count in 0..=7 {
         for read in 0..=count + 1 {
             for write in 0..=count + 1 {
@@ -94,7 +94,8 @@ fn flexible_first_phase_is_the_smallest_that_meets_the_second() {
     }
 }
 
-/// In Paxos the first phase need only meet the second. Raft would elect two leaders for one term by the same rule.
+/// In Paxos, phase 1 need only intersect phase 2. With the same rule Raft could elect two leaders
+/// in one term.
 #[test]
 fn election_rule_must_meet_itself() {
     let paxos = ReadWrite::new(of(6, 2), of(6, 5)).expect("2 + 5 > 6");
@@ -110,7 +111,8 @@ fn election_rule_must_meet_itself() {
     assert!(ElectCommit::new(of(6, 4), of(6, 2)).is_err());
 }
 
-/// The condition of the paper, word by word: any two fast quorums and any classic one share a member.
+/// The condition of the paper, word by word: any two fast quorums and any classic one share a
+/// member.
 #[test]
 fn two_fast_quorums_meet_in_every_classic_one_and_smaller_ones_would_not() {
     let meet = |fast: usize, classic: usize, count: usize| {
@@ -138,7 +140,8 @@ fn two_fast_quorums_meet_in_every_classic_one_and_smaller_ones_would_not() {
     assert!(fast(MemberSet::EMPTY, 0).is_err());
 }
 
-/// Two quorums share enough members, a quorum remains without the faulty ones, and one member fewer would not do.
+/// Two quorums share enough members, a quorum remains without the faulty ones, and one member fewer
+/// would not do.
 #[test]
 fn byzantine_quorums_share_enough_and_survive_the_faulty() {
     type Constructor = fn(MemberSet, usize) -> Result<Threshold, TooFewMembers>;
@@ -176,7 +179,7 @@ fn byzantine_quorums_share_enough_and_survive_the_faulty() {
     );
 }
 
-/// Two of three owners to write and two to read are more than three, and still a read misses the write.
+/// R + W > N holds with 2 + 2 > 3, but a read still misses the write.
 #[test]
 fn sloppy_write_can_be_missed_by_a_read() {
     let write = Sloppy::new(MemberSet::first(3), set(0b11000), 2).expect("two of three");
@@ -187,7 +190,7 @@ fn sloppy_write_can_be_missed_by_a_read() {
     // A strict one cannot be.
     assert!(!write.strict().is_quorum(written));
     assert!(ReadWrite::new(read, write.strict()).is_ok());
-    // Strangers never count, and an owner among the stand-ins counts once.
+    // Non-members never count, and an owner among the stand-ins counts once.
     assert!(!write.is_enough(set(0b101000)));
     let twice = Sloppy::new(MemberSet::first(3), MemberSet::first(4), 2).expect("two of three");
     assert!(!twice.is_enough(set(0b00001)));

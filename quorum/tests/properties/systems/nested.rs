@@ -1,4 +1,5 @@
-//! Arrangements of members, against what their papers call a quorum.
+//! Checks weighted, hierarchical, grid, wall and tree systems against the definitions in their
+//! papers.
 
 use proptest::prelude::*;
 use quorum::expression::{Expression, ExpressionError};
@@ -12,7 +13,8 @@ fn set(bits: u64) -> MemberSet {
     MemberSet::from_bits(bits)
 }
 
-/// Compares quorums for all sets of up to 16 members, and has a system meet itself.
+/// Compares the quorums for all sets of up to 16 members, and checks that the system intersects
+/// itself.
 fn check<const STEPS: usize>(
     system: &Expression<STEPS>,
     members: MemberSet,
@@ -84,7 +86,7 @@ fn wrong_votes_are_refused() {
     assert!(weighted_majority::<4>(&[(a, u32::MAX)]).is_ok());
 }
 
-/// Of the groups at each level, each as large as the others, enough have a quorum.
+/// Whether enough of the equally sized groups at each level have a quorum.
 fn has_levels(members: &[Member], levels: &[Level], agreeing: MemberSet) -> bool {
     let Some((level, below)) = levels.split_first() else {
         return agreeing.contains(members[0]);
@@ -176,7 +178,7 @@ fn incomplete_hierarchies_are_refused() {
     );
 }
 
-/// They would be other rules than the levels say, without anybody noticing.
+/// They would silently differ from the system that the levels describe.
 #[test]
 fn hierarchies_with_members_for_only_some_levels_are_refused() {
     let three = Level::majority(3);
@@ -246,7 +248,8 @@ fn wrong_rows_are_refused() {
     }
 }
 
-/// The paper's algorithm: from a member on to either subtree, and without the member to both.
+/// The paper's algorithm: continue into either subtree of a live member, or into both of a missing
+/// one.
 fn has_path(members: &[Member], place: usize, agreeing: MemberSet) -> bool {
     let children =
         [2 * place + 1, 2 * place + 2].map(|child| (child < members.len()).then_some(child));
@@ -259,7 +262,7 @@ fn has_path(members: &[Member], place: usize, agreeing: MemberSet) -> bool {
 }
 
 #[test]
-fn tree_quorums_are_paths_or_what_stands_in_for_them() {
+fn tree_quorums_are_paths_with_subtrees_for_missing_members() {
     for count in 1..=16 {
         let members: MemberSet = (0..count).map(|index| member(3 * index + 2)).collect();
         let listed: Vec<_> = members.iter().collect();
@@ -316,7 +319,7 @@ proptest! {
         check_rows(&in_rows(places));
     }
 
-    /// Whoever meets all reads is a write quorum, and nobody else.
+    /// The write quorums are exactly the sets that intersect all read quorums.
     #[test]
     fn dual_is_the_least_that_meets_all_reads(places in prop::collection::vec(0..4usize, 1..=10)) {
         let count = places.len();

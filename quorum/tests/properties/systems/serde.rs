@@ -1,4 +1,4 @@
-//! Systems come back as they were, and nothing comes in that a constructor would have refused.
+//! Systems round-trip through `serde`, and what a constructor refuses does not deserialize.
 
 use std::fmt::Debug;
 
