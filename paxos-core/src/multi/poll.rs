@@ -36,8 +36,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         &mut self,
         buffer: &'a mut [u8],
     ) -> Result<Option<Frame<'a>>, BufferTooSmall> {
-        let all_members = self.others;
-        self.poll_frame_to(all_members, buffer)
+        let others = self.others;
+        self.poll_frame_to(others, buffer)
     }
 
     /// Like [`poll_frame`](Self::poll_frame), but sends entries only to the `ready` members.
