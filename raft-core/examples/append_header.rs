@@ -1,5 +1,5 @@
-//! Encodes and decodes the header of an append as often as it is told, so that an instruction
-//! counter can say what one costs: see `docs/WIRE.md`.
+//! Encodes and decodes an append header a given number of times, to count its instructions. See
+//! `docs/WIRE.md`.
 
 use std::hint::black_box;
 

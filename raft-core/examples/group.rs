@@ -1,7 +1,8 @@
-//! Three nodes elect a leader, commit a command, lose the leader, elect another one, and read back what was committed.
+//! Three nodes elect a leader, commit a command, lose the leader, elect another one, and read back
+//! what was committed.
 //!
-//! `cargo run --example group`. All of it is one process: the network is a list of frames, each disk a list of records,
-//! and every step takes a millisecond.
+//! Run it with `cargo run --example group`. Everything is in one process: the network is a list of
+//! frames, each disk is a list of records, and each step takes a millisecond.
 
 use std::error::Error;
 
@@ -12,9 +13,9 @@ use raft_core::{Change, Committed, Config, RECORD_HEADER_BYTES_MAX, Raft, ReadOu
 type Done<T = ()> = Result<T, Box<dyn Error>>;
 
 const FRAME_BYTES_MAX: usize = 1_500;
-/// Ten seconds: whatever a group of living nodes is asked for takes less.
+/// Ten simulated seconds, which is more than any step of this example needs.
 const STEPS_MAX: u32 = 10_000;
-/// The log of so short a life fits into its window.
+/// The log of this short run fits in its window.
 const NO_SNAPSHOTS: &str = "nobody here makes snapshots";
 
 struct Frame {
@@ -26,9 +27,9 @@ struct Frame {
 struct Node {
     raft: Raft<Vec<u8>, 3>,
     journal: Vec<Vec<u8>>,
-    /// What the commands have led to. Here it is the commands themselves.
+    /// The state machine: the list of applied commands.
     state: Vec<String>,
-    /// How the last read ended.
+    /// The outcome of the last read.
     outcome: Option<ReadOutcome>,
 }
 
@@ -104,7 +105,7 @@ impl Group {
         Err("the group did not get there in time".into())
     }
 
-    /// Waits for a leader, and says what time it is then.
+    /// Waits for a leader, and returns it with the current time.
     fn leader(&mut self) -> Done<(&mut Node, Instant)> {
         self.run(|nodes| nodes.iter().any(|node| node.raft.is_established()))?;
         let mut nodes = self.nodes.iter_mut();
@@ -112,7 +113,7 @@ impl Group {
         Ok((leader.ok_or("no leader")?, self.now))
     }
 
-    /// Has a command committed, and applied by all nodes.
+    /// Proposes a command, and waits until all nodes have applied it.
     fn commit(&mut self, command: &str) -> Done {
         self.leader()?.0.raft.propose(command.as_bytes())?;
         let has_it = |node: &Node| node.state.iter().any(|applied| applied == command);
@@ -138,7 +139,7 @@ fn main() -> Done {
         now,
     };
 
-    // Newcomers learn the log first, and vote when the leader has heard that they have it.
+    // Add the new nodes as learners, and promote them once they have caught up.
     let (leader, now) = group.leader()?;
     leader
         .raft
@@ -158,11 +159,11 @@ fn main() -> Done {
             .all(|node| node.raft.is_voter() && !node.raft.is_joint())
     })?;
 
-    // The leader is switched off. The other two elect one of them and go on.
+    // Switch off the leader. The other two elect a new one.
     group.nodes.retain(|node| !node.raft.is_leader());
     group.commit("two")?;
 
-    // A read at the node that does not lead sees everything that was committed before.
+    // A read on the follower sees everything that was committed before.
     let now = group.now;
     let follower = group.nodes.iter_mut().find(|node| !node.raft.is_leader());
     let _ticket = follower.ok_or("no follower")?.raft.read(now)?;

@@ -1,5 +1,5 @@
-//! A write whose ticket is gone: the future that held it was cancelled. It may stand on the medium, or half of it, or
-//! nothing.
+//! Writes whose ticket was dropped, for example with a cancelled future. Storage may hold all, part
+//! or none of such a write.
 
 use raft_core::{LogIndex, Recovered};
 
@@ -7,7 +7,7 @@ use crate::support::past::{Past, commands};
 use crate::support::solo::{Said, Solo, ack, append};
 use crate::support::{MEMBERS, WINDOW};
 
-/// A follower that has two entries of term 2 to store, and its driver lost the ticket of that write.
+/// A follower whose driver lost the ticket for a write of two entries of term 2.
 fn abandoned() -> (Solo, Vec<u8>) {
     let mut solo = Past::new(2).log(&[1, 1]).commit(1).start();
     solo.hear(1, 2, &append((2, 1), 1, 1, &commands(3, &[2, 2])));
@@ -40,7 +40,7 @@ fn without_a_write_under_way_nothing_is_abandoned() {
     assert!(solo.raft.poll_persist().is_none());
 }
 
-/// The ticket turns up after all, when the next write is something else.
+/// The lost ticket is returned after all, when the next write has different contents.
 #[test]
 fn ticket_of_an_abandoned_write_proves_nothing() {
     let mut solo = Past::new(2).log(&[1, 1]).commit(1).start();
@@ -70,7 +70,7 @@ fn ticket_of_an_abandoned_write_proves_nothing() {
     assert_eq!(solo.drain().to(3), [ack(4, 1)]);
 }
 
-/// Whatever the medium holds of the abandoned write, the next one stands for everything.
+/// The next write is a full record, whatever storage holds of the abandoned one.
 #[test]
 fn next_write_replaces_what_is_left_of_an_abandoned_one() {
     let (mut solo, record) = abandoned();

@@ -1,5 +1,5 @@
 //! Nearly all tests of this crate, in one program.
-// Calls that have a better one beside them go on working.
+// Deprecated calls must keep working.
 #![allow(deprecated)]
 
 mod abandoned_writes;

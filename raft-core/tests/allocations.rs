@@ -1,5 +1,5 @@
-//! Nothing allocates: not a proposal, not a message, not a write, over ten thousand committed entries in a group of
-//! three whose windows and frames are arrays.
+//! Checks that nothing allocates while a group of three, with arrays for buffers, commits ten
+//! thousand entries.
 
 use clocks::{Duration, Instant};
 use harness::allocator::{Counting, counted};
@@ -25,14 +25,14 @@ struct Frame {
     bytes: [u8; FRAME],
 }
 
-/// Three machines, and the frames between them in a ring.
+/// Three nodes, and a ring buffer of the frames between them.
 struct Trio {
     now: Instant,
     machines: [Machine; NODES],
     frames: [Frame; FRAMES],
     sent: usize,
     received: usize,
-    /// How many commands each has applied, and what a sum over their bytes is.
+    /// The number of commands that each node has applied, and the sum of their bytes.
     applied: [u64; NODES],
     sums: [u64; NODES],
     /// How many bytes were written.
@@ -120,7 +120,7 @@ impl Trio {
                 .sum::<u64>();
         }
         while machine.poll_event().is_some() {}
-        // What everybody has applied may go, as if a snapshot of it were stored.
+        // Compact applied entries, as if a snapshot had been stored.
         let delivered = machine.delivered();
         if delivered.since(machine.base().index) > 64 {
             let index = LogIndex::new(delivered.value() - 32);
@@ -154,12 +154,12 @@ impl Trio {
 
 #[test]
 fn ten_thousand_entries_commit_without_an_allocation() {
-    // A large value, which only a test builds on its stack.
+    // A large value, so box it.
     let mut trio = Box::new(Trio::new());
     let before = counted();
     let mut proposed = 0;
     while trio.applied.iter().any(|applied| *applied < ENTRIES) {
-        // Several in flight, then none: both the batch and the single entry.
+        // Vary the batch size, to cover both batches and single entries.
         for _ in 0..(1 + proposed % 7).min(ENTRIES - proposed) {
             let payload = [proposed as u8; 16];
             trio.machines[0].propose(&payload).expect("there is room");
@@ -178,7 +178,7 @@ fn ten_thousand_entries_commit_without_an_allocation() {
     assert!(trio.sums.iter().all(|sum| *sum == trio.sums[0] && *sum > 0));
 }
 
-/// A counter that counts nothing would prove nothing.
+/// Checks that the allocation counter works.
 #[test]
 fn the_counter_counts() {
     let before = counted();

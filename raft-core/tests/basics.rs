@@ -1,4 +1,4 @@
-//! The whole of it in small: a group forms, agrees, loses its leader, compacts, comes back.
+//! End-to-end smoke tests: bootstrap, replication, failover, snapshots and restart.
 
 use clocks::Duration;
 

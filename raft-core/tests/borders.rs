@@ -1,6 +1,4 @@
-//! Borders: what the rules do at the last value that is allowed and at the first that is not, and
-//! what tells apart two causes of the same thing. Each was once a line that could be changed
-//! without any test noticing (docs/mutants.md).
+//! Boundary cases. Each test kills a mutant that once survived (docs/mutants.md).
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -24,7 +22,7 @@ fn three_and(learners: &[u64]) -> Vec<raft_core::Seat> {
     seats(&voters.chain(learners).collect::<Vec<_>>())
 }
 
-/// A follower of which this room is left is not sent more, what is under way counted.
+/// Entries in flight count against the free space that a follower reported.
 #[test]
 fn entries_under_way_take_up_the_room_of_a_follower() {
     let mut solo = Past::new(1).establish();
@@ -44,7 +42,7 @@ fn entries_under_way_take_up_the_room_of_a_follower() {
         let outcome = solo.drain();
         assert_eq!(sent(outcome), expected, "entry {number}");
     }
-    // The first is there, and the room is what was left behind it. The second is under way.
+    // The first entry is acknowledged, with the space left after it. The second is in flight.
     let round = 1;
     solo.room = entry;
     let outcome = solo.say(2, 1, ack(last + 1, round));
@@ -54,7 +52,7 @@ fn entries_under_way_take_up_the_room_of_a_follower() {
     assert_eq!(sent(outcome), 1);
 }
 
-/// The entries of a write are the same in both forms, and its `Debug` says what it is.
+/// A write's decoded and encoded entries agree, and its `Debug` output is informative.
 #[test]
 fn a_write_says_the_same_in_every_form() {
     let mut solo = Past::new(2).term(1).start();
@@ -77,7 +75,7 @@ fn a_write_says_the_same_in_every_form() {
     assert!(text.contains("after") && text.contains("last"), "{text}");
 }
 
-/// A pre-vote is granted in the term of whoever grants it: a later one is no reason to enter it.
+/// A grant carries the voter's own term, which the candidate must not adopt.
 #[test]
 fn granted_pre_vote_of_a_later_term_is_not_entered() {
     let mut solo = Past::new(2).term(1).start();
@@ -91,7 +89,7 @@ fn granted_pre_vote_of_a_later_term_is_not_entered() {
     assert_eq!(solo.term(), 5, "a refusal teaches the term");
 }
 
-/// After a restart, too, a learner does not stand because others voted in the configuration before.
+/// A restarted learner does not campaign just because the previous configuration had other voters.
 #[test]
 fn learner_did_not_vote_in_the_configuration_before() {
     let past = Past::new(4).members(three_and(&[4]));
@@ -99,13 +97,13 @@ fn learner_did_not_vote_in_the_configuration_before() {
     solo.raft.campaign(solo.now).unwrap();
     assert_eq!(solo.raft.role(), Role::Follower);
     assert!(solo.drain().sent.is_empty());
-    // Whoever voted there does: it is what the configuration before is asked for.
+    // A voter of the previous configuration does campaign.
     let gone = seats(&[(1, Standing::Voter), (2, Standing::Voter)]);
     let mut solo = Past::new(3).items(&[(1, Item::Seats(gone))]).start();
     solo.stand();
 }
 
-/// An entry that is said to hold a configuration, and holds nothing.
+/// A configuration entry with an empty payload.
 #[test]
 fn configuration_of_no_bytes_is_malformed() {
     let mut solo = Past::new(2).term(1).start();
@@ -128,7 +126,7 @@ fn configuration_of_no_bytes_is_malformed() {
     assert_eq!(solo.raft.members().count(), 3);
 }
 
-/// A cut right behind a configuration leaves it in force, and nobody is told that it changed.
+/// Truncating just after a configuration keeps it active, and emits no event.
 #[test]
 fn cut_behind_a_configuration_does_not_touch_it() {
     let log = [
@@ -149,7 +147,7 @@ fn cut_behind_a_configuration_does_not_touch_it() {
     assert_eq!(solo.raft.members().count(), 4);
 }
 
-/// A record of which the medium cannot say whether it is whole, and which is.
+/// `replay_prefix` accepts a record that turns out to be complete.
 #[test]
 fn whole_record_that_may_be_torn_counts_as_whole() {
     let record = Past::new(1).log(&[1, 1]).record();
@@ -161,7 +159,7 @@ fn whole_record_that_may_be_torn_counts_as_whole() {
     }
 }
 
-/// A type for no members, or for more than a member set holds, is the caller's mistake.
+/// `N` must be 1 to 64.
 #[test]
 fn group_sizes_that_no_set_holds_are_refused() {
     fn new<const N: usize>() -> Result<(), RestoreError> {
@@ -174,7 +172,7 @@ fn group_sizes_that_no_set_holds_are_refused() {
     assert_eq!(new::<66>(), Err(RestoreError::MembersOutOfRange));
 }
 
-/// A learner has no vote to give up, so it goes in one step.
+/// A learner has no vote, so removing it needs no joint configuration.
 #[test]
 fn learner_is_removed_in_one_step() {
     let mut solo = Past::new(1).members(three_and(&[4])).establish();
@@ -194,7 +192,7 @@ fn configuration_that_just_fits_a_frame() {
         identity: raft_core::Identity::new(NodeId::new(u64::MAX - id), Incarnation::new(u32::MAX)),
         standing: Standing::Learner,
     };
-    // In the order of their names, as they are encoded.
+    // Sorted by id, as they are encoded.
     let learners: Vec<_> = (0..30).rev().map(learner).collect();
     let changes: Vec<_> = learners
         .iter()
@@ -216,7 +214,7 @@ fn configuration_that_just_fits_a_frame() {
     assert_eq!(reconfigure(needed - 1), Err(error));
 }
 
-/// A group of one, in a type for many.
+/// A group of one, with capacity for 64 members.
 fn leader_alone(frame_bytes_max: usize) -> Raft<Vec<u8>, 64> {
     let config = Past::new(1).frame(frame_bytes_max).config();
     let now = Instant::ZERO;
@@ -230,8 +228,7 @@ fn leader_alone(frame_bytes_max: usize) -> Raft<Vec<u8>, 64> {
     raft
 }
 
-/// That the window is full is told when compaction would help: not whenever something was not compacted yet, and not when
-/// nothing was applied that could go.
+/// `WindowFull` is emitted only if the window is full and has applied entries to compact.
 #[test]
 fn full_window_is_told_when_compaction_would_help() {
     let full = |e: &Event| matches!(e, Event::WindowFull);
@@ -267,7 +264,7 @@ fn full_window_is_told_when_compaction_would_help() {
     );
 }
 
-/// Where a command finds room that is as long as any configuration, a change of the members finds it.
+/// A membership change fits wherever a command as long as the largest configuration does.
 #[test]
 fn change_of_members_needs_the_room_of_its_configuration() {
     let mut solo = Past::new(1).window(2048).establish();
@@ -297,7 +294,8 @@ fn last_index_of_a_snapshot() {
     }
 }
 
-/// The same snapshot of another leader waits too while a piece is being stored; its own piece again does not.
+/// While a chunk is being stored, the same snapshot from another leader waits. A repeat of the
+/// chunk does not.
 #[test]
 fn snapshot_of_another_leader_waits_for_the_piece_that_is_being_stored() {
     let mut solo = Past::new(3).start();
@@ -317,12 +315,12 @@ fn snapshot_of_another_leader_waits_for_the_piece_that_is_being_stored() {
         })
     };
     assert!(offer(&mut solo, 1, 1, piece(0, b"half")).is_some());
-    // The driver may have failed to store it: the same piece is offered again.
+    // The driver may have failed to store it, so the chunk is offered again.
     assert!(offer(&mut solo, 1, 1, piece(0, b"half")).is_some());
     assert!(offer(&mut solo, 2, 2, piece(0, b"half")).is_none());
 }
 
-/// Nor does a snapshot stand for a configuration of no bytes.
+/// A snapshot with an empty configuration.
 #[test]
 fn snapshot_with_a_configuration_of_no_bytes_is_malformed() {
     let mut solo = Past::new(2).term(1).start();
@@ -338,7 +336,7 @@ fn snapshot_with_a_configuration_of_no_bytes_is_malformed() {
     assert_eq!(solo.raft.base().index, LogIndex::ZERO);
 }
 
-/// A pre-vote that was answered leaves nothing behind, whoever asked.
+/// Answering a pre-vote leaves the state unchanged, for members and non-members.
 #[test]
 fn answered_pre_vote_leaves_nothing_behind() {
     for from in [1, 9] {
@@ -356,7 +354,7 @@ fn answered_pre_vote_leaves_nothing_behind() {
     }
 }
 
-/// A voter is no learner that could be promoted.
+/// Only a learner can be promoted.
 #[test]
 fn voter_is_not_promoted() {
     let mut solo = Past::new(1).establish();
@@ -369,7 +367,7 @@ fn voter_is_not_promoted() {
     assert_eq!(solo.last(), last);
 }
 
-/// Members stand in the order of their names, whenever they came.
+/// Members are sorted by id, whenever they were added.
 #[test]
 fn members_stand_in_order() {
     let mut solo = Past::new(3).voters(&[3, 5]).establish();
@@ -384,7 +382,7 @@ fn members_stand_in_order() {
     assert_eq!(members.collect::<Vec<_>>(), [1, 3, 4, 5]);
 }
 
-/// What was read back tells the driver which snapshot to load.
+/// The replayed state tells the driver which snapshot to load.
 #[test]
 fn recovered_state_names_its_snapshot() {
     let past = Past::new(1).base(7, 2, b"seven").log(&[2]);
@@ -394,7 +392,8 @@ fn recovered_state_names_its_snapshot() {
     assert_eq!((snapshot.last, snapshot.size), (entry_id((7, 2)), 5));
 }
 
-/// A heartbeat moves the election timeout without moving the timer: a driver that has set an alarm need not set it again.
+/// Heartbeats extend the election timeout without changing `poll_timeout`, so a driver need not
+/// reset its alarm.
 #[test]
 fn heartbeats_do_not_move_the_alarm() {
     let mut solo = Past::new(2).term(1).start();
@@ -410,7 +409,7 @@ fn heartbeats_do_not_move_the_alarm() {
     assert!(solo.raft.poll_timeout() > alarm, "it was heard since");
 }
 
-/// What the window says of its bytes fits together.
+/// The window's reported sizes are consistent.
 #[test]
 fn bytes_of_the_log_stay_below_their_limit() {
     let mut solo = Past::new(1).window(4096).establish();
@@ -420,7 +419,7 @@ fn bytes_of_the_log_stay_below_their_limit() {
     assert!(solo.raft.log_bytes() <= max && solo.raft.log_bytes() > max / 2);
 }
 
-/// Whose fault a foreign ticket is can be read.
+/// The error message explains the mistake.
 #[test]
 fn foreign_ticket_says_what_it_is() {
     let text = raft_core::error::HandleError::ForeignTicket.to_string();

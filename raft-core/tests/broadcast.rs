@@ -1,4 +1,4 @@
-//! One frame for all who are level: who is named, who is silent, and what it saves.
+//! Broadcast appends: which members are listed, which stay silent, and how many frames it saves.
 
 use std::collections::VecDeque;
 
@@ -13,7 +13,7 @@ use crate::support::solo::{Said, Solo, ack, append, reject};
 
 const FIVE: [u64; 5] = [1, 2, 3, 4, 5];
 
-/// What a node says to several at once: for whom, and what.
+/// Drains a node's broadcasts, as recipients and message.
 fn broadcasts(solo: &mut Solo, ready: Ready<'_>) -> Vec<(Vec<u64>, Said)> {
     let names: Vec<u64> = solo
         .raft
@@ -30,7 +30,7 @@ fn broadcasts(solo: &mut Solo, ready: Ready<'_>) -> Vec<(Vec<u64>, Said)> {
     said
 }
 
-/// The places of these, counted from 0.
+/// A member set with these positions, counted from 0.
 fn places(places: &[usize]) -> MemberSet {
     places
         .iter()
@@ -47,7 +47,7 @@ fn hears(solo: &mut Solo, from: u64, term: u32, members: MemberSet, said: &Said)
     solo.check();
 }
 
-/// A leader whose four followers are level and have acknowledged its first round.
+/// A leader whose four followers are caught up and have acknowledged its first round.
 fn leader() -> Solo {
     let mut solo = Past::new(1).voters(&FIVE).establish();
     solo.drain();
@@ -65,7 +65,7 @@ fn one_frame_serves_all_who_are_level() {
         [(vec![2, 3, 4, 5], said)]
     );
     assert_eq!(solo.sends(), [], "nothing is left to say one to one");
-    // The commit goes the same way, once it is known.
+    // The commit index is broadcast too.
     for peer in [2, 3] {
         solo.hear(peer, 1, &ack(2, 1));
     }
@@ -88,7 +88,7 @@ fn one_frame_serves_all_who_are_level() {
 #[test]
 fn who_is_not_ready_or_not_level_is_left_out() {
     let mut solo = leader();
-    // Node 5 has refused something, and is looked for again.
+    // Node 5 rejects an append, and is probed again.
     solo.raft.propose(b"a").unwrap();
     solo.drain();
     solo.hear(5, 1, &reject(1, 1, 2, (1, 1)));
@@ -101,13 +101,13 @@ fn who_is_not_ready_or_not_level_is_left_out() {
     let sent = solo.sends();
     assert!(sent.iter().any(|(to, _, _)| *to == 4), "{sent:?}");
     assert!(sent.iter().all(|(to, _, _)| *to >= 4), "{sent:?}");
-    // For one alone a broadcast saves nothing.
+    // A single recipient gets no broadcast.
     solo.raft.propose(b"c").unwrap();
     let two = [NodeId::new(2)];
     assert_eq!(broadcasts(&mut solo, Ready::Only(&two)), []);
 }
 
-/// Whoever missed a frame cannot say so. It is left out as soon as its answer is missing.
+/// A follower cannot report a missed frame, so it is left out as soon as a response is missing.
 #[test]
 fn who_does_not_answer_is_served_alone() {
     let mut solo = leader();
@@ -124,13 +124,13 @@ fn who_does_not_answer_is_served_alone() {
             solo.hear(peer, 1, &ack(1, round));
         }
     }
-    // Having answered, it is one of all again.
+    // Once it responds, it is included again.
     solo.hear(5, 1, &ack(1, 3));
     solo.tick(20);
     assert_eq!(broadcasts(&mut solo, Ready::All)[0].0, [2, 3, 4, 5]);
 }
 
-/// The round of an attempt is acknowledged by nobody.
+/// A round that requests quiescence is never acknowledged.
 #[cfg(feature = "quiet")]
 #[test]
 fn refused_silence_leaves_all_level() {
@@ -153,7 +153,7 @@ fn refused_silence_leaves_all_level() {
     assert_eq!(broadcasts(&mut solo, Ready::All)[0].0, [2, 3, 4, 5]);
 }
 
-/// Nobody could know whom places mean before it has the configuration that gives them.
+/// Followers cannot interpret member positions before they have the configuration.
 #[test]
 fn configuration_goes_one_to_one() {
     let mut solo = leader();
@@ -161,7 +161,7 @@ fn configuration_goes_one_to_one() {
     solo.raft.reconfigure(&remove).unwrap();
     assert_eq!(broadcasts(&mut solo, Ready::All), []);
     assert_eq!(solo.sends().len(), 4);
-    // Behind it, everything is said to all.
+    // Later entries are broadcast again.
     solo.raft.propose(b"behind").unwrap();
     assert_eq!(broadcasts(&mut solo, Ready::All).len(), 1);
 }
@@ -177,7 +177,7 @@ fn only_a_leader_speaks_to_all() {
     assert_eq!(broadcasts(&mut solo, Ready::All), []);
 }
 
-/// Everybody has room for what everybody gets, and the frame holds it.
+/// A broadcast fits in one frame and in every recipient's free space.
 #[test]
 fn smallest_room_and_the_frame_bound_what_is_said() {
     let mut solo = Past::new(1).voters(&FIVE).frame(200).establish();
@@ -239,8 +239,8 @@ fn who_is_not_named_or_not_level_is_silent() {
     }
 }
 
-/// One frame that everybody missed made everybody stand for election: the next one found nobody
-/// level, and whoever is not level did not note that its leader lives.
+/// If all followers missed one frame, they all campaigned: the next broadcast did not match their
+/// logs, and so did not reset their election timers.
 #[test]
 fn who_is_not_level_was_deaf_to_its_leader() {
     let beyond = append((4, 1), 3, 2, &[(1, command(5, 1))]);
@@ -254,7 +254,7 @@ fn who_is_not_level_was_deaf_to_its_leader() {
     assert_eq!(solo.raft.role(), raft_core::Role::Follower);
 }
 
-/// Places are those of a configuration: whoever has a later one may stand elsewhere.
+/// Positions refer to one configuration. A node with a later one may be at another position.
 #[test]
 fn who_has_another_configuration_is_silent() {
     let mut solo = follower();
@@ -273,7 +273,7 @@ fn who_has_another_configuration_is_silent() {
     assert_eq!(solo.drain().to(1), [ack(4, 2)]);
 }
 
-/// A leader of a later term is one for everybody; who stays behind is told the term by whom it names.
+/// Every receiver adopts a higher term. A stale leader is told the term by the members it lists.
 #[test]
 fn terms_are_those_of_any_message() {
     let mut solo = follower();
@@ -290,7 +290,7 @@ fn terms_are_those_of_any_message() {
     assert_eq!(solo.drain().sent, [(1, 2, Said::VoteReply(false))]);
 }
 
-/// Whatever the bits say, nothing happens that an append could not do.
+/// No member set lets a broadcast do more than an append could.
 #[test]
 fn frames_that_make_no_sense_are_dropped() {
     let mut solo = follower();
@@ -319,12 +319,12 @@ fn frames_that_make_no_sense_are_dropped() {
     assert!(solo.drain().sent.is_empty());
 }
 
-/// A medium on which one frame reaches everybody, unless it gets lost on the way to somebody.
+/// A shared channel: each frame reaches all nodes, unless it is lost for some.
 struct Air {
     world: World,
     is_shared: bool,
     heard: VecDeque<(u64, u64, Vec<u8>)>,
-    /// Frames that were sent, one for each that is for several.
+    /// The number of frames sent. A broadcast counts once.
     frames: usize,
     bytes_max: usize,
     loses: fn(frame: usize, to: u64) -> bool,
@@ -406,7 +406,7 @@ impl Air {
         }
     }
 
-    /// Commits so many entries of 16 bytes, so many at a time; returns the frames that took.
+    /// Commits `count` entries of 16 bytes, `at_once` at a time. Returns the number of frames.
     fn commit(&mut self, count: usize, at_once: usize) -> usize {
         let before = self.frames;
         for _ in 0..count / at_once {
@@ -422,13 +422,13 @@ impl Air {
     }
 }
 
-/// Frames for a hundred entries, one to one and broadcast.
+/// The frames for a hundred entries, by unicast and by broadcast.
 fn compare(size: u64, frame: usize, at_once: usize) -> (usize, usize) {
     let count = |is_shared| Air::new(size, frame, is_shared).commit(100, at_once);
     (count(false), count(true))
 }
 
-/// Each entry, one at a time: entry, answers, and that it is committed.
+/// A single entry takes the append, the acknowledgements and the commit update.
 #[test]
 fn frames_on_the_air() {
     println!("frames for 100 entries of 16 bytes | one to one | broadcast");
@@ -446,7 +446,7 @@ fn frames_on_the_air() {
     }
 }
 
-/// A frame of a radio carries header, set, and an entry of some bytes.
+/// A small radio frame has room for the header, the member set and a short entry.
 #[test]
 fn broadcast_fits_a_frame_of_a_radio() {
     let set = places(&[1, 2, 4]);
@@ -460,7 +460,7 @@ fn broadcast_fits_a_frame_of_a_radio() {
     assert!(air.bytes_max <= 72, "{}", air.bytes_max);
 }
 
-/// Frames get lost on the way to one or the other; with the next heartbeats all are level again.
+/// Followers that lose frames catch up with the next heartbeats.
 #[test]
 fn who_misses_frames_is_brought_level() {
     for size in [3, 5] {
@@ -476,7 +476,7 @@ fn who_misses_frames_is_brought_level() {
         for id in air.world.ids() {
             assert_eq!(air.world.host(id).applied.len(), 40, "node {id} of {size}");
         }
-        // All are level: one frame serves them again.
+        // All are caught up, so one frame serves them again.
         let before = air.frames;
         air.world.raft(1).propose(b"and then").unwrap();
         air.settle();
@@ -484,7 +484,7 @@ fn who_misses_frames_is_brought_level() {
     }
 }
 
-/// A node that hears nothing of what is for several is served one to one.
+/// A node that receives no broadcasts is served by unicast.
 #[test]
 fn who_hears_no_broadcast_follows_all_the_same() {
     let mut air = Air::new(3, 4096, true);

@@ -1,4 +1,4 @@
-//! Broadcasts as bytes: the set of members has one form.
+//! The encoding of broadcasts. Each member set has exactly one.
 
 use quorum::{Member, MemberSet};
 use raft_core::Broadcast;
@@ -7,7 +7,7 @@ use raft_core::wire::{self, Frame};
 use crate::support::past::command;
 use crate::support::solo::{Said, append};
 
-/// The places of these, counted from 0.
+/// A member set with these positions, counted from 0.
 fn places(places: &[usize]) -> MemberSet {
     places
         .iter()
@@ -25,13 +25,13 @@ fn sets_are_written_in_one_way() {
             let bytes = wire::encode_broadcast(&broadcast, &mut frame).unwrap();
             assert_eq!(bytes.len(), wire::encoded_broadcast_len(&broadcast));
             assert_eq!(wire::decode_frame(bytes), Ok(Frame::Many(broadcast)));
-            // Whoever knows of no broadcasts passes it over.
+            // The plain decoder refuses a broadcast.
             let kind = wire::DecodeError::UnknownKind(bytes[0]);
             assert_eq!(wire::decode(bytes), Err(kind));
             for len in 0..41 {
                 assert!(wire::decode_frame(&bytes[..len]).is_err(), "{len}");
             }
-            // A set of another length than it needs.
+            // An overlong set.
             let mut longer = bytes.to_vec();
             longer[1] += 1;
             longer.insert(20 + usize::from(bytes[1]), 0);

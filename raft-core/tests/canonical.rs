@@ -1,5 +1,4 @@
-//! Canonical forms: equal for equal situations, different for different ones, and equal machines
-//! go on equally.
+//! Canonical forms: equal for equivalent states, different otherwise, and preserved by equal input.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -18,7 +17,7 @@ fn form(raft: &Machine) -> Vec<u64> {
     form_with(raft, &AsTheyAre)
 }
 
-/// The names of two nodes exchanged.
+/// Swaps the ids of two nodes.
 struct Exchanged(u64, u64);
 
 impl Names for Exchanged {
@@ -31,7 +30,7 @@ impl Names for Exchanged {
     }
 }
 
-/// Seen from where the group began, without what chance drew then.
+/// Counts indexes and terms from an offset, and ignores random ids.
 struct FromTheBeginning(LogIndex, Term);
 
 impl Names for FromTheBeginning {
@@ -68,7 +67,7 @@ fn after(now: Instant, millis: u64) -> Instant {
     now.saturating_add(Duration::from_millis(millis))
 }
 
-/// Everything that a machine sends and then is, in canonical form.
+/// The canonical forms of a node's outgoing messages and of its resulting state.
 fn goes_on(raft: &mut Machine, now: Instant) -> Vec<Vec<u64>> {
     let me = raft.identity().node;
     let mut said = Vec::new();
@@ -126,7 +125,7 @@ fn a_group_looks_as_it_did_before_from_where_it_is_now() {
         world.propose(&[command]);
     }
     let after = forms(&mut world);
-    // The leader still knows where its office began, the others do not.
+    // Only the leader remembers the first index of its term.
     assert_eq!(before[1..], after[1..]);
     world.propose(b"one that stays in the log");
     world.settle();
@@ -154,7 +153,7 @@ fn what_matters_is_part_of_the_form() {
     forms.push(form(raft));
     let _ = raft.poll_transmit(after(now, 1_000), Ready::All).unwrap();
     forms.push(form(raft));
-    // A leader with one command more, being written, written, sent.
+    // A leader with a new command: proposed, being written, durable, sent.
     let raft = world.raft(1);
     raft.propose(b"x").unwrap();
     forms.push(form(raft));
@@ -169,7 +168,7 @@ fn what_matters_is_part_of_the_form() {
     forms.push(form(raft));
     for (place, one) in forms.iter().enumerate() {
         for other in &forms[place + 1..] {
-            // 99 ms are within the stickiness period: nothing has changed there.
+            // 99 ms is within the stickiness period, so the form is unchanged.
             let is_same_by_right = place == 1 && *other == forms[3];
             assert!(one != other || is_same_by_right, "form {place}");
         }
@@ -178,8 +177,8 @@ fn what_matters_is_part_of_the_form() {
 
 #[test]
 fn renamed_groups_have_the_forms_of_each_other() {
-    // Nodes 2 and 3 differ in their lives, so only the leader's view can be compared whole:
-    // exchanging them twice is nothing, exchanging them once is something else.
+    // Nodes 2 and 3 have different incarnations, so only the leader's form can be compared.
+    // Swapping them twice changes nothing, and swapping them once does.
     let world = World::group(3);
     let leader = world.hosts[0].raft.as_ref().unwrap();
     struct Twice;
@@ -227,9 +226,8 @@ fn messages_have_forms() {
     );
 }
 
-/// Two machines with equal forms, one of them later and with other counters, answer every input
-/// equally: here, every machine of a history and itself after its clock was set forward with
-/// nothing due.
+/// Nodes with equal forms respond equally to every input. Each node of a run is compared with a
+/// copy whose clock was advanced without firing a timer.
 #[test]
 fn equal_forms_go_on_equally() {
     let mut compared = 0;

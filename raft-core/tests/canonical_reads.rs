@@ -1,4 +1,4 @@
-//! Canonical forms of machines that read: what is numbered anew, and what answers are compared with.
+//! Canonical forms of nodes with pending reads.
 
 use clocks::{Duration, Instant};
 use raft_core::Ready;
@@ -16,7 +16,7 @@ fn after(now: Instant, millis: u64) -> Instant {
     now.saturating_add(Duration::from_millis(millis))
 }
 
-/// Questions are told apart.
+/// Keeps ReadIndex nonces and numbers.
 struct Asking;
 
 impl Names for Asking {
@@ -25,7 +25,7 @@ impl Names for Asking {
     }
 }
 
-/// Times are told apart.
+/// Keeps all times.
 struct Timed;
 
 impl Names for Timed {
@@ -34,7 +34,7 @@ impl Names for Timed {
     }
 }
 
-/// A follower that has asked for an index, as often as this before, each time without an answer.
+/// A follower that has started `before` reads, and got no reply.
 fn asked(world: &World, before: usize) -> Machine {
     let mut raft = world.hosts[1].raft.clone().expect("it runs");
     let now = world.now;
@@ -54,7 +54,7 @@ fn which_question_is_open_shows_only_where_questions_are_told_apart() {
     assert_ne!(form(&one, &AsTheyAre), form(&other, &AsTheyAre));
     let _ = other.read(world.now).expect("it knows a leader");
     assert_eq!(form(&one, &Asking), form(&other, &Asking));
-    // What waits is asked in one question, and what comes later in the next.
+    // Pending reads share one request, and later ones go into the next.
     let (one, other) = (asked(&world, 1), asked(&world, 2));
     assert_ne!(form(&one, &AsTheyAre), form(&other, &AsTheyAre));
 }

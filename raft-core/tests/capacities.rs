@@ -1,4 +1,4 @@
-//! Members that differ: what the leader knows of them before it lets something into the log.
+//! Members with different limits: what the leader checks before it appends an entry.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -20,7 +20,8 @@ fn member<const N: usize>(id: u64) -> Box<dyn Peer> {
     Driven::<N>::boxed(&past, past.config())
 }
 
-/// The leader took a fourth member although the others hold three: nothing was committed any more.
+/// The leader added a fourth member although the others could hold three, and nothing committed
+/// again.
 #[test]
 fn configuration_that_the_others_cannot_hold() {
     let mut group = Mixed::new(vec![member::<5>(1), member::<3>(2), member::<3>(3)]);
@@ -42,7 +43,7 @@ fn configuration_that_the_others_cannot_hold() {
     assert_eq!(group.peer(3).applied().len(), 1);
 }
 
-/// An entry was longer than the frames of the next leader, which could not bring the others level.
+/// An entry was too long for the next leader's frames, so the others could not catch up.
 #[test]
 fn entry_that_the_next_leader_cannot_send() {
     let short = |id| {
@@ -51,7 +52,7 @@ fn entry_that_the_next_leader_cannot_send() {
     };
     let mut group = Mixed::new(vec![member::<3>(1), short(2), short(3)]);
     group.elect(1);
-    // It asked together with its request for votes: nothing had to pass in office.
+    // The handshake went out with the vote requests, so the limit is known from the start.
     let payload_bytes_max = 1500 - 40 - 8;
     assert_eq!(group.peer(1).payload_bytes_max(), payload_bytes_max);
     let refused = ProposeError::TooLarge { payload_bytes_max };
@@ -68,7 +69,8 @@ fn entry_that_the_next_leader_cannot_send() {
     assert_eq!(group.peer(3).applied().len(), 1);
 }
 
-/// A learner with short frames lacked an entry that none of them carries. It was promoted, and never came level.
+/// A learner lacked an entry that was too long for its frames. It was promoted, and never caught
+/// up.
 #[test]
 fn promoted_learner_lacks_an_entry_longer_than_its_frames() {
     let short = Past::new(4).frame(1500);
@@ -93,14 +95,15 @@ fn promoted_learner_lacks_an_entry_longer_than_its_frames() {
     let now = group.now;
     group.peer(1).change(now, &promote).expect("it is level");
     group.run(100);
-    // Of four voters three are up, so each of them counts.
+    // Three of four voters are up, so all of them are needed.
     group.down = vec![3];
     let last = group.peer(1).propose(b"after").expect("it leads").index;
     group.run(1000);
     assert!(group.peer(1).status().commit >= last);
 }
 
-/// A witness keeps no payloads, so its small window is no reason to refuse a change while a voter lacks long entries.
+/// A witness stores no payloads, so its small window does not block a change while a voter lacks
+/// long entries.
 #[cfg(feature = "witnesses")]
 #[test]
 fn small_witness_stops_no_change() {
@@ -122,7 +125,7 @@ fn small_witness_stops_no_change() {
     group.peer(1).change(now, &newcomer).expect("it leads");
 }
 
-/// A member was lent an entry that is too long for it, again and again, and never got the snapshot.
+/// A member was repeatedly served an entry that was too long for it, and never got the snapshot.
 #[test]
 fn loan_that_a_member_cannot_take() {
     let mut small = Past::new(2).frame(500).start();
@@ -160,7 +163,8 @@ fn loan_that_a_member_cannot_take() {
     assert_eq!(lend(400), Ok(NodeId::new(2)));
 }
 
-/// A group is as patient as its founder was. A leader with slower heartbeats was deposed again and again.
+/// The group's stickiness comes from the bootstrap node. A leader with slower heartbeats was
+/// deposed repeatedly.
 #[test]
 fn heartbeats_slower_than_the_patience_of_the_group() {
     let slow = Config::builder(NodeId::new(1))
@@ -176,7 +180,7 @@ fn heartbeats_slower_than_the_patience_of_the_group() {
     assert_eq!(group.peer(1).status().term, term);
 }
 
-/// Half of one microsecond is none: a leader that took over such a group was to be woken at once, for ever.
+/// Half of a 1 µs stickiness is zero, so the leader's heartbeat timer fired in a busy loop.
 #[test]
 fn heartbeats_of_a_group_without_patience_never_rested() {
     let mut solo = Past::new(1).stickiness(1).establish();
@@ -185,7 +189,8 @@ fn heartbeats_of_a_group_without_patience_never_rested() {
     assert_eq!(next, solo.now.saturating_add(ms(20)));
 }
 
-/// A group that was founded with ten seconds took ten seconds to replace a leader, whatever its members were set to.
+/// A group bootstrapped with a timeout of ten seconds always took that long to fail over, whatever
+/// its members' settings.
 #[test]
 fn failover_could_never_be_made_faster() {
     let patient = |id| {
@@ -208,7 +213,7 @@ fn failover_could_never_be_made_faster() {
     assert!(group.leader().is_some());
 }
 
-/// Of three voters one was down and the operator removed another: the two that were left had no majority.
+/// One of three voters was down and the operator removed another, which left no majority.
 #[test]
 fn healthy_member_removed_while_another_is_down() {
     let mut group = Mixed::new(vec![member::<5>(1), member::<5>(2), member::<5>(3)]);
@@ -235,7 +240,7 @@ fn healthy_member_removed_while_another_is_down() {
     assert_eq!(group.peer(1).seats().len(), 2);
 }
 
-/// A founder let in a voter that never answered, and could not even take that back.
+/// The bootstrap node added a voter that never responded, and could not undo the change.
 #[test]
 fn voter_that_never_answered_is_let_in() {
     let past = Past::new(1).voters(&[1]);
@@ -267,7 +272,8 @@ fn voter_that_never_answered_is_let_in() {
     assert!(group.peer(1).status().role == Role::Leader);
 }
 
-/// A member of the first version answers no greeting. The others know no limits of it, and write nothing newer.
+/// A member on the first version ignores handshakes. The others assume no limits for it, and use no
+/// newer format.
 #[test]
 fn member_of_the_first_version_stands_for_no_limits() {
     let past = Past::new(3);
@@ -283,7 +289,8 @@ fn member_of_the_first_version_stands_for_no_limits() {
     assert_eq!(group.peer(3).applied().len(), 1);
 }
 
-/// A voter was down when its leader began to lead, and so it counted as one without limits. The group grew beyond what it holds.
+/// A voter was down when the leader was elected, so its limits were unknown. The group grew beyond
+/// them.
 #[test]
 fn silent_voter_cannot_hold_the_members_that_came_meanwhile() {
     let voter = |id| Past::new(id).voters(&[1, 2, 3, 4]);
@@ -294,7 +301,7 @@ fn silent_voter_cannot_hold_the_members_that_came_meanwhile() {
     group.elect(1);
     let newcomer = [Change::AddLearner(identity(5))];
     let silent = Err(ChangeError::Stranger(NodeId::new(4)));
-    // For longer than it takes to know a member of the first version.
+    // Wait longer than it takes to classify a member as running the first version.
     for _ in 0..5 {
         group.run(1000);
         let now = group.now;
@@ -314,7 +321,7 @@ fn silent_voter_cannot_hold_the_members_that_came_meanwhile() {
     assert!(group.peer(1).status().commit >= last);
 }
 
-/// A silent voter may be removed, and the operator may know that it holds as many members as the others.
+/// A silent voter can be removed, or the operator can force the change.
 #[test]
 fn group_with_a_silent_voter_is_changed_all_the_same() {
     let new = || {
@@ -335,14 +342,15 @@ fn group_with_a_silent_voter_is_changed_all_the_same() {
         .expect("the operator knows better");
 }
 
-/// A voter of the first version never greets. It is known by the heartbeats that it answers, also when it is down afterwards.
+/// A voter on the first version sends no handshake. It is recognised by the heartbeats that it
+/// acknowledges, and that holds if it is down later.
 #[test]
 fn group_with_a_voter_of_the_first_version_grows() {
     let past = Past::new(3);
     let old = Driven::<5>::old(&past, past.config());
     let mut group = Mixed::new(vec![member::<5>(1), member::<5>(2), old]);
     group.elect(1);
-    // More heartbeats than are counted.
+    // Enough heartbeats to overflow the counter.
     group.run(5300);
     group.down = vec![3];
     group.run(500);
@@ -351,7 +359,7 @@ fn group_with_a_voter_of_the_first_version_grows() {
     group.peer(1).change(now, &newcomer).expect("it leads");
 }
 
-/// A silent group sends no heartbeats by which a voter of the first version could be known.
+/// A quiescent group sends no heartbeats by which to recognise a voter on the first version.
 #[cfg(feature = "quiet")]
 #[test]
 fn silent_group_with_a_voter_of_the_first_version_grows() {
@@ -367,7 +375,7 @@ fn silent_group_with_a_voter_of_the_first_version_grows() {
     group.peer(1).change(now, &newcomer).expect("it leads");
 }
 
-/// Where the leader's driver sends no greetings nobody can answer one.
+/// If the leader's driver sends no handshakes, no member can answer one.
 #[test]
 fn group_whose_drivers_never_greet_grows_while_a_voter_is_down() {
     let old = |id| Driven::<5>::old(&Past::new(id), Past::new(id).config());
@@ -380,7 +388,7 @@ fn group_whose_drivers_never_greet_grows_while_a_voter_is_down() {
     group.peer(1).change(now, &newcomer).expect("it leads");
 }
 
-/// Without the promise the leader waits: for the heartbeats of the first version, and for the voter that is down.
+/// Without `members_alike` the leader waits, both for the old voter and for the one that is down.
 #[test]
 fn group_of_members_that_are_alike_grows_before_they_have_greeted() {
     let grow = |first: Past| {
@@ -401,7 +409,7 @@ fn group_of_members_that_are_alike_grows_before_they_have_greeted() {
     assert_eq!(grow(promised), Ok(()));
 }
 
-/// One that comes back with other settings says so to the leader that it follows.
+/// A member that restarts with other settings tells its leader.
 #[test]
 fn member_that_comes_back_smaller_tells_its_leader() {
     let mut group = Mixed::new(vec![member::<3>(1), member::<3>(2), member::<3>(3)]);

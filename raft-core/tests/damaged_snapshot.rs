@@ -1,4 +1,4 @@
-//! A snapshot of which a stored piece was damaged before the last one came.
+//! A snapshot with a stored chunk that is corrupted before the last one arrives.
 
 use quorum::NodeId;
 use raft_core::Receipt;
@@ -8,7 +8,7 @@ use crate::support::solo::{Said, Solo, reject};
 
 const SNAPSHOT: &[u8] = b"snapshot";
 
-/// The half of the snapshot that begins here arrives; the driver has taken it and not reported yet.
+/// Delivers the half of the snapshot at `offset`. The driver has not reported it yet.
 fn half(solo: &mut Solo, offset: usize) -> Receipt {
     let half = Said::Chunk {
         last: (5, 1),
@@ -24,7 +24,7 @@ fn half(solo: &mut Solo, offset: usize) -> Receipt {
     })
 }
 
-/// How much of the snapshot the leader is told of.
+/// The number of stored bytes that the follower reports.
 fn told(solo: &mut Solo) -> Option<u64> {
     solo.drain().to(1).iter().find_map(|said| match said {
         Said::Ack {
@@ -35,7 +35,7 @@ fn told(solo: &mut Solo) -> Option<u64> {
     })
 }
 
-/// The driver refused the last piece, as it is told to, and got that piece again and again.
+/// The driver refused the last chunk, as documented, and was then sent that chunk forever.
 #[test]
 fn damaged_piece_was_never_replaced() {
     let mut solo = Past::new(2).start();
@@ -57,7 +57,7 @@ fn damaged_piece_was_never_replaced() {
     assert_eq!(solo.raft.snapshot().last.index.value(), 5);
 }
 
-/// An acknowledgement of nothing, which the first version of the frames has already, makes any leader begin anew.
+/// Acknowledging zero bytes restarts the transfer, even on a leader of the first version.
 #[test]
 fn leader_begins_anew_when_nothing_is_stored() {
     let mut solo = Past::new(1).base(8, 1, &[7; 9000]).lead();

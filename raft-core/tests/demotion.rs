@@ -1,4 +1,4 @@
-//! A voter becomes a learner: through a joint configuration, and the leader too.
+//! Demoting a voter, including the leader, to a learner through joint consensus.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -51,7 +51,7 @@ fn demoted_voter_counts_in_the_old_majority_until_the_change_ends() {
     );
 }
 
-/// A change may take the vote of one and give it to another.
+/// One change can demote one member and promote another.
 #[test]
 fn vote_moves_from_one_member_to_another() {
     let group = seats(&[
@@ -77,7 +77,7 @@ fn vote_moves_from_one_member_to_another() {
     assert!(!solo.raft.is_joint());
 }
 
-/// A demoted node receives the log, and stands for nothing.
+/// A demoted node receives the log, and does not campaign.
 #[test]
 fn demoted_node_follows_and_does_not_stand() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
@@ -101,7 +101,7 @@ fn demoted_node_follows_and_does_not_stand() {
     assert_eq!(world.raft(1).commit(), before);
 }
 
-/// D-61: a leader that demoted itself stayed in office.
+/// D-61: a leader that demoted itself did not step down.
 #[test]
 fn leader_that_demoted_itself_stayed() {
     let mut solo = Past::new(1).voters(&[1, 2]).establish();
@@ -127,7 +127,7 @@ fn leader_that_demoted_itself_stayed() {
     assert_eq!(outcome.to(2).last(), Some(&ack(4, 1)));
 }
 
-/// D-61: the others elect one of those that vote, and the demoted one follows it.
+/// D-61: the voters elect a new leader, and the demoted one follows it.
 #[test]
 fn group_goes_on_without_the_vote_of_its_leader() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
@@ -142,7 +142,7 @@ fn group_goes_on_without_the_vote_of_its_leader() {
     assert_eq!(world.raft(1).leader(), Some(NodeId::new(leader)));
 }
 
-/// D-53: the newest log is on a node that its own uncommitted entry demotes; it must stand.
+/// D-53: the newest log is on a node that its own uncommitted entry demotes. It must campaign.
 #[test]
 fn newest_log_on_a_demoted_node() {
     let leaving = seats(&[(1, Standing::Demoted), (2, Standing::Voter)]);
@@ -152,14 +152,14 @@ fn newest_log_on_a_demoted_node() {
     solo.run_for_office();
     solo.say(2, 2, Said::VoteReply(true));
     assert!(solo.raft.is_leader());
-    // Committed, it does not.
+    // Once the demotion is committed, it does not.
     let mut solo = Past::new(1).voters(&[1, 2]).items(&log).commit(2).start();
     solo.pass(1000);
     solo.raft.campaign(solo.now).unwrap();
     assert!(solo.drain().is_silent());
 }
 
-/// Who was demoted by an entry that is overwritten has its vote again.
+/// A node is a voter again if the entry that demoted it is overwritten.
 #[test]
 fn demotion_is_taken_back_with_its_entry() {
     let group = seats(&[

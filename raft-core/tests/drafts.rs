@@ -1,4 +1,4 @@
-//! Frames that lack a piece of the snapshot: none can be sent before it has that. And buffers that are shorter than a frame.
+//! `poll_draft`: a chunk cannot be sent without its data, and buffers may be shorter than a frame.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -10,7 +10,7 @@ use crate::support::solo::{Solo, ack, reject};
 use crate::support::{FRAME, Frame, MEMBERS, Machine, World};
 
 const SNAPSHOT: &[u8] = b"everything up to entry 5";
-/// The shortest buffer for a piece of the snapshot: 61 + C in `docs/sizing.md`.
+/// The shortest buffer for a snapshot chunk: 61 + C in `docs/sizing.md`.
 const SHORTEST: usize = 61 + 13 + 16 * MEMBERS;
 
 /// A leader of which node 2 needs the snapshot, and node 3 an entry.
@@ -28,7 +28,7 @@ fn leader() -> Solo {
     solo
 }
 
-/// Everything that leaves, with the pieces that `fill` knows: to whom, and the piece.
+/// Drains and fills all drafts. Returns each receiver, and the chunk data if any.
 fn sent(
     raft: &mut Machine,
     now: Instant,
@@ -48,7 +48,7 @@ fn sent(
             "nothing is missing any more"
         );
         if frame.bytes[0] >> 4 != wire::VERSION {
-            // A greeting is no message.
+            // Skip capability handshakes.
             continue;
         }
         let piece = match wire::decode(frame.bytes).unwrap().body {
@@ -75,7 +75,7 @@ fn frame_left_with_what_the_buffer_held_before() {
     assert!(all.contains(&(2, Some(SNAPSHOT.to_vec()))), "{all:?}");
     let others: Vec<_> = all.into_iter().filter(|(to, _)| *to != 2).collect();
     assert!(!others.is_empty());
-    // A driver that reads from a file gives the piece alone; one that has it no more sends nothing.
+    // If the supplied bytes do not cover the chunk, it is not sent.
     assert_eq!(with(0, &SNAPSHOT[..SNAPSHOT.len() - 1]), others);
     assert_eq!(with(1, SNAPSHOT), others);
     assert_eq!(with(u64::MAX, &[]), others);
@@ -94,7 +94,7 @@ fn piece_that_was_not_there_is_wanted_again() {
             .iter()
             .all(|(_, piece)| piece.is_none())
     );
-    // It answers that contact, so the piece before is lost.
+    // It answers that heartbeat, which shows that the chunk was lost.
     ack(0, 2).with(2, solo.term(), u32::MAX, |message| {
         solo.raft
             .handle_message(later, NodeId::new(2), message)
@@ -104,7 +104,7 @@ fn piece_that_was_not_there_is_wanted_again() {
     assert!(all.contains(&(2, Some(SNAPSHOT.to_vec()))), "{all:?}");
 }
 
-/// The older call cannot keep a driver from sending the gap; but nothing of another frame leaves in it.
+/// `poll_frame` cannot stop a driver from sending an unfilled chunk, but it leaks no old bytes.
 #[test]
 #[allow(deprecated)]
 fn unfilled_frame_of_the_older_call_holds_zeros() {
@@ -123,7 +123,7 @@ fn unfilled_frame_of_the_older_call_holds_zeros() {
     assert_eq!(pieces, 1);
 }
 
-/// The leader speaks through a buffer of this length until it is silent; says how many frames that took.
+/// Drains the leader through a buffer of this length. Returns the number of frames.
 fn speak_through(world: &mut World, buffer_bytes: usize) -> usize {
     let (now, mut buffer) = (world.now, vec![0; buffer_bytes]);
     let snapshot = world.host(1).snapshot.clone();
@@ -147,7 +147,7 @@ fn speak_through(world: &mut World, buffer_bytes: usize) -> usize {
     unreachable!("it falls silent")
 }
 
-/// How long a buffer the leader asks for, where it is given this one; and that this changes nothing.
+/// The size that the leader asks for when given this buffer. Checks that the error changes nothing.
 fn needed(world: &mut World, ready: Ready<'_>, buffer_bytes: usize) -> Option<usize> {
     let (now, before) = (world.now, world.raft(1).clone());
     let mut raft = before.clone();

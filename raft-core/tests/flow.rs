@@ -1,4 +1,4 @@
-//! How much may be under way, and that whatever was counted is given back.
+//! Flow control: the limits hold, and everything that was counted is released.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -14,7 +14,7 @@ fn two_messages(builder: ConfigBuilder) -> ConfigBuilder {
     builder.in_flight(2, u32::MAX)
 }
 
-/// Any number of appends, of one frame together.
+/// Any number of appends, with at most one frame's bytes in total.
 fn one_frame(builder: ConfigBuilder) -> ConfigBuilder {
     builder.in_flight(u16::MAX, FRAME as u32)
 }
@@ -50,7 +50,7 @@ fn as_many_appends_leave_as_are_allowed() {
     assert_eq!(in_flight(&solo, 2).bytes as usize, 2 * encoded(9));
 }
 
-/// What waited for the window leaves together.
+/// Entries that waited for the in-flight limit are sent as one batch.
 #[test]
 fn what_waits_gathers() {
     let mut solo = Past::new(1).set(two_messages).establish();
@@ -75,12 +75,12 @@ fn as_many_bytes_leave_as_are_allowed() {
     // Each that is acknowledged makes room for one more.
     let outcome = solo.say(2, 1, ack(last + 1, 1));
     assert_eq!(carried(&outcome), [1]);
-    // A smaller one finds room where the next in the log does not, and waits its turn.
+    // A short entry would fit, but must wait for the longer one before it.
     solo.raft.propose(b"x").unwrap();
     assert_eq!(carried(&solo.drain()), []);
 }
 
-/// The bound of one follower is not that of another.
+/// Each follower has its own limit.
 #[test]
 fn members_are_counted_apart() {
     let mut solo = Past::new(1).set(two_messages).establish();
@@ -105,8 +105,7 @@ fn everything_acknowledged_is_not_in_flight() {
     }
 }
 
-/// C-39: with the window full and all of it lost, nothing was sent any more by which that would
-/// have been noticed.
+/// C-39: when a full in-flight window was lost, nothing more was sent that could reveal the loss.
 #[test]
 fn full_window_that_was_lost_stopped_the_flow() {
     let mut solo = Past::new(1).set(two_messages).establish();
@@ -131,12 +130,12 @@ fn lost_acknowledgements_kept_the_window_full() {
     propose(&mut solo, 4, 9);
     solo.tick(20);
     solo.drain();
-    // The answer to the heartbeat says what both acknowledgements said.
+    // The heartbeat's response covers both lost acknowledgements.
     let outcome = solo.say(2, 1, ack(last + 2, 2));
     assert_eq!(carried(&outcome), [2]);
 }
 
-/// A commit is told whether the window is full or not.
+/// The commit index is sent even when the in-flight window is full.
 #[test]
 fn commit_passes_a_full_window() {
     let mut solo = Past::new(1).set(two_messages).establish();
@@ -169,8 +168,8 @@ fn unreachable_member_has_nothing_in_flight() {
     assert_eq!(carried(&outcome), [4], "all that is left");
 }
 
-/// Entries in flight were compacted: how long they were is not known, and they stay counted until
-/// what came after them is acknowledged.
+/// The size of compacted entries is unknown, so they stay counted until later ones are
+/// acknowledged.
 #[test]
 fn compacted_entries_stay_in_flight() {
     let mut solo = Past::new(1).set(two_messages).establish();
@@ -185,7 +184,7 @@ fn compacted_entries_stay_in_flight() {
     assert_eq!(in_flight(&solo, 2), InFlight::default());
 }
 
-/// C-40: a member that the window held back was overtaken by the compaction.
+/// C-40: the log was compacted past a member that flow control had held back.
 #[test]
 fn member_that_was_held_back_was_overtaken() {
     let mut solo = Past::new(1).set(two_messages).establish();
@@ -201,7 +200,7 @@ fn member_that_was_held_back_was_overtaken() {
     );
 }
 
-/// Another leader, or the same in another term, begins with nothing in flight.
+/// A new term starts with nothing in flight.
 #[test]
 fn next_term_of_office_begins_with_an_empty_window() {
     let mut solo = Past::new(1).set(two_messages).establish();
@@ -217,7 +216,7 @@ fn next_term_of_office_begins_with_an_empty_window() {
     assert_eq!(in_flight(&solo, 2), InFlight::default());
 }
 
-/// The narrowest window there can be: a group that loses frames comes to an end all the same.
+/// With the smallest in-flight limit, a group that loses frames still makes progress.
 #[test]
 fn narrowest_window_of_a_group_that_loses_frames() {
     let mut pasts = [1, 2, 3].map(Past::new);
@@ -260,7 +259,7 @@ fn window_too_small_for_one_frame_is_refused() {
     assert_eq!(build(0, needed), refused);
 }
 
-/// Two entries of 100 bytes may wait.
+/// Allows two uncommitted entries of 100 bytes.
 fn two_entries(builder: ConfigBuilder) -> ConfigBuilder {
     builder.uncommitted_bytes_max(2 * 108)
 }
@@ -284,7 +283,7 @@ fn proposals_wait_for_commits() {
     assert_eq!(refused(&mut solo, 0), Some(216));
     assert_eq!(solo.raft, before);
     assert_eq!(solo.raft.uncommitted_bytes(), 216);
-    // Whose copies they are does not matter, only that they are committed.
+    // Only the commit frees the limit, not the leader's own write.
     solo.drain();
     assert_eq!(refused(&mut solo, 0), Some(216));
     solo.say(2, 1, ack(last + 1, 1));
@@ -308,7 +307,7 @@ fn longest_proposal_is_taken_when_nothing_waits() {
     }
 }
 
-/// What a new leader finds in its log counts until it knows that it is committed.
+/// Inherited entries count until the new leader knows that they are committed.
 #[test]
 fn inherited_entries_are_uncommitted_until_the_first_commit() {
     let mut solo = Past::new(1).set(two_entries).log(&[1; 40]).lead();
@@ -318,7 +317,7 @@ fn inherited_entries_are_uncommitted_until_the_first_commit() {
     assert_eq!(refused(&mut solo, 0), None);
 }
 
-/// C-39: what was proposed and lost with the office stayed counted.
+/// C-39: proposals that were lost with the leadership stayed counted.
 #[test]
 fn lost_proposals_are_not_uncommitted() {
     let mut solo = Past::new(1).set(two_entries).establish();
@@ -333,7 +332,7 @@ fn lost_proposals_are_not_uncommitted() {
     assert_eq!(refused(&mut solo, 100), None);
 }
 
-/// A change of the members is not refused for what waits.
+/// The limit does not apply to membership changes.
 #[test]
 fn change_of_members_passes_the_bound() {
     let mut solo = Past::new(1).set(two_entries).establish();

@@ -26,8 +26,8 @@ fn entries_that_are_here_already_do_not_start_the_clock_on_the_disk() {
     }
 }
 
-/// A member that joined had no configuration before the entry that let it in, so that a snapshot
-/// from before that entry named nobody, and every receiver refused it.
+/// A member that joined had no configuration before the entry that added it. Its snapshots of that
+/// time listed no members, and every receiver refused them.
 #[test]
 fn whoever_joins_knows_the_configuration_from_the_first_entry_on() {
     let mut world = World::group(3);
@@ -40,7 +40,7 @@ fn whoever_joins_knows_the_configuration_from_the_first_entry_on() {
     }
     world.join(4, config(4), WINDOW);
     world.settle();
-    // A member that joined leads, and its snapshot ends before the entry that let it in.
+    // A member that joined becomes leader, with a snapshot from before it was added.
     world.crash(1);
     world.run(Duration::from_millis(600));
     let leader = world.leader().expect("somebody leads");
@@ -54,7 +54,7 @@ fn whoever_joins_knows_the_configuration_from_the_first_entry_on() {
     assert_eq!(world.raft(4).members().count(), 4);
 }
 
-/// Lets time pass until a piece of a snapshot is on its way to `to`, and takes it.
+/// Advances time until a snapshot chunk is sent to `to`, and returns it.
 fn next_chunk(world: &mut World, to: u64) -> Frame {
     for _ in 0..1000 {
         world.now = world.now.saturating_add(Duration::from_millis(1));
@@ -75,8 +75,8 @@ fn next_chunk(world: &mut World, to: u64) -> Frame {
     panic!("no piece of a snapshot was sent");
 }
 
-/// A piece whose storing ends when its receiver stands for election: the votes so far are counted
-/// by place in the member table, which the snapshot replaces.
+/// The last chunk is stored while its receiver campaigns. Votes are recorded by position in the
+/// member table, which the snapshot replaces.
 #[test]
 fn a_snapshot_that_is_stored_during_a_campaign_ends_the_campaign() {
     let mut world = World::group(3);
@@ -111,7 +111,7 @@ fn a_snapshot_that_is_stored_during_a_campaign_ends_the_campaign() {
 /// and its driver was never told to compact.
 #[test]
 fn a_follower_whose_window_is_full_says_so() {
-    // Large entries leave some bytes, small ones use up the places.
+    // Large entries exhaust the bytes, and small ones the offsets.
     for payload in [&[7; 100][..], &[]] {
         let mut world = World::founded();
         world.join(2, config(2), 3072);
@@ -134,9 +134,9 @@ fn a_follower_whose_window_is_full_says_so() {
     }
 }
 
-/// Of many appends under way the first is lost, so that each of the others is refused. A refusal
-/// also says what is verified, and that alone restarted the whole flow: each second refusal sent
-/// everything again.
+/// The first of many appends in flight is lost, so all others are rejected. A rejection also
+/// carries the verified index, which restarted pipelining, so every second rejection resent
+/// everything.
 #[test]
 fn one_lost_append_does_not_send_everything_again_and_again() {
     let mut world = World::group(2);
@@ -157,12 +157,12 @@ fn one_lost_append_does_not_send_everything_again_and_again() {
         world.deliver(&frame);
     }
     assert_eq!(world.raft(2).last(), world.raft(1).last());
-    // Those under way, and what they carried about twice more, four entries to a frame; it was 38.
+    // The appends in flight, plus their entries about twice more at four per frame. It was 38.
     assert!(appends <= 20, "{appends} appends");
 }
 
-/// A leader that was removed, and let in again before it had left, left all the same: found by the
-/// reference model, which knows no reason for a voter to give its office up.
+/// A leader that was removed, and added again before it had stepped down, stepped down anyway.
+/// Found by the reference model.
 #[test]
 fn a_leader_that_is_let_in_again_stays() {
     let mut solo = Past::new(1).voters(&[1, 2, 3]).establish();
@@ -193,8 +193,8 @@ fn a_leader_that_is_let_in_again_stays() {
     assert_eq!(solo.commit(), 5);
 }
 
-/// The election timer of a node whose removal was not committed yet went on after it was, so that
-/// a node without a vote asked for pre-votes once more: found by the reference model.
+/// An election timer from before a node's removal committed still fired, so a non-voter started a
+/// pre-vote. Found by the reference model.
 #[test]
 fn a_timer_from_before_the_removal_does_not_make_a_candidate() {
     let leaving = [
@@ -215,9 +215,8 @@ fn a_timer_from_before_the_removal_does_not_make_a_candidate() {
     assert_eq!(solo.raft.role(), Role::Follower);
 }
 
-/// A command is not told the time. The clock on the medium started with the last time seen, so
-/// that a group of one which had slept for longer than its medium may take lost its leader with
-/// the next command.
+/// `propose` has no `now` argument, and the write timeout started at the last time seen. So after a
+/// long idle period, the next command made the only voter step down.
 #[test]
 fn a_command_after_a_long_sleep_does_not_blame_the_medium() {
     let millis = |millis: u64| clocks::Instant::from_micros(millis * 1000);
@@ -243,8 +242,7 @@ fn a_command_after_a_long_sleep_does_not_blame_the_medium() {
     assert!(!raft.is_leader(), "the medium has had more than its 100 ms");
 }
 
-/// The attempts of each start had the same numbers, so that an answer to what was asked before a
-/// crash counted for what was asked after it.
+/// Attempt numbers repeated after a restart, so a reply from before a crash counted afterwards.
 #[test]
 fn pre_vote_of_an_earlier_start_counted() {
     let mut solo = Past::new(1).term(3).log(&[1, 3]).restart();
@@ -264,8 +262,8 @@ fn pre_vote_of_an_earlier_start_counted() {
     assert_eq!(solo.raft.role(), Role::Candidate);
 }
 
-/// A stranger that had asked and then became a member was owed an answer in either place: one that helped, from before it
-/// asked again, and one that refused.
+/// A non-member with a pending reply became a member, and got two replies: an old grant and a
+/// refusal.
 #[test]
 fn stranger_that_became_a_member_was_answered_twice() {
     let mut solo = Past::new(2).term(1).start();
@@ -284,9 +282,9 @@ fn stranger_that_became_a_member_was_answered_twice() {
     assert_eq!(solo.drain().to(4), [refused]);
 }
 
-/// A limit of Raft rather than a bug. Node 4 led term 2, gave its entry to the learner, and does not
-/// come back. Node 2 was told to make the learner a voter, so it needs that vote, and the learner refuses it for its newer
-/// log; node 3 needs node 2, whose log is longer; the learner itself does not stand.
+/// A limit of Raft, not a bug. Node 4 led term 2, replicated its entry to the learner, and is gone.
+/// Node 2's log makes the learner a voter, so it needs that vote, which the learner refuses because
+/// its log is newer. Node 3 needs node 2, whose log is longer. The learner does not campaign.
 #[test]
 fn learner_with_the_newest_log_is_needed_by_who_knows_it_as_a_voter() {
     let standings = |first| {

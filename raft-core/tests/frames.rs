@@ -1,5 +1,5 @@
-//! Frames and messages are two ways to say the same: whatever a node is given or asked for as a frame, it does as if
-//! the frame had been decoded or the message encoded. What the other tests send goes both ways too, see `support`.
+//! The frame API behaves exactly like the message API plus encoding and decoding. The harness in
+//! `support` also checks this for everything that other tests send.
 
 use clocks::{Duration, Instant, Jitter};
 use quorum::NodeId;
@@ -9,7 +9,7 @@ use raft_core::{Body, ChunkData, Piece, Ready};
 
 use crate::support::{FRAME, Machine, World};
 
-/// What a node makes of a frame that it decodes first.
+/// Handles a frame by decoding it first.
 fn decoded<'f>(
     raft: &mut Machine,
     now: Instant,
@@ -21,7 +21,7 @@ fn decoded<'f>(
     Ok(done.expect("never faulted"))
 }
 
-/// A group at work, with frames on their way.
+/// A busy group, with frames in flight.
 fn busy(seed: u64) -> World {
     let mut world = World::group(3);
     let leader = world.leader().expect("a leader");
@@ -41,7 +41,7 @@ fn busy(seed: u64) -> World {
     world
 }
 
-/// Some bytes of a frame are others, or some are missing or too many.
+/// Corrupts, truncates or extends a frame.
 fn damaged(frame: &[u8], jitter: &mut Jitter) -> Vec<u8> {
     let mut bytes = frame.to_vec();
     for _ in 0..jitter.below(3) {
@@ -132,7 +132,7 @@ fn frame_with_a_piece_of_the_snapshot_leaves_its_place() {
     raft.handle_unreachable(now, NodeId::new(away))
         .expect("never faulted");
     raft.handle_timeout(now).expect("never faulted");
-    // It is asked whether it is there, and answers.
+    // It gets a heartbeat and responds.
     for (from, to) in [(leader, away), (away, leader)] {
         world.transmit(from);
         world

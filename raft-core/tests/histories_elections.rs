@@ -1,10 +1,10 @@
-//! Elections, votes and terms: bugs that other implementations had, as the smallest history that
-//! shows each. The letter and number are those of the catalogue of known bugs.
+//! Election bugs of other Raft implementations, each as a minimal scenario. The ids refer to the
+//! catalogue in `docs/histories.md`.
 //!
 //! | not here | why it cannot occur, or where it is |
 //! |---|---|
 //! | B-15, B-18, B-19 | not in the catalogue |
-//! | B-22 | one owner, no threads: the term cannot change between two steps of a call; what remains of it is the last test |
+//! | B-22 | there are no threads, so the term cannot change during a call; the last test covers the rest |
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -21,7 +21,7 @@ fn granted(attempt: u32) -> Said {
     Said::PreVoteReply { attempt, granted }
 }
 
-/// B-05: a vote was told before it was stored, forgotten in a crash and given again.
+/// B-05: a vote was sent before it was stored, forgotten in a crash, and cast again.
 #[test]
 fn vote_told_before_it_was_stored() {
     let mut solo = Past::new(2).term(1).start();
@@ -38,7 +38,7 @@ fn vote_told_before_it_was_stored() {
     assert_eq!((solo.term(), solo.vote()), (2, Some(3)));
 }
 
-/// B-05: while the write is under way nothing is told either.
+/// B-05: nothing is sent while the write is in flight either.
 #[test]
 fn vote_told_while_it_was_being_stored() {
     let mut solo = Past::new(2).term(1).start();
@@ -49,7 +49,7 @@ fn vote_told_while_it_was_being_stored() {
     assert_eq!(solo.sends(), [(1, 2, Said::VoteReply(true))]);
 }
 
-/// B-05: the term was stored long ago, and the vote in it was told before it was stored.
+/// B-05: the term was already durable, and a vote in it was sent before it was stored.
 #[test]
 fn vote_in_a_stored_term_told_before_it_was_stored() {
     let mut solo = Past::new(2).term(2).start();
@@ -59,7 +59,7 @@ fn vote_in_a_stored_term_told_before_it_was_stored() {
     assert_eq!((solo.term(), solo.vote()), (2, None));
 }
 
-/// B-06: an entry was stored and the term that it proves was not; an old leader was believed.
+/// B-06: an entry was stored without its term, so an old leader was accepted.
 #[test]
 fn entry_stored_without_its_term() {
     let mut past = Past::new(3).log(&[1, 5]);
@@ -88,7 +88,7 @@ fn own_vote_counted_before_it_was_stored() {
     assert_eq!(solo.raft.role(), Role::Leader);
 }
 
-/// B-07: the votes of all others do not make up for the own term that is not stored.
+/// B-07: the votes of all peers do not elect a candidate whose own term is not durable.
 #[test]
 fn leader_whose_own_vote_was_not_stored() {
     let mut solo = Past::new(1).log(&[1]).start();
@@ -133,7 +133,7 @@ fn pre_vote_counted_as_vote() {
     assert!(solo.raft.is_leader());
 }
 
-/// B-09: logs were compared part by part, so that two of them refused each other for ever.
+/// B-09: terms and indexes were compared separately, so two nodes refused each other forever.
 #[test]
 fn logs_compared_by_term_and_index_apart() {
     let mut world = World::of(&[
@@ -145,7 +145,7 @@ fn logs_compared_by_term_and_index_apart() {
     assert_eq!(world.raft(2).last(), world.raft(1).last());
 }
 
-/// B-10: a higher term in an answer was taken for a vote given.
+/// B-10: a higher term in a reply was recorded as a vote.
 #[test]
 fn higher_term_adopted_as_a_vote() {
     let mut solo = Past::new(1).start();
@@ -162,7 +162,7 @@ fn higher_term_adopted_as_a_vote() {
     );
 }
 
-/// B-11: a grant from a voter with a lower term was ignored, and the group stood still.
+/// B-11: a grant from a voter with a lower term was ignored, and no leader was elected.
 #[test]
 fn grant_from_a_voter_that_is_behind_ignored() {
     let mut world = World::of(&[
@@ -184,7 +184,7 @@ fn grant_of_a_lower_term_did_not_count() {
     assert_eq!((solo.raft.role(), solo.term()), (Role::Candidate, 6));
 }
 
-/// B-12: a refused pre-vote did not teach the term, and two voters refused each other for ever.
+/// B-12: a refused pre-vote did not update the term, and two voters refused each other forever.
 #[test]
 fn refusal_did_not_teach_the_term() {
     let mut world = World::of(&[
@@ -258,7 +258,7 @@ fn removed_server_disturbed_the_group() {
     assert_eq!(world.raft(2).members().count(), 3);
 }
 
-/// B-16: it asked for votes in a higher term at once, and they helped it.
+/// B-16: a removed server requested votes in a higher term, and got them.
 #[test]
 fn vote_request_of_a_higher_term_deposed_a_leader() {
     let mut solo = Past::new(2).term(3).start();
@@ -296,7 +296,7 @@ fn leadership_ping_pong_in_a_chain() {
     assert_eq!(world.host(3).applied.len(), 1);
 }
 
-/// B-17: a star whose leader is a tip that reaches nobody but the centre: the centre takes over.
+/// B-17: in a star, the leader is a tip that reaches only the centre. The centre takes over.
 #[test]
 fn leader_at_the_tip_of_a_star() {
     let mut world = World::of(&FIVE.map(|id| Past::new(id).voters(&FIVE)));
@@ -314,7 +314,7 @@ fn leader_at_the_tip_of_a_star() {
     assert_eq!(world.host(1).applied.len(), 1);
 }
 
-/// B-17: a leader that can send and not hear kept everybody from electing another.
+/// B-17: a leader that could send but not receive prevented a new election.
 #[test]
 fn leader_that_only_sends_stayed_in_office() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
@@ -327,7 +327,7 @@ fn leader_that_only_sends_stayed_in_office() {
     assert_ne!(leader, 1);
 }
 
-/// B-17: a leader that can hear and not send is replaced.
+/// B-17: a leader that can receive but not send is replaced.
 #[test]
 fn leader_that_only_hears_is_replaced() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
@@ -369,13 +369,13 @@ fn leader_with_a_hung_disk_stayed_in_office() {
     assert!(!world.host(leader).applied.is_empty());
 }
 
-/// B-21: and a node whose disk hangs does not stand again meanwhile.
+/// B-21: a node whose disk hangs does not campaign either.
 #[test]
 fn node_with_a_hung_disk_stood_for_election() {
     let mut solo = Past::new(2).log(&[1]).start();
     solo.hear(1, 1, &append((1, 1), 0, 1, &[(1, command(2, 1))]));
     let write = solo.take_write().unwrap();
-    // As long as the leader is heard there is no reason to stand.
+    // Heartbeats keep it a follower while the write times out.
     for round in 2..12 {
         solo.tick(100);
         solo.hear(1, 1, &append((2, 1), 0, round, &[]));
@@ -392,7 +392,7 @@ fn node_with_a_hung_disk_stood_for_election() {
     assert_eq!(solo.raft.role(), Role::PreCandidate);
 }
 
-/// B-23: a leader that was told to campaign split its own state.
+/// B-23: calling `campaign` on a leader corrupted its state.
 #[test]
 fn campaign_of_a_leader() {
     let mut solo = Past::new(1).establish();
@@ -408,7 +408,7 @@ fn campaign_twice_and_late_grants() {
     let mut solo = Past::new(1).voters(&FIVE).start();
     let attempt = solo.stand();
     let last = (0, 0);
-    // It asks those once more that have not agreed, and begins nothing.
+    // It resends the request to voters that have not granted it, in the same attempt.
     solo.raft.campaign(solo.now).unwrap();
     let again = Said::PreVote { last, attempt };
     let asked = [2, 3, 4, 5].map(|peer| (peer, 0, again.clone()));
@@ -468,7 +468,7 @@ fn candidate_with_a_slow_disk_went_through_terms() {
     assert!(solo.raft.is_leader());
 }
 
-/// B-22: an entry was stamped with a term in which its maker was not elected.
+/// B-22: an entry got a term in which its creator was not elected.
 #[test]
 fn entry_stamped_with_a_term_that_was_not_won() {
     let mut solo = Past::new(1).establish();

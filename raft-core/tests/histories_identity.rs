@@ -1,5 +1,5 @@
-//! Lives of a node, and nodes that are out of the group: bugs that other implementations had, played out in a group. The
-//! letter and number are those of the catalogue of known bugs; the smallest steps of the same rules are in
+//! Bugs of other Raft implementations with wiped and removed nodes, tested in a whole group. The
+//! ids refer to the catalogue in `docs/histories.md`. Single-node tests of the same rules are in
 //! `histories_membership` and `rules_group`.
 
 use clocks::Duration;
@@ -10,7 +10,7 @@ use crate::support::past::{Item, Past, voters};
 use crate::support::solo::{Said, append};
 use crate::support::{Machine, WINDOW, World, config};
 
-/// Node `id` loses its medium and joins again under its name.
+/// Wipes a node's storage, and lets it rejoin under the same id.
 fn wipe(world: &mut World, id: u64) {
     let (group, now) = (world.raft(1).group(), world.now);
     let raft = Machine::join(config(id), group, vec![0; WINDOW], 4711 + id, now).unwrap();
@@ -21,7 +21,7 @@ fn wipe(world: &mut World, id: u64) {
     host.events.clear();
 }
 
-/// D-60: a member that had acknowledged an entry lost its disk, and its vote made a leader of a node without the entry.
+/// D-60: a member lost its disk after acknowledging an entry, and then elected a node without it.
 #[test]
 fn empty_disk_voted_for_a_log_without_what_it_had_acknowledged() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
@@ -43,8 +43,8 @@ fn empty_disk_voted_for_a_log_without_what_it_had_acknowledged() {
     assert!(!world.raft(3).is_voter());
 }
 
-/// D-60: two nodes were removed properly, wiped and started again under their names; a member that had slept meanwhile
-/// made a majority of the old configuration with them, and the group had two leaders.
+/// D-60: two nodes were removed, wiped and restarted under their old ids. A member that had missed
+/// the change formed a majority of the old configuration with them, so there were two leaders.
 #[test]
 fn removed_and_wiped_nodes_helped_a_member_with_the_old_configuration() {
     let all = [1, 2, 3, 4, 5];
@@ -58,7 +58,7 @@ fn removed_and_wiped_nodes_helped_a_member_with_the_old_configuration() {
     assert_eq!(world.raft(1).members().count(), 3);
     wipe(&mut world, 4);
     wipe(&mut world, 5);
-    // The sleeper and the new lives on one side, the two that know better on the other.
+    // Partition the stale member and the wiped nodes from the two up-to-date members.
     world.heal();
     for id in [1, 2] {
         world.cut.extend([3, 4, 5].map(|other| (id, other)));
@@ -74,8 +74,8 @@ fn removed_and_wiped_nodes_helped_a_member_with_the_old_configuration() {
     assert_eq!(world.host(1).applied.len(), 1);
 }
 
-/// B-16: as long as its removal has not reached the others, the log of a removed server is as good as theirs, and
-/// pre-vote alone does not hold it back.
+/// B-16: until its removal reaches the others, a removed server's log is as up to date as theirs,
+/// so pre-vote alone does not stop it.
 #[test]
 fn removed_server_with_a_log_as_good_was_helped() {
     let group = [1, 2, 3, 4];
@@ -104,7 +104,7 @@ fn removed_server_with_a_log_as_good_was_helped() {
     }
 }
 
-/// D-61: a leader that removed itself went on sending heartbeats, so that the others elected nobody.
+/// D-61: a leader that removed itself kept sending heartbeats, so no new leader was elected.
 #[test]
 fn leader_that_removed_itself_stayed() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
@@ -123,7 +123,7 @@ fn leader_that_removed_itself_stayed() {
     assert_eq!(world.host(1).applied, [], "nobody sends it anything");
 }
 
-/// D-61: the same when it crashes between the last step of its change and its leaving.
+/// D-61: the same, with a crash between the end of the change and stepping down.
 #[test]
 fn leader_that_removed_itself_came_back_and_led() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
@@ -141,9 +141,9 @@ fn leader_that_removed_itself_came_back_and_led() {
     assert_eq!(world.raft(leader).members().count(), 2);
 }
 
-/// D-63: a removed node started again from a list of members that still named it, and voted and stood as before. Here
-/// no such list exists. What it stored is the change on its way; it is not told the end of it, and finds no help among
-/// those that know it.
+/// D-63: a removed node restarted from a static member list, and voted and campaigned as before.
+/// There is no such list here. The node has stored only the joint configuration, and gets no votes
+/// from the members that have the final one.
 #[test]
 fn removed_node_started_again_as_a_voter() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
@@ -156,7 +156,7 @@ fn removed_node_started_again_as_a_voter() {
     world.restart(3);
     world.run(Duration::from_millis(2000));
     assert_eq!((world.leader(), world.raft(1).term()), (Some(1), term));
-    // Not even when one of two is away: neither it nor, with its help, the other one leads.
+    // With one of the two members down, the removed node can neither win nor elect the other.
     world.crash(1);
     world.run(Duration::from_millis(2000));
     assert_eq!(world.leader(), None);
@@ -164,7 +164,7 @@ fn removed_node_started_again_as_a_voter() {
     assert_eq!(others, [term; 2]);
 }
 
-/// D-63: one that has heard the end of the change knows by its own log that it is out, and is silent.
+/// D-63: a node whose log has the final configuration knows that it is removed, and stays passive.
 #[test]
 fn removed_node_that_knows_started_again_as_a_voter() {
     let gone = [(1, Item::Seats(voters(&[1, 2])))];

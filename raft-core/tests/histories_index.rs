@@ -1,4 +1,4 @@
-//! `docs/histories.md`, `docs/features.md` and the tests speak of each other: what one names, the other has.
+//! Checks that `docs/histories.md` and `docs/features.md` agree with the tests that they name.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,13 +15,14 @@ fn page(name: &str) -> String {
     rows.map(|row| row.to_owned() + "\n").collect()
 }
 
-/// What stands between backticks and names a test.
+/// The test names in backticks.
 fn named(text: &str) -> impl Iterator<Item = (&str, &str)> {
     let quoted = text.split('`').skip(1).step_by(2);
     quoted.filter_map(|name| name.rsplit_once("::"))
 }
 
-/// The file that is meant: without an ending it is one of these tests, or of the properties of another crate.
+/// Resolves a file name. Without an extension it is one of these tests, or another crate's property
+/// tests.
 fn file(name: &str) -> PathBuf {
     if name.ends_with(".rs") {
         return root().join(name);
@@ -40,7 +41,7 @@ fn every_test_that_the_pages_name_exists() {
     for (file_name, test) in named(&page) {
         let path = file(file_name);
         let text = fs::read_to_string(&path).unwrap_or_else(|_| panic!("no {}", path.display()));
-        // A property has its inputs between the brackets.
+        // A property test has parameters, so match only the opening parenthesis.
         let is_test = text.match_indices(&format!("fn {test}(")).any(|(at, _)| {
             let before = text[..at].trim_end();
             before.ends_with("#[test]")
@@ -51,7 +52,7 @@ fn every_test_that_the_pages_name_exists() {
     assert!(count > 150, "only {count} names were found");
 }
 
-/// The numbers with which a doc comment begins: `C-44, C-47: ...`.
+/// The catalogue ids at the start of a doc comment, as in `C-44, C-47: ...`.
 fn numbers(comment: &str) -> Vec<&str> {
     let Some((list, _)) = comment.split_once(':') else {
         return Vec::new();

@@ -1,13 +1,13 @@
-//! Membership: bugs that other implementations had, as the smallest history that shows each. The
-//! letter and number are those of the catalogue of known bugs.
+//! Membership bugs of other Raft implementations, each as a minimal scenario. The ids refer to the
+//! catalogue in `docs/histories.md`.
 //!
 //! | not here | why it cannot occur, or where it is |
 //! |---|---|
 //! | D-48, D-62 | not in the catalogue |
-//! | D-50 | a configuration is in force when it is appended, never when it is applied; what remains of it is `change_before_the_last_one_was_committed` |
-//! | D-51 | likewise; the history itself is `group_after_the_leader_died_with_the_joint_commit` |
-//! | D-56 (transfer) | no leadership transfer yet |
-//! | D-63 | there is no static member file: a node votes only where the stored configuration names its life |
+//! | D-50 | a configuration takes effect when it is appended, not applied; `change_before_the_last_one_was_committed` covers the rest |
+//! | D-51 | likewise; the scenario is `group_after_the_leader_died_with_the_joint_commit` |
+//! | D-56 (transfer) | in `transfers` |
+//! | D-63 | there is no static member list: only the stored configuration makes an incarnation a voter |
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -28,7 +28,7 @@ fn remove(id: u64) -> Change {
     Change::Remove(NodeId::new(id))
 }
 
-/// The voters {1, 2, 3} on the way to {1, 2, 4}.
+/// The joint configuration from {1, 2, 3} to {1, 2, 4}.
 fn joint() -> Vec<raft_core::Seat> {
     seats(&[
         (1, Standing::Voter),
@@ -58,7 +58,7 @@ fn change_before_the_own_first_commit() {
     assert!(solo.raft.reconfigure(&[ADD_4]).is_ok());
 }
 
-/// D-49, played out: the change of the old leader finds no quorum any more.
+/// D-49, in a whole group: the old leader's change no longer finds a quorum.
 #[test]
 fn two_leaders_changed_the_membership() {
     let past = |id| Past::new(id).voters(&[1, 2, 3, 4]);
@@ -108,8 +108,8 @@ fn change_before_the_last_one_was_committed() {
     assert!(solo.raft.reconfigure(&[remove(3)]).is_ok());
 }
 
-/// D-51: the leader died when it had committed the joint configuration; those that know of the
-/// new voter have the shorter logs, or do not know that they may vote. Somebody must win.
+/// D-51: the leader died after committing the joint configuration. The nodes that know the new
+/// voter have shorter logs, or do not know that they may vote. Some node must still win.
 #[test]
 fn group_after_the_leader_died_with_the_joint_commit() {
     let change = (1, Item::Seats(joint()));
@@ -142,7 +142,7 @@ fn leader_left_before_the_survivor_knew() {
     assert_eq!(world.host(2).applied.len(), 1);
 }
 
-/// D-52: the leader leaves only when the survivor has the entry and knows the commit.
+/// D-52: the leader steps down only when the survivor has the entry and knows that it is committed.
 #[test]
 fn leader_leaves_when_the_survivors_know() {
     let mut solo = Past::new(1).voters(&[1, 2]).establish();
@@ -165,7 +165,7 @@ fn leader_leaves_when_the_survivors_know() {
     }
 }
 
-/// D-53: the newest log is on a node that its own uncommitted entry removes; it must stand.
+/// D-53: the newest log is on a node that its own uncommitted entry removes. It must campaign.
 #[test]
 fn newest_log_on_a_removed_node() {
     // The final {2} after a joint {1, 2} to {2}: node 1 has it, node 2 does not.
@@ -219,7 +219,7 @@ fn learner_refused_its_vote() {
     }
 }
 
-/// D-54: and a learner does not stand itself, nor does its answer count.
+/// D-54: a learner does not campaign, and its responses do not count.
 #[test]
 fn learner_counted_as_a_voter() {
     let members = seats(&[
@@ -248,7 +248,7 @@ fn learner_counted_as_a_voter() {
     assert_eq!(solo.commit(), 1);
 }
 
-/// {1, 2, 3} on the way to {3, 4, 5}.
+/// The joint configuration from {1, 2, 3} to {3, 4, 5}.
 fn disjoint() -> Past {
     let members = seats(&[
         (1, Standing::Outgoing),
@@ -294,7 +294,7 @@ fn copies_counted_in_the_union() {
     }
 }
 
-/// D-55: a check-quorum that asked the union kept a leader that had lost one of the two.
+/// D-55: check-quorum counted the union, and kept a leader that had lost one of the two majorities.
 #[test]
 fn contact_counted_in_the_union() {
     let mut solo = disjoint().lead();
@@ -357,7 +357,7 @@ fn joint_configuration_lost_in_a_restart() {
     solo.crash();
     assert!(solo.raft.is_joint());
     assert_eq!(members(&solo), [1, 2, 3, 4]);
-    // And out of a snapshot.
+    // The same from a snapshot.
     let solo = Past::new(1).members(joint()).base(5, 1, b"x").start();
     assert!(solo.raft.is_joint());
     assert_eq!(members(&solo), [1, 2, 3, 4]);
@@ -376,7 +376,7 @@ fn configuration_outlived_the_snapshot() {
     assert_eq!(solo.raft.configuration_index(), LogIndex::new(9));
 }
 
-/// D-58: a snapshot took along a configuration later than itself, which could not be taken back.
+/// D-58: a snapshot included a later configuration, which could then not be reverted.
 #[test]
 fn snapshot_took_a_later_configuration() {
     let log = [commands(1, &[1, 1]), vec![(1, Item::Seats(joint()))]].concat();
@@ -412,7 +412,7 @@ fn member_came_back_with_an_empty_disk() {
     world.settle();
     let (group, now) = (world.group_id(), world.now);
     let old = world.identity(3);
-    // A new life of node 3, with nothing.
+    // Node 3 rejoins as a new, empty incarnation.
     let config = support::config(3);
     let raft = support::Machine::join(config, group, vec![0; support::WINDOW], 4711, now).unwrap();
     let host = world.host(3);
@@ -445,7 +445,7 @@ fn member_came_back_with_an_empty_disk() {
     assert_eq!(world.host(3).applied, applied);
 }
 
-/// D-60: the acknowledgement of another life counted for the member.
+/// D-60: an acknowledgement from another incarnation counted for the member.
 #[test]
 fn acknowledgement_of_another_life_counted() {
     let mut solo = Past::new(1).establish();
@@ -461,7 +461,7 @@ fn acknowledgement_of_another_life_counted() {
     assert_eq!(solo.commit(), 1);
 }
 
-/// A configuration that cannot be is not taken from anybody.
+/// A configuration without voters is refused, in an entry or a snapshot.
 #[test]
 fn configuration_without_voters_accepted() {
     let mut solo = Past::new(2).term(1).start();

@@ -1,12 +1,12 @@
-//! Log replication and commit: bugs that other implementations had, as the smallest history that
-//! shows each. The letter and number are those of the catalogue of known bugs.
+//! Replication and commit bugs of other Raft implementations, each as a minimal scenario. The ids
+//! refer to the catalogue in `docs/histories.md`.
 //!
 //! | not here | why it cannot occur, or where it is |
 //! |---|---|
-//! | C-33 | the commit is computed from all members each time, nothing is cached or kept sorted; `quorum` compares it with a naive model |
-//! | C-34 | no reads yet |
+//! | C-33 | the commit index is recomputed from all members each time; `quorum` compares it with a naive model |
+//! | C-34 | in `reads_rounds` |
 //! | C-35, C-36, C-41, C-48 | not in the catalogue |
-//! | C-46 | one write is outstanding at a time; what remains of it is `completions_out_of_order` |
+//! | C-46 | one write is in flight at a time; `completions_out_of_order` covers the rest |
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -39,7 +39,7 @@ fn old_entry_stopped_the_commit() {
     assert_eq!((solo.commit(), outcome.applied), (4, vec![1, 2, 3]));
 }
 
-/// C-27: a new leader that knew less lowered the commit of a follower.
+/// C-27: a new leader with a lower commit index lowered a follower's.
 #[test]
 fn commit_went_back() {
     let mut solo = Past::new(2).log(&[1, 1, 1]).start();
@@ -61,7 +61,7 @@ fn stale_tail_committed_by_a_heartbeat() {
     assert_eq!((solo.commit(), outcome.applied), (5, vec![5]));
 }
 
-/// C-28: a leader tells each follower no more than the message verifies.
+/// C-28: the commit index in an append never exceeds its last entry.
 #[test]
 fn leader_told_a_commit_beyond_the_message() {
     let mut solo = Past::new(1).log(&[1]).frame(200).establish();
@@ -95,7 +95,7 @@ fn acknowledged_the_own_last_index() {
     assert_eq!(outcome.sent, [(1, 2, ack(3, 2))]);
 }
 
-/// C-30: the hint of a refusal was taken for a match, and committed what nobody had.
+/// C-30: a rejection's hint was taken for a match, which committed entries that no follower had.
 #[test]
 fn refusal_taken_for_a_match() {
     let mut solo = Past::new(1).log(&[1, 1]).lead();
@@ -105,7 +105,7 @@ fn refusal_taken_for_a_match() {
     }
 }
 
-/// C-31: a delayed append cut off what a later one had brought.
+/// C-31: a delayed append truncated entries that a later one had added.
 #[test]
 fn delayed_append_truncated_the_log() {
     let mut solo = Past::new(2).log(&[1]).start();
@@ -118,7 +118,7 @@ fn delayed_append_truncated_the_log() {
     assert_eq!(solo.terms(), [1, 1, 1]);
 }
 
-/// C-32: acknowledgements out of order lowered what a follower was known to have.
+/// C-32: reordered acknowledgements lowered the match index.
 #[test]
 fn late_acknowledgement_lowered_the_match() {
     let mut solo = Past::new(1).establish();
@@ -134,7 +134,7 @@ fn late_acknowledgement_lowered_the_match() {
     assert_eq!(matched(&solo, 2), 5, "a late refusal neither");
 }
 
-/// C-37: many conflicts gave the same hint again and again; each round trip must go on.
+/// C-37: repeated conflicts gave the same hint. Each round trip must make progress.
 #[test]
 fn probing_did_not_end() {
     let mine: Vec<u32> = (0..200).map(|i| 2 * (i / 4) + 2).collect();
@@ -172,7 +172,7 @@ fn probing_did_not_end() {
     assert!(appends < 120, "at most one for each term: {appends}");
 }
 
-/// C-38: a heartbeat probed at the commit, and its refusal was taken for a log that went back.
+/// C-38: a heartbeat probed at the commit index, and its rejection was taken for a lost log.
 #[test]
 fn late_refusal_taken_for_a_lost_log() {
     let mut solo = Past::new(1).log(&[1, 1, 1]).establish();
@@ -184,7 +184,7 @@ fn late_refusal_taken_for_a_lost_log() {
     assert_eq!(outcome.sent, [], "it is known to have this");
 }
 
-/// C-39: bytes in flight were not given back when all of it was lost, and nothing was sent again.
+/// C-39: lost bytes in flight were never released, so nothing was sent again.
 #[test]
 fn lost_flight_was_never_given_back() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
@@ -208,7 +208,8 @@ fn lost_flight_was_never_given_back() {
     world.propose(b"still takes commands");
 }
 
-/// C-39: a leader that has no room stays able to spread its commit, and takes commands again.
+/// C-39: a leader with a full window still sends its commit index, and later accepts commands
+/// again.
 #[test]
 fn full_window_stopped_the_leader_for_good() {
     let mut solo = Past::new(1).window(2048).establish();
@@ -221,7 +222,7 @@ fn full_window_stopped_the_leader_for_good() {
     assert!(solo.raft.propose(&[1; 50]).is_ok());
 }
 
-/// C-40: a follower without room was overtaken by the compaction, and was sent the term zero.
+/// C-40: the log was compacted past a follower without room, which was then sent term zero.
 #[test]
 fn slow_follower_after_compaction() {
     let mut solo = Past::new(1).establish();
@@ -256,7 +257,7 @@ fn slow_follower_after_compaction() {
     );
 }
 
-/// C-42: a follower in doubt stayed in doubt while there was nothing to send.
+/// C-42: a follower stayed in the probe state while there was nothing to send.
 #[test]
 fn heartbeat_answer_ends_the_probing() {
     let mut solo = Past::new(1).establish();
@@ -290,7 +291,7 @@ fn empty_heartbeat_ends_the_probing() {
     }
 }
 
-/// C-42: so did one that was sent a snapshot it did not need any more.
+/// C-42: a follower stayed in the snapshot state although it no longer needed the snapshot.
 #[test]
 fn acknowledgement_ends_the_snapshot() {
     let mut solo = Past::new(1).base(5, 1, b"snapshot").log(&[1]).lead();
@@ -353,8 +354,8 @@ fn own_copy_counted_before_it_was_durable() {
     assert_eq!(solo.drain().applied, [2]);
 }
 
-/// C-45: an entry was overwritten and written again while its first write was under way, and the
-/// completion of that was taken for the new one.
+/// C-45: an entry was overwritten while its write was in flight, and that write's completion was
+/// credited to the new entry.
 #[test]
 fn async_append_aba_race() {
     let mut solo = Past::new(1).log(&[1]).term(1).start();
@@ -363,7 +364,7 @@ fn async_append_aba_race() {
     // Another leader overwrites it ...
     solo.hear(3, 3, &append((1, 1), 0, 1, &commands(2, &[3])));
     assert_eq!(solo.terms(), [1, 3]);
-    // ... and the completion of the first write proves nothing of that.
+    // ... so the first write's completion does not make the new entry durable.
     solo.finish_write(first);
     assert_eq!(solo.durable(), 1);
     assert!(solo.sends().is_empty(), "not even the term is durable");
@@ -396,7 +397,7 @@ fn async_append_aba_race_with_the_same_entry() {
     assert_eq!(outcome.writes, 1);
 }
 
-/// C-46: completions that came out of order took back what a later one had proved.
+/// C-46: a reordered completion undid what a later one had confirmed.
 #[test]
 fn completions_out_of_order() {
     let mut solo = Past::new(1).voters(&[1]).establish();

@@ -1,11 +1,11 @@
-//! Snapshots and restart: bugs that other implementations had, as the smallest history that shows
-//! each. The letter and number are those of the catalogue of known bugs.
+//! Snapshot and restart bugs of other Raft implementations, each as a minimal scenario. The ids
+//! refer to the catalogue in `docs/histories.md`.
 //!
 //! | not here | why it cannot occur, or where it is |
 //! |---|---|
 //! | E-64, E-68, E-71 | not in the catalogue |
-//! | E-75 | there is no storage to ask for a range: entries are lent from the window, which is compared with a naive model of its own |
-//! | E-77 (first read) | no reads yet; the election of a lone voter is `lone_voter_came_back_with_an_old_commit` |
+//! | E-75 | no storage is queried for a range: entries are borrowed from the window, which has its own model test |
+//! | E-77 (first read) | in `reads`; the election of a lone voter is `lone_voter_came_back_with_an_old_commit` |
 
 use clocks::Duration;
 use raft_core::error::RestoreError;
@@ -36,7 +36,7 @@ fn piece(data: &[u8], offset: u64, size: u64) -> Said {
     }
 }
 
-/// E-65: an append left where the snapshot was needed, just at its end.
+/// E-65: an append was sent where the follower needed exactly the snapshot's last entry.
 #[test]
 fn append_sent_where_the_snapshot_is_needed() {
     let leader = || Past::new(1).base(5, 1, b"snapshot").log(&[1]).lead();
@@ -78,7 +78,7 @@ fn conflicting_log_kept_under_a_snapshot() {
     assert_eq!((solo.last(), solo.terms()), ((9, 2), vec![]));
 }
 
-/// E-67: the same while a write of the old log is under way.
+/// E-67: the same while a write of the old log is in flight.
 #[test]
 fn write_of_the_old_log_completed_after_the_snapshot() {
     let mut solo = Past::new(2).log(&[1]).start();
@@ -105,7 +105,8 @@ fn compacted_entry_taken_for_a_conflict() {
     assert_eq!((solo.terms(), outcome.applied), (vec![1, 1], vec![6, 7]));
 }
 
-/// E-69: the commit read back was lower than what was applied, and committed entries gave way.
+/// E-69: the restored commit index was below the applied index, so committed entries were
+/// overwritten.
 #[test]
 fn commit_read_back_below_the_applied() {
     let mut solo = Past::new(2).log(&[1, 1, 1]).applied(3).start();
@@ -135,7 +136,7 @@ fn hard_state_and_snapshot_stored_apart() {
     }
 }
 
-/// E-70: the commit outran what a torn batch had left of the log.
+/// E-70: the commit index was beyond the log that a torn write had left.
 #[test]
 fn commit_beyond_the_torn_log() {
     let past = Past::new(2).log(&[1, 1]);
@@ -162,7 +163,7 @@ fn commit_beyond_the_torn_log() {
 /// E-72: the applied index ran ahead of the data.
 #[test]
 fn applied_without_data() {
-    // Entries after what the application has are handed over again.
+    // Entries after the applied index are delivered again.
     let mut solo = Past::new(2).log(&[1; 4]).commit(4).applied(2).restart();
     let outcome = solo.drain();
     assert_eq!((outcome.applied, outcome.snapshots), (vec![3, 4], vec![]));
@@ -213,7 +214,7 @@ fn follower_crashed_in_the_middle_of_a_snapshot() {
     assert_eq!(world.host(3).applied, expected);
 }
 
-/// E-73: a piece that was lost is sent again when the next heartbeat is answered, and no sooner.
+/// E-73: a lost chunk is resent when the next heartbeat is answered, and no sooner.
 #[test]
 fn lost_piece_was_never_sent_again() {
     let mut solo = Past::new(1).base(5, 1, b"snapshot").lead();
@@ -227,7 +228,7 @@ fn lost_piece_was_never_sent_again() {
     assert!(matches!(again[..], [Said::Chunk { offset: 0, .. }]));
 }
 
-/// E-74: stale answers moved the place in a snapshot about, and it never arrived.
+/// E-74: stale responses kept moving the snapshot offset, so the transfer never finished.
 #[test]
 fn snapshot_moved_back_by_stale_answers() {
     let snapshot = vec![7; 10_000];
@@ -249,7 +250,7 @@ fn snapshot_moved_back_by_stale_answers() {
             reject: None,
             chunk: Some((5, stored)),
         };
-        // Answers to another snapshot and late refusals change nothing; each real answer twice.
+        // Responses for another snapshot, late rejections and duplicates change nothing.
         let outcome = solo.say(2, 2, reject(0, 1, 5, (0, 0)));
         assert_eq!(outcome.to(2), []);
         let other = Said::Ack {
@@ -265,7 +266,7 @@ fn snapshot_moved_back_by_stale_answers() {
     assert_eq!(pieces, 3);
 }
 
-/// E-74: pieces that arrive twice, late or out of order are stored once, in order.
+/// E-74: duplicate, late and reordered chunks are stored once, in order.
 #[test]
 fn pieces_out_of_order_were_stored() {
     let mut solo = Past::new(2).term(1).start();
@@ -290,7 +291,7 @@ fn pieces_out_of_order_were_stored() {
     assert_eq!(solo.last(), (9, 1));
 }
 
-/// E-74: the pieces of a later snapshot, or of another leader's, were added to those of an earlier one.
+/// E-74: chunks of a later snapshot, or another leader's, were appended to an earlier one.
 #[test]
 fn pieces_of_another_snapshot_were_added() {
     let stored = |index, stored| Said::Ack {
@@ -338,7 +339,8 @@ fn heartbeat_with_a_commit_beyond_the_log() {
     assert_eq!((solo.commit(), solo.raft.fault()), (0, None));
 }
 
-/// E-77: a lone voter came back with an old commit, and answered before it knew the rest.
+/// E-77: a lone voter restarted with an old commit index, and served requests before it had caught
+/// up.
 #[test]
 fn lone_voter_came_back_with_an_old_commit() {
     let past = Past::new(1).voters(&[1]).log(&[1; 10]).commit(5).applied(5);
@@ -360,7 +362,7 @@ fn lone_voter_came_back_with_an_old_commit() {
     assert_eq!(outcome.applied, [6, 7, 8, 9, 10]);
 }
 
-/// A node that comes back does not help a new leader before the old one can have forgotten it.
+/// A restarted node does not vote until the stickiness period has passed.
 #[test]
 fn restarted_node_voted_at_once() {
     let mut solo = Past::new(2).term(3).restart();
@@ -373,7 +375,7 @@ fn restarted_node_voted_at_once() {
     assert_eq!(outcome.sent, [(3, 4, Said::VoteReply(true))]);
 }
 
-/// A snapshot that stands before nothing is no snapshot.
+/// A snapshot at index zero is invalid.
 #[test]
 fn snapshot_of_nothing_accepted() {
     let mut solo = Past::new(2).log(&[1, 1]).start();

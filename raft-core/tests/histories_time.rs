@@ -1,5 +1,5 @@
-//! Time: bugs that other implementations had with timeouts that are meant to differ. The letter and number are those of
-//! the catalogue of known bugs; the draws themselves are judged in `clocks`.
+//! Bugs of other Raft implementations with randomised timeouts. The ids refer to the catalogue in
+//! `docs/histories.md`. The random numbers themselves are tested in `clocks`.
 
 use clocks::{Duration, Instant};
 use raft_core::error::ConfigError;
@@ -7,7 +7,7 @@ use raft_core::error::ConfigError;
 use crate::support::World;
 use crate::support::past::Past;
 
-/// Three nodes that start together, each told the time every `tick_millis` only: how many ticks until one leads.
+/// The number of ticks until three nodes that start together, with a coarse clock, elect a leader.
 fn ticks_until_a_leader(seeds: u64, tick_millis: u64) -> Option<u32> {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     for id in 1..=3 {
@@ -29,8 +29,8 @@ fn ticks_until_a_leader(seeds: u64, tick_millis: u64) -> Option<u32> {
     None
 }
 
-/// F-83: the timeouts of all members fell on the same tick of a coarse clock, again and again, so that each voted for
-/// itself. Timeouts lie between 100 and 200 ms here.
+/// F-83: all members' timeouts kept falling on the same tick of a coarse clock, so each voted for
+/// itself. Timeouts are 100 to 200 ms here.
 #[test]
 fn timeouts_on_the_same_tick_split_the_vote_for_ever() {
     for tick_millis in [10, 20, 33] {

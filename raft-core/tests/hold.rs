@@ -9,7 +9,7 @@ use crate::support;
 use crate::support::past::Past;
 use crate::support::solo::{Said, Solo, ack, append, reject};
 
-/// For a second, as long as half of the window is free.
+/// Holds for up to a second, while half of the window is free.
 fn holding(builder: ConfigBuilder) -> ConfigBuilder {
     builder.hold_compaction(Duration::from_millis(1000), 50)
 }
@@ -33,14 +33,14 @@ fn compact(solo: &mut Solo, index: u64) -> Result<(), CompactError> {
     done
 }
 
-/// Node 3 has what it is told to have.
+/// Node 3 acknowledges the whole log.
 fn follow(solo: &mut Solo) {
     let (last, term) = (solo.last().0, solo.term());
     solo.say(3, term, ack(last, 0));
     assert_eq!(solo.commit(), last);
 }
 
-/// A leader of term 2 with the snapshot up to 11 in three pieces, of which node 2 gets the first.
+/// A leader of term 2 with a three-chunk snapshot at index 11. Node 2 is sent the first chunk.
 fn sending(settings: fn(ConfigBuilder) -> ConfigBuilder) -> Solo {
     let past = Past::new(1).set(settings).frame(256).window(8 * 1024);
     let mut solo = past.log(&[1; 10]).commit(10).applied(10).lead();
@@ -57,7 +57,7 @@ fn sending(settings: fn(ConfigBuilder) -> ConfigBuilder) -> Solo {
     solo
 }
 
-/// Which snapshot a piece belongs to, and where in it the piece begins.
+/// The snapshot index and offset of the first chunk in these messages.
 fn piece(said: &[Said]) -> Option<(u64, u64)> {
     said.iter().find_map(|said| match said {
         Said::Chunk { last, offset, .. } => Some((last.0, *offset)),
@@ -74,7 +74,7 @@ fn stored(index: u64, stored: u64) -> Said {
     }
 }
 
-/// Time passes, in which node 3 keeps the leader in office.
+/// Advances time, while node 3 acknowledges heartbeats.
 fn spend(solo: &mut Solo, millis: u64) {
     solo.tick(millis);
     let sent = solo.drain().to(3);
@@ -91,7 +91,7 @@ fn end(solo: &Solo) -> Instant {
     solo.raft.held(LogIndex::new(16)).expect("held").1
 }
 
-/// E-73: each compaction of the leader made a slow follower begin with another snapshot.
+/// E-73: each compaction on the leader restarted a slow follower's snapshot transfer.
 #[test]
 fn slow_follower_began_a_snapshot_for_ever() {
     let progress = |settings: fn(ConfigBuilder) -> ConfigBuilder| {
@@ -107,7 +107,7 @@ fn slow_follower_began_a_snapshot_for_ever() {
         }
         pieces
     };
-    // The one gets piece after piece; the other begins anew each time.
+    // With a hold the transfer advances. Without one it restarts each time.
     assert_eq!(progress(holding), [(11, 0), (11, 100), (11, 200)]);
     let beginnings = progress(|builder| builder);
     assert_eq!(beginnings, [(11, 0), (12, 0), (13, 0)]);
@@ -152,7 +152,7 @@ fn hold_ends_with_its_time() {
     assert_eq!(compact(&mut solo, 16), Ok(()));
 }
 
-/// The next snapshot has its own time.
+/// Each snapshot gets the full hold time.
 #[test]
 fn next_snapshot_is_held_as_long() {
     let mut solo = sending(holding);
@@ -177,7 +177,7 @@ fn next_snapshot_is_held_as_long() {
     assert!(compact(&mut solo, 16).is_err());
 }
 
-/// Members that come one after the other do not add up.
+/// A second receiver does not extend the hold.
 #[test]
 fn second_receiver_does_not_prolong_the_hold() {
     let mut solo = sending(holding);
@@ -205,7 +205,7 @@ fn hold_ends_when_the_window_fills() {
     assert_eq!(compact(&mut solo, 16), Ok(()));
 }
 
-/// Where entries are short their places run out before the bytes do.
+/// Short entries exhaust the offsets before the bytes.
 #[test]
 fn hold_ends_when_the_places_run_out() {
     let mut solo = sending(holding);
@@ -245,7 +245,7 @@ fn members_that_get_no_snapshot_hold_nothing() {
     assert_eq!(compact(&mut solo, 11), Ok(()));
 }
 
-/// Its successor, and a follower, know nothing of it.
+/// A hold does not outlast the leader's term.
 #[test]
 fn hold_ends_with_the_office() {
     let mut solo = sending(holding);

@@ -1,4 +1,5 @@
-//! Histories that once hurt a node, each named after its cause. Most were found by the fuzz target `raft_messages`.
+//! Inputs that once harmed a node, each named after its cause. Most were found by the fuzz target
+//! `raft_messages`.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -10,7 +11,7 @@ use raft_core::{
 
 use crate::support::{MEMBERS, World};
 
-/// What `from` would say to `to` in the term in which `to` is.
+/// A forged message from `from`, in the current term of `to`.
 fn forged<'a>(world: &mut World, from: u64, to: u64, body: Body<'a>) -> Message<'a> {
     Message {
         group: world.raft(to).group(),
@@ -51,7 +52,7 @@ fn entry(term: u32, payload: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// One voter in every member's place, each number in `long` bytes or as few as it takes.
+/// A configuration of voters, with overlong varints if `is_long`.
 fn configuration(members: u8, is_long: bool) -> Vec<u8> {
     let number = |bytes: &mut Vec<u8>, value: u8, long: usize| {
         let len = if is_long { long } else { 1 };
@@ -82,8 +83,7 @@ fn dropped(world: &mut World, id: u64) -> Option<DropReason> {
     last
 }
 
-/// Numbers can be written in more bytes than they take. A configuration that is longer than the longest proper one did
-/// not fit its place, and the node stopped.
+/// Overlong varints made a configuration too large for its buffer, and the node stopped.
 #[test]
 fn configuration_with_overlong_numbers_is_malformed() {
     let mut world = World::group(3);
@@ -102,8 +102,8 @@ fn configuration_with_overlong_numbers_is_malformed() {
     assert_eq!(world.raft(3).fault(), None);
 }
 
-/// An append that begins before the base was compared with nothing on its way to the base, so that an entry of an
-/// earlier term could follow it.
+/// An append that started before the base was not checked against it, so an entry of an earlier
+/// term could follow the base.
 #[test]
 fn append_that_passes_the_base_with_another_term_is_dropped() {
     let mut world = World::group(3);
@@ -138,7 +138,7 @@ fn append_that_passes_the_base_with_another_term_is_dropped() {
     );
 }
 
-/// Behind the last index there is no place for an entry: a snapshot that ends there left a log that cannot grow.
+/// A snapshot at the highest index left a log that could not grow.
 #[test]
 fn snapshot_at_the_end_of_all_indexes_is_dropped() {
     let mut world = World::group(3);
@@ -151,7 +151,8 @@ fn snapshot_at_the_end_of_all_indexes_is_dropped() {
     assert_eq!(dropped(&mut world, 3), Some(DropReason::BeyondLog));
 }
 
-/// The application got a snapshot whose installation was not written: after a crash it was ahead of its log.
+/// A snapshot was delivered before its installation was durable. After a crash, the application was
+/// ahead of its log.
 #[test]
 fn snapshot_is_not_delivered_before_it_is_written() {
     let mut world = World::group(3);
@@ -178,7 +179,7 @@ fn snapshot_is_not_delivered_before_it_is_written() {
     assert_eq!(world.raft(3).delivered(), later.index);
 }
 
-/// The prefix of a record that begins anew does not hold all that the records before it hold.
+/// A torn full record lacks entries that earlier records hold.
 #[test]
 fn torn_record_that_begins_anew_does_not_replace_what_was_stored() {
     let mut world = World::group(1);
@@ -217,7 +218,8 @@ fn torn_record_that_begins_anew_does_not_replace_what_was_stored() {
     }
 }
 
-/// A founder has nobody to make contact with, and forgot to begin when members came: they replaced it.
+/// A bootstrap node sends no heartbeats while it is alone. It did not start when members joined, so
+/// they replaced it.
 #[test]
 fn founder_makes_contact_once_it_has_members() {
     let mut world = World::group(3);
@@ -226,7 +228,7 @@ fn founder_makes_contact_once_it_has_members() {
     assert_eq!(world.raft(1).term(), Term::new(1));
 }
 
-/// While a snapshot is on its way, an older acknowledgement may arrive that reaches beyond what was to be sent next.
+/// During a snapshot transfer, a delayed acknowledgement may be beyond `next`.
 #[test]
 fn late_ack_during_a_snapshot_moves_next_along() {
     let mut world = World::group(3);

@@ -1,4 +1,4 @@
-//! Handing over and removing: orders that come late, and those that are taken back.
+//! Delayed and cancelled leadership transfers, and removal notices.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -39,7 +39,7 @@ fn told(sent: &[(u64, u32, Said)]) -> Vec<u64> {
 
 // ----- removed members -----
 
-/// Four voters led by node 1, and the order to stand that node 4 has not got.
+/// Four voters led by node 1, and an undelivered `TimeoutNow` for node 4.
 fn late_order() -> (World, Frame) {
     let mut world = World::of(&[1, 2, 3, 4].map(|id| Past::new(id).voters(&[1, 2, 3, 4])));
     world.elect(1);
@@ -84,7 +84,8 @@ fn removed_member_deposed_the_leader_by_a_late_order_to_stand() {
     }
 }
 
-/// A voter that does not know of the removal yet would enter the term, and depose the leader with it.
+/// A voter that does not know of the removal yet would enter the term, and depose the leader with
+/// it.
 #[test]
 fn order_to_stand_counted_long_after_the_last_contact() {
     let mut solo = Past::new(3).log(&[1]).start();
@@ -98,7 +99,7 @@ fn order_to_stand_counted_long_after_the_last_contact() {
     assert_eq!((other.raft.role(), other.term()), (Role::Follower, 1));
 }
 
-/// Whoever knows that the candidate has no vote keeps to its leader.
+/// A voter that knows the candidate to be a non-voter ignores the transfer mark.
 #[test]
 fn mark_of_a_candidate_without_a_vote_was_honoured() {
     let mut solo = Past::new(2).voters(&[1, 2, 3]).log(&[1]).start();
@@ -134,7 +135,7 @@ fn removed_member_learned_of_it_only_when_it_asked() {
         assert!([4, 5].iter().all(|id| world.transmit(*id) == 0));
     }
     assert_eq!([4, 5].map(|id| world.raft(id).poll_timeout()), [None; 2]);
-    // Let in again, it is a member like others.
+    // Once added again, it is an ordinary member.
     let identity = world.identity(4);
     world
         .raft(1)
@@ -144,7 +145,7 @@ fn removed_member_learned_of_it_only_when_it_asked() {
     assert!(world.raft(4).is_voter() && world.raft(4).poll_timeout().is_some());
 }
 
-/// Nobody else is believed without having been asked, and nothing that the own log contradicts.
+/// An unsolicited removal notice counts only from the leader, and only for an entry beyond the log.
 #[test]
 fn only_the_own_leader_says_so_unasked() {
     let attempt = 0;
@@ -158,7 +159,7 @@ fn only_the_own_leader_says_so_unasked() {
     }
 }
 
-/// Who commits the configuration tells those that the one before it named.
+/// The leader that commits a configuration notifies the members that it removes.
 #[test]
 fn removed_member_is_told_once_by_the_leader_that_commits() {
     let mut solo = Past::new(1).voters(&[1, 2, 3, 4]).log(&[1]).establish();
@@ -191,7 +192,7 @@ fn removed_member_is_told_once_by_the_leader_that_commits() {
     assert_eq!(voters(&named).len(), 3);
 }
 
-// ----- successors -----
+// ----- transfer targets -----
 
 #[test]
 fn transfer_could_not_be_redirected() {
@@ -209,7 +210,7 @@ fn transfer_could_not_be_redirected() {
     assert_eq!(solo.raft.transferring_to(), Some(NodeId::new(2)));
     assert_eq!(told(&solo.drain().sent), [2]);
     assert_eq!(told(&solo.say(3, term, ack(last, 1)).sent), []);
-    // It has as much time as the first had.
+    // The new target gets the full timeout.
     spend(&mut solo, 190);
     assert!(solo.raft.transferring_to().is_some());
     spend(&mut solo, 10);
@@ -228,7 +229,7 @@ fn transfer_could_not_be_called_off() {
     solo.events();
     spend(&mut solo, 400);
     assert!(solo.raft.is_leader());
-    // A leader that removed itself goes when its successor does not come after all.
+    // A leader that removed itself steps down if the transfer does not happen.
     let mut solo = Past::new(1).log(&[1]).establish();
     solo.raft
         .reconfigure(&[Change::Remove(NodeId::new(1))])
@@ -271,7 +272,7 @@ fn campaign_of_a_node_that_asks_asked_nobody() {
     let everybody = [(2, 1, asked.clone()), (3, 1, asked)];
     solo.raft.campaign(solo.now).unwrap();
     assert_eq!(solo.drain().sent, everybody);
-    // Also whoever refused: it may have waited for a leader.
+    // Voters that refused are asked again too: their stickiness period may have ended.
     let granted = false;
     solo.say(2, 1, Said::PreVoteReply { attempt, granted });
     solo.raft.campaign(solo.now).unwrap();

@@ -1,4 +1,5 @@
-//! The laws that every machine of the family keeps: a test of each name. ARCHITECTURE.md lists them.
+//! The invariants that all of Quorate's state machines share, with one test each. ARCHITECTURE.md
+//! lists them.
 
 use clocks::{Duration, Instant};
 use proptest::prelude::*;
@@ -133,7 +134,7 @@ fn no_spin() {
 fn early_timeout_is_a_no_op() {
     for mut solo in zoo() {
         solo.drain();
-        // The latest time that the machine has seen: telling it again is no news.
+        // Repeating the latest time changes nothing.
         let _ = solo.raft.handle_unreachable(solo.now, NodeId::new(99));
         let before = solo.raft.clone();
         solo.raft.handle_timeout(solo.now).unwrap();
@@ -165,7 +166,7 @@ fn late_timeout_is_safe() {
             solo.check();
         }
     }
-    // A leader that slept gives way instead of going on.
+    // A leader that was suspended steps down.
     let mut solo = Past::new(1).establish();
     solo.tick(60_000);
     assert_eq!(solo.drain().sent, []);
@@ -191,7 +192,7 @@ fn time_never_runs_back() {
         let outcome = solo.say(3, 4, Said::Vote { last: (0, 0) });
         assert_eq!((outcome.sent, solo.term()), (Vec::new(), 3), "still sticky");
     }
-    // A leader does not count a silence that lies in the past twice.
+    // Earlier clock readings do not count towards a leader's timeouts.
     let mut solo = Past::new(1).establish();
     let at = solo.now;
     for _ in 0..10 {
@@ -354,7 +355,7 @@ fn perform(solo: &mut Solo, outstanding: &mut Option<raft_core::Ticket>, step: S
             }
         }
         Step::FinishWrite(is_done) => {
-            // The ticket stays here: handing it back twice is part of the game.
+            // Keep the ticket, so that it can also be returned twice.
             if let Some(ticket) = outstanding.clone() {
                 let now = solo.now;
                 if is_done {
@@ -459,8 +460,7 @@ fn progress() {
 fn bounded_work() {
     support::bounds::every_capacity_is_filled();
     support::bounds::idle_calls_do_nothing(zoo());
-    // One input never yields more than one message per member and guest, however often it is
-    // repeated before the driver asks.
+    // However often an input is repeated before a poll, it causes at most one message per node.
     let mut solo = Past::new(1).establish();
     for _ in 0..100 {
         solo.hear(2, 1, &ack(1, 1));

@@ -1,5 +1,4 @@
-//! Reads by lease, `[Ongaro14 §6.4.1]`: what other implementations got wrong about them, and what
-//! they rest on.
+//! Lease reads, `[Ongaro14 §6.4.1]`: their assumptions, and the bugs of other implementations.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -10,7 +9,7 @@ use crate::support::World;
 use crate::support::past::{Item, Past, identity, voters};
 use crate::support::solo::{Said, Solo, ack, append};
 
-/// Until when a read that begins now is valid, if it is answered by lease.
+/// The expiry of a read that starts now, if it is served by lease.
 fn lease(solo: &Solo) -> Option<Instant> {
     let mut copy = solo.clone();
     copy.ended();
@@ -33,12 +32,12 @@ fn after(begin: Instant, millis: u64) -> Instant {
     begin.saturating_add(Duration::from_millis(millis))
 }
 
-/// A round of contacts, acknowledged by `peers` when `millis` have passed; says when it began.
+/// A heartbeat round that `peers` acknowledge after `millis`. Returns its start time.
 fn contact(solo: &mut Solo, peers: &[u64], millis: u64) -> Instant {
     contact_of(solo, peers, 1, millis)
 }
 
-/// The same of peers that have stored the leader's log up to `verified`.
+/// The same, with peers that have stored the log up to `verified`.
 fn contact_of(solo: &mut Solo, peers: &[u64], verified: u64, millis: u64) -> Instant {
     solo.tick(20);
     let begin = solo.now;
@@ -61,7 +60,7 @@ fn leader(drift_ppm: u32) -> Solo {
     solo
 }
 
-/// R-03, F-82: it began when the answer came, or at some check in between.
+/// R-03, F-82: the lease started when the response arrived, or at a periodic check.
 #[test]
 fn lease_begins_when_the_acknowledged_round_was_opened() {
     let mut solo = leader(0);
@@ -74,7 +73,7 @@ fn lease_begins_when_the_acknowledged_round_was_opened() {
     assert!(solo.raft.is_leader());
 }
 
-/// R-03, the whole history: the old leader does not answer what the new one has overwritten.
+/// R-03, in a whole group: the old leader never serves a value that the new one has overwritten.
 #[test]
 fn old_leader_answered_by_lease_while_a_new_one_led() {
     let pasts = [1, 2, 3].map(|id| Past::new(id).log(&[1]).lease(10_000));
@@ -126,7 +125,7 @@ fn lease_survived_the_order_to_stand() {
     );
 }
 
-/// Of two clocks one is slow and one is fast, both within what was declared.
+/// One clock is slow and one is fast, both within the declared drift.
 #[test]
 fn lease_of_a_slow_clock_outlasts_a_promise_by_a_fast_one() {
     let answers_too_late = |declared: u32| {
@@ -164,8 +163,8 @@ fn lease_without_a_commit_of_the_own_term() {
     assert!(lease(&solo).is_some());
 }
 
-/// Law: a clock that runs back voids leases until it has passed the old time and a contact that
-/// began after that is acknowledged.
+/// A clock that goes back invalidates leases, until it has passed the old time and a later round is
+/// acknowledged.
 #[test]
 fn lease_measured_by_a_clock_that_ran_back() {
     let mut solo = leader(0);
@@ -181,7 +180,7 @@ fn lease_measured_by_a_clock_that_ran_back() {
     assert!(lease(&solo).is_some());
 }
 
-/// A voter that stands because it is told to by its own operator gives itself a vote.
+/// A manual campaign includes the node's vote for itself, so it must respect stickiness.
 #[test]
 fn voter_broke_its_promise_by_its_own_campaign() {
     let mut solo = Past::new(2).log(&[1]).start();
@@ -194,7 +193,7 @@ fn voter_broke_its_promise_by_its_own_campaign() {
     assert_eq!(solo.raft.role(), Role::PreCandidate);
 }
 
-/// New voters have promised nothing yet, although the leader is patient with them.
+/// New voters do not count for a lease until they have responded.
 #[test]
 fn lease_counted_on_voters_that_never_answered() {
     let mut solo = leader(0);
@@ -222,8 +221,8 @@ fn lease_counted_on_voters_that_never_answered() {
     assert_eq!(lease(&solo), Some(after(begin, 100)));
 }
 
-/// Found by reading: a node that knows no configuration does not know for how long a leader that
-/// was heard counts. It acknowledged the round that a lease was measured from, and voted at once.
+/// Found by review: a node without a configuration does not know the stickiness period. It
+/// acknowledged the round that a lease was based on, and voted at once.
 #[test]
 fn newcomer_promised_nothing_and_a_lease_counted_on_it() {
     let mut solo = Past::new(3).members(Vec::new()).stickiness(0).start();
@@ -242,7 +241,7 @@ fn newcomer_promised_nothing_and_a_lease_counted_on_it() {
     assert_eq!(solo.term(), 3);
 }
 
-/// Nobody could look at the clock once more before the answer is used.
+/// For a forwarded read, the clock could not be checked again before the result is used.
 #[test]
 fn question_of_another_node_was_answered_by_lease() {
     let mut solo = leader(0);
@@ -268,7 +267,8 @@ fn without_the_setting_there_is_no_lease() {
     );
 }
 
-/// A member that lacks the latest configuration withholds its vote for a shorter time than the leader counts on.
+/// A member that lacks the latest configuration withholds its vote for a shorter time than the
+/// leader counts on.
 #[test]
 fn lease_counted_on_members_that_know_a_shorter_stickiness() {
     let mut solo = leader(0);

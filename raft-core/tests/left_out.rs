@@ -1,4 +1,5 @@
-//! A build without the parts that a small device can do without: what it refuses, and how it gets on with members that have them.
+//! A build without the default features: what it refuses, and how it works with peers that have
+//! them.
 #![cfg(not(any(feature = "reads", feature = "quiet", feature = "witnesses")))]
 
 use clocks::Duration;

@@ -1,4 +1,4 @@
-//! Entries from before the window, lent by the driver to members that lag behind.
+//! Catch-up from storage: the driver serves compacted entries to lagging members.
 
 use clocks::{Duration, Jitter};
 use quorum::NodeId;
@@ -21,7 +21,7 @@ fn log() -> Vec<(u32, Item)> {
     log
 }
 
-/// Entries of that log, after the first and up to the second index, as they are stored.
+/// The encoded entries of that log in `(after, last]`.
 fn stored(after: usize, last: usize) -> Vec<u8> {
     encode_entries(&log()[after..last])
 }
@@ -36,7 +36,7 @@ fn leader(past: Past) -> Solo {
     solo
 }
 
-/// The same, and node 2 said that it may agree up to this entry.
+/// The same, after node 2 has rejected an append with a hint at `index`.
 fn behind(past: Past, index: u64) -> Solo {
     let mut solo = leader(past);
     solo.say(2, 2, reject(0, 1, 10, (index, 1)));
@@ -65,7 +65,7 @@ fn member_that_lags_behind_is_lent_what_it_needs() {
     assert_eq!(wanted.to(), NodeId::new(2));
     assert_eq!((wanted.after().value(), wanted.last().value()), (3, 11));
     let said = lend(&mut solo, &wanted, (3, 1), &stored(3, 6));
-    // What is lent is committed by what follows it.
+    // A batch is committed only by the one that follows it.
     assert_eq!(said, Ok(append((3, 1), 3, 1, &log()[3..6])));
     assert_eq!(fetch(&mut solo), None, "one loan at a time");
     assert!(solo.drain().is_silent());
@@ -107,7 +107,7 @@ fn driver_that_declines_sends_the_snapshot() {
     assert_eq!(late, Err(LendError::NotWanted));
 }
 
-/// The driver forgot the question, or the loan was lost on its way.
+/// The driver dropped the fetch, or the append was lost.
 #[test]
 fn unanswered_need_is_offered_with_the_next_heartbeat() {
     let mut solo = behind(Past::new(1).set(lending), 3);
@@ -124,7 +124,7 @@ fn unanswered_need_is_offered_with_the_next_heartbeat() {
     assert!(lend(&mut solo, &first, (3, 1), &stored(3, 6)).is_ok());
 }
 
-/// A heartbeat to a member that waits names the base. It is refused, and that says nothing new.
+/// A heartbeat to a waiting member uses the base as `prev`. Its rejection changes nothing.
 #[test]
 fn heartbeats_reach_a_member_that_waits() {
     let mut solo = behind(Past::new(1).set(lending), 3);
@@ -138,7 +138,7 @@ fn heartbeats_reach_a_member_that_waits() {
     assert_eq!(fetch(&mut solo), None);
 }
 
-/// Its answers count as contact: a leader that lends stays in office.
+/// Rejections from a waiting member count for check-quorum.
 #[test]
 fn leader_of_members_that_wait_stays_in_office() {
     let mut solo = behind(Past::new(1).set(lending), 3);
@@ -150,7 +150,7 @@ fn leader_of_members_that_wait_stays_in_office() {
     assert!(solo.raft.is_leader());
 }
 
-/// The member's entry is another: the search goes on in what the driver keeps.
+/// The member's entry conflicts, so probing continues in the driver's storage.
 #[test]
 fn member_that_differs_before_the_window_is_lent_earlier_entries() {
     let mut solo = behind(Past::new(1).set(lending), 6);
@@ -159,7 +159,7 @@ fn member_that_differs_before_the_window_is_lent_earlier_entries() {
     solo.say(2, 2, reject(0, 1, 6, (4, 1)));
     let wanted = fetch(&mut solo).unwrap();
     assert_eq!(wanted.after().value(), 4);
-    // A late refusal of the same takes it nowhere.
+    // A delayed duplicate of the rejection changes nothing.
     lend(&mut solo, &wanted, (4, 1), &stored(4, 8)).unwrap();
     solo.say(2, 2, reject(0, 1, 6, (4, 1)));
     assert_eq!(fetch(&mut solo), None);
@@ -167,8 +167,8 @@ fn member_that_differs_before_the_window_is_lent_earlier_entries() {
     assert_eq!(fetch(&mut solo).unwrap().after().value(), 8);
 }
 
-/// A member whose window was full of entries that it did not know to be committed was lent nothing. So it never heard that they
-/// were, and never made room.
+/// A member whose window was full of uncommitted entries was served nothing. So it never learned
+/// that they were committed, and never compacted.
 #[test]
 fn member_without_room_was_never_told_what_it_can_compact() {
     let mut solo = leader(Past::new(1).set(lending));
@@ -188,7 +188,7 @@ fn member_without_room_was_never_told_what_it_can_compact() {
     assert_eq!(fetch(&mut solo).unwrap().bytes_max(), 100);
 }
 
-/// Of a member with too little room nobody would learn that it must compact.
+/// Otherwise a member with too little room would never learn that it must compact.
 #[test]
 fn one_entry_longer_than_the_room_is_tried() {
     let mut solo = leader(Past::new(1).set(lending));
@@ -199,7 +199,7 @@ fn one_entry_longer_than_the_room_is_tried() {
     let two = lend(&mut solo, &wanted, (3, 1), &stored(3, 5));
     assert_eq!(two, Err(LendError::TooLong { bytes_max: 5 }));
     assert!(lend(&mut solo, &wanted, (3, 1), &stored(3, 4)).is_ok());
-    // It was not taken: when the next heartbeat is answered, not at once.
+    // The entry was refused. It is retried after the next heartbeat, not at once.
     solo.say(2, 2, ack(3, 1));
     assert_eq!(fetch(&mut solo), None);
     solo.tick(20);
@@ -207,7 +207,7 @@ fn one_entry_longer_than_the_room_is_tried() {
     assert!(fetch(&mut solo).is_some());
 }
 
-/// A loan is no longer than a frame, nor than what may be in flight.
+/// A batch is limited by the frame size and the in-flight limit.
 #[test]
 fn loans_keep_to_the_window_in_flight() {
     type Setting = fn(ConfigBuilder) -> ConfigBuilder;
@@ -224,7 +224,7 @@ fn loans_keep_to_the_window_in_flight() {
     }
 }
 
-/// What the window holds, and more was compacted since, or less.
+/// A batch may overlap the window, even if the base has moved since the fetch.
 #[test]
 fn loan_may_reach_into_the_window() {
     let mut solo = behind(Past::new(1).set(lending), 3);
@@ -318,22 +318,22 @@ fn first_of_all_entries_follows_nothing() {
     assert!(lend(&mut solo, &wanted, (0, 0), &stored(0, 2)).is_ok());
 }
 
-/// An answer to a need that is over.
+/// An answer to an obsolete fetch.
 #[test]
 fn late_loan_is_not_wanted() {
     let cases: [fn(&mut Solo); 4] = [
-        // The member got on without it.
+        // The member has caught up further.
         |solo| drop(solo.say(2, 2, ack(7, 1))),
-        // Another leads.
+        // Another node leads.
         |solo| drop(solo.say(3, 3, append((11, 2), 11, 1, &[]))),
-        // The same leads in another term.
+        // The same node leads in a later term.
         |solo| {
             solo.say(3, 3, append((11, 2), 11, 1, &[]));
             solo.pass(400);
             solo.win();
             solo.say(2, 4, reject(0, 1, 11, (3, 1)));
         },
-        // The member is none any more.
+        // The member was removed.
         |solo| {
             let remove = [Change::Remove(NodeId::new(2))];
             solo.raft.reconfigure(&remove).unwrap();
@@ -356,12 +356,12 @@ fn late_loan_is_not_wanted() {
     }
 }
 
-/// Everything that a node delivered or passed over, as its driver keeps it.
+/// A driver's copy of all committed entries.
 #[derive(Default)]
 struct Archive(Vec<(u32, Vec<u8>)>);
 
 impl Archive {
-    /// Takes over what is new; called before the log is compacted.
+    /// Copies the new entries. Call it before compacting.
     fn keep(&mut self, world: &mut World, id: u64) {
         let raft = world.raft(id);
         while (self.0.len() as u64) < raft.delivered().value() {
@@ -371,7 +371,7 @@ impl Archive {
         }
     }
 
-    /// Lends whatever is wanted, as much as fits; says how many entries.
+    /// Answers all fetches with as many entries as fit. Returns their number.
     fn lend(&self, world: &mut World, id: u64) -> usize {
         let (now, mut count, mut frames) = (world.now, 0, Vec::new());
         while let Some(fetch) = world.raft(id).poll_fetch() {
@@ -400,8 +400,8 @@ impl Archive {
     }
 }
 
-/// A new member gets the whole log, the founding configuration first, and no snapshot; the links
-/// lose a third of the frames.
+/// A new member gets the whole log, starting with the bootstrap configuration, and no snapshot. The
+/// links lose a third of the frames.
 #[test]
 fn new_member_is_brought_up_by_loans() {
     let mut world = World::founded();

@@ -1,12 +1,12 @@
-//! A journal holds entries that were overwritten and never committed. A driver that lends them is wrong, and no leader can
-//! see it: it does not know the terms of what it compacted.
+//! A driver that wrongly serves overwritten, uncommitted entries from its journal. The leader
+//! cannot detect this, because it does not know the terms of compacted entries.
 
 use raft_core::{EntryId, LogIndex, Term};
 
 use crate::support::past::{Past, commands, encode_entries};
 use crate::support::solo::{Said, Solo, reject};
 
-/// Leads in term 3 and keeps what follows entry 8 of term 2. Node 2 agrees up to entry 4, of term 1.
+/// A leader of term 3, compacted up to entry 8 of term 2. Node 2 matches up to entry 4, of term 1.
 fn leader() -> Solo {
     let past = Past::new(1).base(8, 2, &[1]).log(&[2]);
     let mut leader = past.set(|builder| builder.lending()).lead();
@@ -24,7 +24,8 @@ fn lend(leader: &mut Solo, prev: (u64, u32), terms: &[u32]) -> Said {
     Said::of(&lent.expect("nothing contradicts the window").message)
 }
 
-/// Passes on what one says to the other, and the answers.
+/// Delivers a message to the follower and its responses to the leader. Returns what the leader
+/// sends next.
 fn tell(leader: &mut Solo, follower: &mut Solo, said: Said) -> Vec<Said> {
     let term = leader.term();
     let answers = follower.say(1, term, said).to(1);
@@ -39,15 +40,15 @@ fn tell(leader: &mut Solo, follower: &mut Solo, said: Said) -> Vec<Said> {
 fn overwritten_entries_were_committed_because_they_were_lent() {
     let mut leader = leader();
     let mut follower = Past::new(2).log(&[1, 1, 1, 1]).commit(4).start();
-    // What this node wrote first, as 5 to 7 of term 1; what was committed there is of term 2.
+    // The overwritten entries 5 to 7, of term 1. The committed ones there have term 2.
     let said = lend(&mut leader, (4, 1), &[1, 1, 1]);
     tell(&mut leader, &mut follower, said);
     assert_eq!((follower.last(), follower.commit()), ((7, 1), 4));
-    // The next loan is right, and does not follow.
+    // The next batch is correct, and so does not match.
     let said = lend(&mut leader, (7, 2), &[2]);
     let more = tell(&mut leader, &mut follower, said);
     assert_eq!((follower.last(), follower.commit()), ((7, 1), 4));
-    // So node 2 gets the snapshot, which replaces what it was lent.
+    // So node 2 gets the snapshot, which replaces the wrong entries.
     let [piece @ Said::Chunk { last: (8, 2), .. }] = &more[..] else {
         panic!("{more:?}");
     };
@@ -59,7 +60,7 @@ fn overwritten_entries_were_committed_because_they_were_lent() {
     assert_eq!(follower.last(), leader.last());
 }
 
-/// What is right is committed with what follows it, and at the latest with the window.
+/// A correct batch is committed by the next one, or at the latest by the window.
 #[test]
 fn lent_entries_are_committed_by_what_follows_them() {
     let mut leader = leader();

@@ -98,7 +98,7 @@ fn member_gets_an_old_snapshot_then_loans_then_the_window() {
 #[test]
 fn heartbeats_contact_and_commit_go_on_during_a_long_transfer() {
     let (mut leader, mut follower) = (leader(), blank());
-    // Node 3 is silent for twice the election timeout, so node 2 alone sustains the leadership.
+    // Node 3 is silent for twice the election timeout, so only node 2 satisfies check-quorum.
     for offset in 0..DATA.len() - 1 {
         let _unanswered = leader.raft.poll_fetch();
         let said = chunk(&mut leader, snapshot(6), offset, 1).unwrap();
@@ -173,8 +173,8 @@ fn member_that_contradicts_a_loan_is_lent_to_again_after_a_chunk() {
     assert_eq!(leader.raft.poll_fetch().unwrap().after().value(), 6);
 }
 
-/// A heartbeat names the base, and a loan ends there. If the follower answers both at once, it
-/// refuses and acknowledges the same index.
+/// A heartbeat's `prev` is the base, and a batch ends there. If the follower answers both at once,
+/// it rejects and acknowledges the same index.
 #[test]
 fn refused_heartbeat_was_taken_for_a_contradicted_loan() {
     let mut leader = leader();

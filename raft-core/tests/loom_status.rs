@@ -1,4 +1,4 @@
-//! The status in every interleaving, and in every order in which the memory model lets other threads see it.
+//! Checks `StatusCell` under all interleavings and memory orderings, with loom.
 //!
 //! `RUSTFLAGS="--cfg loom" cargo test --release -p raft-core --features status --test loom_status`
 #![cfg(loom)]
@@ -31,7 +31,7 @@ fn numbered(number: u32) -> Status {
     }
 }
 
-/// The number of a status that is whole.
+/// The number of a status. Panics if it is torn.
 #[track_caller]
 fn number_of(status: &Status) -> u32 {
     let number = status.term.value();
@@ -78,7 +78,7 @@ fn a_reader_never_sees_an_earlier_moment_after_a_later_one() {
     });
 }
 
-/// One publication can never make a reader fail: that is what an interrupt handler meets at the worst.
+/// A single publication never makes a reader fail. That is the worst case for an interrupt handler.
 #[test]
 fn a_single_publication_disturbs_nobody_for_long() {
     explore(|| {
@@ -89,7 +89,7 @@ fn a_single_publication_disturbs_nobody_for_long() {
     });
 }
 
-/// The same cell in two words, with one thing done wrong: the exploration must notice, or it proves nothing.
+/// A two-word copy of the cell with one planted bug, which loom must find.
 struct Wrong {
     fault: Fault,
     published: AtomicU32,
@@ -98,15 +98,15 @@ struct Wrong {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Fault {
-    /// None: the double is as good as the original, so what is found below is found because of the fault.
+    /// No bug. This passes, so the failures below are caused by their bugs.
     None,
-    /// The number is published without release, so that it may be seen before the words.
+    /// The counter is stored without `Release`, so it may be seen before the words.
     RelaxedPublication,
-    /// Nothing orders the words after the number before.
+    /// No fence orders the words after the previous counter value.
     NoWriterFence,
-    /// Nothing orders the second look at the number after the words.
+    /// No fence orders the second load of the counter after the words.
     NoReaderFence,
-    /// The reader does not look at the number again.
+    /// The reader does not load the counter again.
     NoSecondLook,
     /// The writer overwrites the copy that is being read.
     SingleCopy,
@@ -131,7 +131,7 @@ impl Wrong {
         &self.copies[place as usize]
     }
 
-    /// Publishes `number` in all words; the numbers follow each other.
+    /// Publishes `number` in all words. Numbers must be consecutive.
     fn publish(&self, number: u32) {
         if self.fault != Fault::NoWriterFence {
             fence(Ordering::Release);

@@ -1,4 +1,5 @@
-//! How much RAM a node takes besides its log window: `cargo test -p raft-core --test all memory -- --nocapture`.
+//! How much RAM a node takes besides its log window: `cargo test -p raft-core --test all memory --
+//! --nocapture`.
 
 use raft_core::Raft;
 
@@ -20,7 +21,7 @@ fn node_of_five_members_fits_its_budget() {
     }
 }
 
-/// The window is the only memory that grows: what is lent is what is used.
+/// An owned window adds exactly its own size.
 #[test]
 fn owned_window_adds_only_itself() {
     let alone = size_of::<Raft<[u8; 0], 5>>();

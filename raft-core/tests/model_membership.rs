@@ -1,5 +1,5 @@
-//! Which configuration is in force: changes, truncations, compactions and crashes in any order,
-//! against a list of entries and plain sets.
+//! Model tests of the active configuration, under changes, truncations, compactions and crashes in
+//! any order.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +23,7 @@ fn members(solo: &Solo) -> Vec<(u64, Standing)> {
         .collect()
 }
 
-/// A settled configuration: who is in, and whether with a vote.
+/// A non-joint configuration: each member, and whether it votes.
 type Group = BTreeMap<u64, bool>;
 
 fn settled(group: &Group) -> Vec<(u64, Standing)> {
@@ -40,7 +40,7 @@ fn settled(group: &Group) -> Vec<(u64, Standing)> {
         .collect()
 }
 
-/// The two groups at once, if the voters differ: [Ongaro14 §4.3].
+/// The joint configuration of two groups, if their voters differ: [Ongaro14 §4.3].
 fn joint(old: &Group, new: &Group) -> Vec<(u64, Standing)> {
     let votes = |group: &Group, id| group.get(&id) == Some(&true);
     let voters = |group: &Group| -> BTreeSet<u64> {
@@ -65,7 +65,7 @@ fn joint(old: &Group, new: &Group) -> Vec<(u64, Standing)> {
     ids.into_iter().map(|id| (id, standing(id))).collect()
 }
 
-/// What the changes make of the group, or every reason why they cannot be.
+/// The group after the changes, or all reasons why they are invalid.
 fn changed(group: &Group, changes: &[Change]) -> Result<Group, Vec<ReconfigureError>> {
     let (mut new, mut seen, mut errors) = (group.clone(), BTreeSet::new(), Vec::new());
     if changes.is_empty() {
@@ -128,7 +128,7 @@ fn change() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// Everybody has everything, until nothing moves: a joint configuration is left by then.
+/// Acknowledges the whole log from all peers, until joint consensus has ended.
 fn level(solo: &mut Solo) {
     for _ in 0..3 {
         for peer in solo.peers() {
@@ -184,7 +184,7 @@ fn changes_do_what_maps_do() {
                 assert_eq!(second, Err(ReconfigureError::Pending));
             }
             solo.drain();
-            // Alone it has ended the change by itself. Out of the group it does not stand again.
+            // A lone voter has already finished the change. A removed node does not campaign again.
             if crashes && solo.raft.is_joint() && new.contains_key(&1) {
                 come_back(&mut solo);
                 assert_eq!(members(&solo), between, "after a crash");
@@ -261,7 +261,7 @@ fn configuration(number: usize) -> Vec<Seat> {
     }
 }
 
-/// The log as a list that forgets nothing: each entry's term and configuration.
+/// The model: an uncompacted list of each entry's term and configuration.
 #[derive(Clone)]
 struct Naive {
     log: Vec<(u32, Option<usize>)>,
@@ -269,7 +269,8 @@ struct Naive {
 }
 
 impl Naive {
-    /// Index and seats of the latest configuration up to `last`; before all there is {1, 2, 3}.
+    /// The index and members of the latest configuration up to `last`. The initial one is {1, 2,
+    /// 3}.
     fn latest(&self, last: usize) -> (usize, Vec<Seat>) {
         let entries = (1..).zip(&self.log).take(last);
         let found = entries.filter_map(|(index, (_, number))| Some((index, (*number)?)));
@@ -279,7 +280,8 @@ impl Naive {
         }
     }
 
-    /// Votes in the latest, or, while that is not committed, in the one before it: D-53.
+    /// A voter in the latest configuration or, while that is uncommitted, in the previous one
+    /// (D-53).
     fn may_stand(&self) -> bool {
         let votes = |seats: &[Seat]| {
             let mine = seats.iter().find(|seat| seat.identity == identity(3));
@@ -291,8 +293,8 @@ impl Naive {
     }
 }
 
-/// D-53, D-57, D-58, D-59: what is in force is the latest of snapshot and log, whatever was
-/// appended, cut off, compacted, installed or forgotten in a crash; and who may stand follows from it.
+/// D-53, D-57, D-58, D-59: the active configuration is always the latest in the snapshot and log,
+/// and decides whether the node may campaign.
 #[test]
 fn configuration_in_force_is_the_latest_of_snapshot_and_log() {
     let saw = RefCell::new(BTreeMap::<_, u32>::new());
@@ -347,7 +349,7 @@ fn configuration_in_force_is_the_latest_of_snapshot_and_log() {
                 }
                 Step::Install { beyond, number } => {
                     term += 1;
-                    // Whatever stood there: the snapshot says what holds at its end, and is committed.
+                    // The snapshot replaces the log, and is committed.
                     naive.log = vec![(0, None); last + beyond - 1];
                     naive.log.push((term, Some(number)));
                     naive.commit = naive.log.len();
@@ -363,7 +365,7 @@ fn configuration_in_force_is_the_latest_of_snapshot_and_log() {
                     note("installed");
                 }
                 Step::Crash { is_unstored } => {
-                    // What was appended and not stored is forgotten, and what it cut off is back.
+                    // Unstored entries are lost, and the entries that they replaced return.
                     if is_unstored {
                         let (at, change) = (naive.commit, Item::Seats(configuration(1)));
                         let prev = (at as u64, at.checked_sub(1).map_or(0, |at| naive.log[at].0));
@@ -384,7 +386,7 @@ fn configuration_in_force_is_the_latest_of_snapshot_and_log() {
             assert_eq!(solo.commit() as usize, naive.commit);
             let (index, seats) = naive.latest(naive.log.len());
             assert_eq!(solo.raft.members().collect::<Vec<_>>(), seats);
-            // A snapshot that covers it stands for it.
+            // If the entry is compacted, the configuration comes from the snapshot.
             let (index, base) = (LogIndex::new(index as u64), solo.raft.base().index);
             let in_force = solo.raft.configuration_index();
             assert!(in_force == index || in_force <= base && index <= base);

@@ -1,5 +1,4 @@
-//! Who is enough: commit, elections and authority in any configuration, against sets that are
-//! counted on fingers.
+//! Model tests of commitment, elections and check-quorum in any configuration, against plain sets.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,8 +12,8 @@ use crate::support::solo::{Said, Solo, ack};
 
 type Nodes = BTreeSet<u64>;
 
-/// Two sets of voters, equal unless a change is under way, and learners: what a configuration is
-/// in the dissertation, section 4.3.
+/// A configuration as in section 4.3 of the dissertation: two sets of voters, equal unless a change
+/// is in progress, and learners.
 #[derive(Clone, Debug)]
 struct Naive {
     old: Nodes,
@@ -57,7 +56,7 @@ fn configuration() -> impl Strategy<Value = Naive> {
             let nodes =
                 |bits: u8| -> Nodes { (1..=5).filter(|id| bits >> (id - 1) & 1 == 1).collect() };
             let (new, old) = (nodes(new), nodes(if is_joint { old } else { new }));
-            // A demoted voter is a learner to be; nobody who stays a voter is one.
+            // A demoted voter becomes a learner. No remaining voter is one.
             let learners = nodes(learners).difference(&new).copied().collect();
             let votes = old.contains(&1) || new.contains(&1);
             votes.then_some(Naive { old, new, learners })
@@ -65,7 +64,7 @@ fn configuration() -> impl Strategy<Value = Naive> {
     )
 }
 
-/// Node 1 leading, in whatever configuration, with the help of everybody.
+/// Elects node 1 with the votes of all peers, in any configuration.
 fn lead(past: Past) -> Solo {
     let mut solo = past.start();
     solo.raft.campaign(solo.now).unwrap();
@@ -87,13 +86,14 @@ fn lead(past: Past) -> Solo {
     solo
 }
 
-/// C-33: a commit that was found by a cleverer way than counting was carried by two of five.
+/// C-33: an optimised commit calculation accepted two of five as a quorum.
 ///
-/// Three old entries, the leader's first at 4, then six commands that are stored here one by one.
+/// The log has three old entries, the leader's first at index 4, and six commands that the leader
+/// stores one by one.
 #[test]
 fn commit_is_what_counting_says() {
     let saw = RefCell::new(BTreeMap::<_, u32>::new());
-    // Node 1 stands for a write of the leader's own.
+    // An acknowledgement from node 1 represents the leader's own write.
     let acks = prop::collection::vec((1..=5_u64, 1..=10_u64), 0..40);
     check(1_500, (configuration(), acks), |(naive, acks)| {
         let mut solo = lead(naive.past().log(&[1; 3]));
@@ -118,7 +118,7 @@ fn commit_is_what_counting_says() {
                 let having = holds.iter().filter(|(_, held)| *held >= index);
                 naive.is_enough(&having.map(|(id, _)| *id).collect())
             };
-            // Of its own term only, and never back.
+            // Only entries of its own term commit, and the commit index never decreases.
             committed = (4..=solo.last().0)
                 .filter(enough)
                 .max()
@@ -154,7 +154,7 @@ fn elections_are_won_by_what_counting_says() {
             solo.raft.campaign(solo.now).unwrap();
             solo.drain();
             let mut granted = Nodes::from([1]);
-            // Alone in both sets it needs nobody, and is through already.
+            // As the only voter in both sets, it has already won.
             if !naive.is_enough(&granted) {
                 let attempt = solo.attempt();
                 for (from, is_granted) in first {
@@ -187,7 +187,7 @@ fn elections_are_won_by_what_counting_says() {
                 assert_eq!(solo.raft.role(), expected, "{naive:?} {granted:?}");
             }
             let asked = naive.is_enough(&granted);
-            // The votes are counted anew.
+            // Votes are counted separately from pre-votes.
             let mut granted = Nodes::from([1]);
             for (from, is_granted) in second.into_iter().filter(|_| asked) {
                 if naive.is_enough(&granted) {
@@ -212,7 +212,7 @@ fn elections_are_won_by_what_counting_says() {
     );
 }
 
-/// D-55: a leader stays while those that answer are enough, and no longer.
+/// D-55: a leader continues exactly as long as a quorum responds.
 #[test]
 fn authority_lasts_while_counting_says_so() {
     let saw = RefCell::new(BTreeMap::<_, u32>::new());

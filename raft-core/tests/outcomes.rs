@@ -1,4 +1,4 @@
-//! What becomes of a proposal: the node that took it says so, or is cut off from its group.
+//! A node reports the outcome of each of its proposals, unless it is cut off from its group.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +42,7 @@ fn proposals_were_lost_under_a_snapshot_without_a_word() {
     }
 }
 
-/// What it took after its own removal was committed is up to the others, who do not speak to it any more.
+/// The others decide on entries that it accepted after its removal committed, and do not tell it.
 #[test]
 fn leader_that_left_kept_its_last_proposals_to_itself() {
     let mut solo = Past::new(1).establish();
@@ -72,7 +72,7 @@ fn leader_that_left_kept_its_last_proposals_to_itself() {
     assert!(is_told(&events, id), "{events:?}");
 }
 
-/// The table that a driver keeps: what was proposed at each node and has no outcome yet.
+/// A driver's table of proposals without an outcome, for each node.
 #[derive(Default)]
 struct Waiting(BTreeMap<(u64, LogIndex, Term), ()>);
 
@@ -83,7 +83,7 @@ impl Waiting {
         }
     }
 
-    /// Takes out what a node has decided or lost.
+    /// Removes the proposals that are decided or lost.
     fn settle(&mut self, world: &mut World) {
         for node in world.ids() {
             let delivered = world.raft(node).delivered();

@@ -36,7 +36,7 @@ fn follower_is_passive() {
     }
 }
 
-/// 5.1: a follower responds to requests, to the one who asked and nobody else.
+/// 5.1: a follower responds to requests, and only to their sender.
 #[test]
 fn follower_responds_to_who_asked() {
     let mut solo = Past::new(2).term(3).start();
@@ -69,7 +69,7 @@ fn election_begins_the_next_term() {
     assert_eq!(solo.term(), 5);
 }
 
-/// 5.1: who wins leads for the rest of the term.
+/// 5.1: the winner leads for the rest of the term.
 #[test]
 fn winner_leads_for_the_rest_of_the_term() {
     let mut solo = Past::new(1).term(4).establish();
@@ -162,7 +162,7 @@ fn smaller_term_gives_way_to_larger() {
     }
 }
 
-/// 5.1: who asks with a smaller term is told the larger one.
+/// 5.1: a sender with a smaller term is told the larger one.
 #[test]
 fn sender_with_smaller_term_is_told_the_larger() {
     let requests = [append((0, 0), 0, 1, &[]), Said::Vote { last: (0, 0) }];
@@ -191,7 +191,7 @@ fn outdated_leader_becomes_follower() {
     assert!(solo.raft.propose(b"x").is_err());
 }
 
-/// 5.1: a request with a stale term is refused and changes nothing but the debt of an answer.
+/// 5.1: a request with a stale term is refused, and causes only a reply.
 #[test]
 fn stale_request_is_refused() {
     let mut solo = Past::new(2).log(&[1, 5]).start();
@@ -204,7 +204,7 @@ fn stale_request_is_refused() {
     assert_eq!(solo.vote(), None);
 }
 
-/// 5.1: a request without a timely answer is sent again: appends, and their entries to whoever answers.
+/// 5.1: unanswered requests are retried: appends, with entries once the follower responds.
 #[test]
 fn leader_repeats_what_is_not_answered() {
     let mut solo = Past::new(1).term(4).log(&[1]).lead();
@@ -222,7 +222,7 @@ fn leader_repeats_what_is_not_answered() {
     }
 }
 
-/// 5.1: a request without a timely answer is sent again: votes, to those who did not answer.
+/// 5.1: unanswered requests are retried: vote requests, to the voters that have not responded.
 #[test]
 fn candidate_repeats_what_is_not_answered() {
     let members = [1, 2, 3, 4, 5];
@@ -239,7 +239,7 @@ fn candidate_repeats_what_is_not_answered() {
     );
 }
 
-/// 5.1: requests leave in parallel: nobody waits for another's answer.
+/// 5.1: requests are sent in parallel.
 #[test]
 fn requests_leave_in_parallel() {
     let members = [1, 2, 3, 4, 5];

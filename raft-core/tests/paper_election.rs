@@ -32,7 +32,7 @@ fn follower_stays_while_it_hears_a_leader() {
     }
 }
 
-/// 5.2: a follower that gives its vote waits anew for the candidate.
+/// 5.2: a follower that grants its vote restarts its election timeout.
 #[test]
 fn granting_a_vote_restarts_the_timeout() {
     let mut solo = Past::new(2).term(3).start();
@@ -42,7 +42,7 @@ fn granting_a_vote_restarts_the_timeout() {
     assert!(timeout >= granted_at.saturating_add(Duration::from_millis(100)));
 }
 
-/// 5.2: a refused candidate does not hold the timeout up.
+/// 5.2: refusing a vote does not restart the timeout.
 #[test]
 fn refusing_a_vote_does_not_restart_the_timeout() {
     let mut solo = Past::new(2).log(&[3]).start();
@@ -236,7 +236,7 @@ fn timeouts_are_drawn_evenly_from_the_interval() {
     assert!(drawn[0] < 105_000 && drawn[drawn.len() - 1] > 195_000);
 }
 
-/// 5.2: the timeout is drawn anew for each election.
+/// 5.2: a new timeout is chosen for each election.
 #[test]
 fn timeout_is_drawn_anew_each_time() {
     let mut solo = Past::new(1).restart();

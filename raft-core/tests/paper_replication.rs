@@ -33,7 +33,7 @@ fn leader_appends_and_sends_in_parallel() {
     assert_eq!(outcome.applied, [0; 0], "not committed yet");
 }
 
-/// 5.3: what is safely replicated the leader applies, and not before.
+/// 5.3: the leader applies an entry once it is safely replicated, and not before.
 #[test]
 fn leader_applies_when_a_majority_has_it() {
     let mut solo = Past::new(1).establish();
@@ -62,7 +62,7 @@ fn leader_retries_until_every_follower_has_everything() {
     assert_eq!(world.host(3).applied, expected);
 }
 
-/// 5.3: each entry has the term in which the leader made it, and an index that is its place.
+/// 5.3: each entry has an index, and the term in which the leader created it.
 #[test]
 fn entry_carries_term_and_index() {
     let mut solo = Past::new(1).log(&[1, 1, 3]).lead();
@@ -160,7 +160,7 @@ fn follower_refuses_append_with_a_gap() {
     assert_eq!((solo.last(), solo.commit()), ((2, 1), 0));
 }
 
-/// 5.3: a follower without that entry refuses the new ones: another stands in its place.
+/// 5.3: a follower without that entry refuses the new ones: it has a conflicting entry there.
 #[test]
 fn follower_refuses_append_after_another_entry() {
     let mut solo = Past::new(2).log(&[1, 1, 2]).start();
@@ -179,7 +179,7 @@ fn accepted_append_makes_the_logs_equal() {
     assert_eq!(solo.terms(), [1, 1, 3, 4]);
 }
 
-/// 5.3, figure 7: whatever a follower lacks or has too much, the leader's log ends up there.
+/// 5.3, figure 7: a follower gets the leader's log, whatever entries it lacks or has in excess.
 #[test]
 fn leader_makes_every_kind_of_follower_agree() {
     let leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];

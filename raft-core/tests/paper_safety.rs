@@ -60,7 +60,7 @@ fn pre_vote_compares_logs_like_the_vote() {
     }
 }
 
-/// 5.4.1: nobody wins without every committed entry: a majority has them and refuses.
+/// 5.4.1: no candidate wins without all committed entries, because a majority has them and refuses.
 #[test]
 fn candidate_without_a_committed_entry_cannot_win() {
     let mut world = World::of(&[
@@ -127,8 +127,8 @@ fn earlier_term_is_not_committed_by_counting() {
     }
 }
 
-/// 5.4.2, figure 8: an old entry on a majority can be overwritten, and is, until an entry of
-/// the leader's own term stands above it.
+/// 5.4.2, figure 8: an old entry on a majority can be overwritten, until an entry of the leader's
+/// own term follows it.
 #[test]
 fn figure_8() {
     // (c): n1 leads again in term 4 and has its entry of term 2 on n1, n2 and n3.
@@ -150,7 +150,7 @@ fn figure_8() {
     let overwrite = append((1, 1), 0, 1, &commands(2, &[3]));
     voter.say(5, 5, overwrite);
     assert_eq!(voter.terms(), [1, 3]);
-    // (e): once an entry of term 4 stands above it on a majority, n5 cannot win.
+    // (e): once an entry of term 4 follows it on a majority, n5 cannot win.
     leader.say(2, 4, ack(3, 1));
     leader.say(3, 4, ack(3, 1));
     assert_eq!(leader.commit(), 3);

@@ -1,4 +1,4 @@
-//! Priorities in elections: who campaigns first, and that it is never more than that.
+//! Election priorities decide which node campaigns first, and nothing else.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -21,7 +21,7 @@ fn run(world: &mut World, millis: u64) {
     world.run(Duration::from_millis(millis));
 }
 
-/// The ranges of two priorities do not overlap, and even the last one ends.
+/// The timeout ranges of different priorities are disjoint and bounded.
 #[test]
 fn each_priority_has_a_range_of_its_own() {
     let now = Instant::from_micros(1_000_000);
@@ -55,7 +55,7 @@ fn highest_priority_leads_first_and_the_next_when_it_is_gone() {
     }
 }
 
-/// Nobody gives way, and nobody disturbs: the office changes hands only if somebody wants so.
+/// A higher priority does not depose a leader. Only a transfer does.
 #[test]
 fn leader_of_low_priority_stays_until_it_hands_over() {
     let mut world = group([0, 3, 0]);
@@ -89,7 +89,7 @@ fn shorter_log_of_the_highest_priority_does_not_lead() {
     assert_eq!(world.raft(1).last(), world.raft(2).last());
 }
 
-/// A leader without a quorum gives way after the same time whatever its priority is.
+/// Check-quorum takes the same time at every priority.
 #[test]
 fn priority_does_not_prolong_an_office() {
     for priority in [0, 3] {

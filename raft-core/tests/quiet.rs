@@ -1,4 +1,4 @@
-//! Quiet mode: how an idle group falls silent, what wakes it, and what may go wrong meanwhile.
+//! Quiescence in a whole group: entering it, waking up, and failures in between.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -147,7 +147,7 @@ fn reads_wake_wherever_they_are_asked() {
     }
 }
 
-/// Whoever is woken asks the leader before it asks for its office.
+/// A woken follower notifies the leader before it campaigns.
 #[test]
 fn woken_group_keeps_the_leader_that_lives() {
     for id in 1..=3 {
@@ -173,7 +173,7 @@ fn leader_that_died_while_all_were_quiet_is_replaced_after_a_wake() {
     assert!(matches!(world.leader(), Some(2 | 3)));
 }
 
-/// The leader that everybody waited for was cut off and slept on.
+/// The leader was partitioned while quiescent, and stayed quiescent.
 #[test]
 fn leader_that_was_replaced_in_its_sleep_serves_no_read() {
     let pasts: Vec<_> = (1..=3).map(|id| member(id, &[1, 2, 3]).lease(0)).collect();
@@ -215,7 +215,7 @@ fn follower_cut_off_while_quiet_is_level_after_the_next_news() {
     assert_eq!(world.raft(3).commit(), world.raft(1).commit());
 }
 
-/// One is down: the others are a quorum and do not wait for it. It comes back and asks.
+/// The others form a quorum and quiesce without the member that is down. It wakes them on restart.
 #[test]
 fn restarted_member_wakes_the_leader_and_is_brought_level() {
     let mut world = group();
@@ -236,7 +236,7 @@ fn restarted_member_wakes_the_leader_and_is_brought_level() {
     assert_eq!(quiet(&mut world), [1, 2, 3]);
 }
 
-/// A learner has no timer that could tell it.
+/// A learner has no election timer to wake the group with.
 #[test]
 fn restarted_learner_is_brought_level() {
     let seats = |id| {
@@ -277,7 +277,7 @@ fn member_that_may_not_be_quiet_keeps_its_group_awake() {
     assert_eq!(world.raft(3).commit(), world.raft(1).commit());
 }
 
-/// A leader that may not be quiet never asks.
+/// A leader without the setting never requests quiescence.
 #[test]
 fn leader_that_may_not_be_quiet_does_not_ask() {
     let mut world = led(&[
@@ -299,7 +299,7 @@ fn group_without_a_quorum_does_not_fall_asleep() {
     assert!(!world.raft(1).is_leader());
 }
 
-/// Nobody but the leader would tell a new member that it is one.
+/// Only the leader would tell a new member that it is one.
 #[test]
 fn joiner_that_was_never_heard_keeps_the_group_awake() {
     let mut world = group();

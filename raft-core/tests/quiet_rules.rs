@@ -1,4 +1,4 @@
-//! Quiet mode, message by message: who agrees to what, what does not count, and what wakes.
+//! Quiescence, message by message: when a node agrees, what is ignored, and what wakes it.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -12,7 +12,7 @@ use crate::support::solo::{Said, Solo, ack, append};
 /// Idle time after which these nodes go quiet, in milliseconds.
 const IDLE: u64 = 300;
 
-/// The leader at the moment at which it asks for silence, and the round of that.
+/// A leader that has just requested quiescence, and the round of that request.
 fn asking() -> (Solo, u64) {
     let mut solo = Past::new(1).log(&[1]).quiet(IDLE).lease(0).establish();
     for _ in 0..100 {
@@ -30,7 +30,7 @@ fn asking() -> (Solo, u64) {
     panic!("it does not ask");
 }
 
-/// The same once everyone agreed.
+/// The same leader after all followers have agreed.
 fn quiet_leader() -> Solo {
     let (mut solo, round) = asking();
     let term = solo.term();
@@ -85,7 +85,7 @@ fn stranger_does_not_agree() {
     assert!(!solo.raft.is_quiet());
 }
 
-/// Something was proposed and committed between the question and the last answer.
+/// An entry was proposed and committed between the request and the last agreement.
 #[test]
 fn agreement_from_before_the_news_does_not_count() {
     let (mut solo, round) = asking();
@@ -103,7 +103,7 @@ fn agreement_from_before_the_news_does_not_count() {
     assert!(!solo.raft.is_quiet());
 }
 
-/// An agreement proves no contact: neither a read nor a lease rests on it.
+/// An agreement does not count for reads or leases.
 #[test]
 fn agreement_is_no_acknowledgement() {
     let (mut solo, round) = asking();
@@ -177,7 +177,7 @@ fn quiet_leader_hears_who_is_awake() {
             assert_eq!(*reply, Said::PreVoteReply { attempt, granted });
         }
     }
-    // Who was removed long ago asks again and again.
+    // A node that was removed long ago keeps requesting pre-votes.
     let mut solo = quiet_leader();
     solo.pass(1_000_000);
     solo.say(
@@ -246,7 +246,7 @@ fn follower_that_is_not_level_or_has_work_refuses() {
     );
 }
 
-/// A frame that was overtaken, repeated, or sent to an earlier life.
+/// A request that was overtaken, duplicated, or sent before a restart.
 #[test]
 fn late_question_puts_nobody_to_sleep() {
     let mut solo = follower();
@@ -319,7 +319,7 @@ fn news_of_the_leader_wake_a_follower() {
     assert!(outcome.events.contains(&Event::QuietChanged { is_quiet }));
 }
 
-/// The agreement renewed no promise, and took none back.
+/// Agreeing neither extends nor ends the stickiness period.
 #[test]
 fn promise_of_a_quiet_follower_runs_out_as_before() {
     let mut solo = follower();
@@ -336,7 +336,7 @@ fn promise_of_a_quiet_follower_runs_out_as_before() {
     assert_eq!(solo.vote(), Some(3));
 }
 
-/// The leader is quiet, not dead: it gets the time to say so.
+/// The leader may only be quiescent, so it gets time to respond.
 #[test]
 fn pre_vote_is_granted_only_after_the_own_timer() {
     let mut solo = quiet_follower();
@@ -376,7 +376,7 @@ fn settings_that_would_sleep_too_soon_or_too_late_are_refused() {
     assert_eq!(build(255 * 20 + 1), Err(ConfigError::QuietTooLate));
 }
 
-/// A wiped node is a stranger, and an earlier life of it may stand in the table.
+/// A wiped node is a non-member, though the table may list its earlier incarnation.
 #[test]
 fn stranger_says_to_nobody_that_it_is_awake() {
     let mut solo = Past::new(4).log(&[1]).quiet(IDLE).restart();
@@ -384,14 +384,14 @@ fn stranger_says_to_nobody_that_it_is_awake() {
     assert_eq!(solo.drain().sent, []);
 }
 
-/// Whom it tells that it is awake, with nothing written meanwhile.
+/// The nodes that it notifies of being awake. Nothing is persisted meanwhile.
 fn told(solo: &mut Solo) -> Vec<u64> {
     let mut sent = solo.sends();
     sent.retain(|(_, _, said)| matches!(said, Said::Awake { .. }));
     sent.iter().map(|(to, _, _)| *to).collect()
 }
 
-/// The leader keeps in touch, and nothing is written meanwhile.
+/// Delivers heartbeats for `millis`. Nothing is persisted meanwhile.
 fn hear_for(solo: &mut Solo, millis: u64, round: u64) {
     let last = solo.last();
     for later in 0..millis / 20 {
@@ -457,7 +457,7 @@ fn campaign_without_room_for_office_wakes_all_the_same() {
     assert!(solo.events().contains(&Event::NoRoomToCampaign));
 }
 
-/// The entries came after all, and the rest of the snapshot never does.
+/// The entries arrive after all, and the rest of the snapshot never does.
 #[test]
 fn snapshot_that_entries_overtook_keeps_nobody_awake() {
     let mut solo = follower();
@@ -485,7 +485,7 @@ fn compaction_in_sleep_sets_no_timer() {
         solo.drain();
         assert!(solo.raft.is_quiet());
     }
-    // Awake again, it watches its medium as before.
+    // Once it is awake, the write timeout runs again.
     let mut solo = quiet_follower();
     solo.raft.compact(solo.raft.delivered(), 0, 0).unwrap();
     hear_for(&mut solo, 900, 6);

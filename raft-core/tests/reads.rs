@@ -1,8 +1,7 @@
-//! Reads by a round of contacts, on every kind of node, `[Ongaro14 §6.4]`.
+//! ReadIndex on leaders, followers and learners, `[Ongaro14 §6.4]`.
 //!
-//! Each test is named after what would be wrong. The findings of other implementations are here as
-//! the smallest history that shows each: a name of a read that came back and released another, a
-//! read answered before the first commit of a term, also in a group of one.
+//! Most tests are named after the bug that they rule out. Some are bugs of other implementations: a
+//! reused read context that released another read, and a read served before a term's first commit.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -29,7 +28,7 @@ fn read_is_answered_after_a_quorum_acknowledged_a_later_contact() {
     assert_eq!(solo.ended(), [], "once");
 }
 
-/// A contact that left before the read came says nothing about the time after it.
+/// A round that was sent before the read arrived cannot confirm it.
 #[test]
 fn contact_from_before_the_read_does_not_count() {
     let mut solo = Past::new(1).log(&[1]).establish();
@@ -47,7 +46,7 @@ fn contact_from_before_the_read_does_not_count() {
     assert_eq!(solo.ended(), [ready(ticket, 2)]);
 }
 
-/// A round that is open but was handed to nobody is joined: no contact is made for each read.
+/// Reads share a round that has not been sent yet.
 #[test]
 fn reads_that_come_together_make_one_contact() {
     let mut solo = Past::new(1).log(&[1]).establish();
@@ -61,7 +60,7 @@ fn reads_that_come_together_make_one_contact() {
     assert_eq!(solo.raft.reads(), 0);
 }
 
-/// However slow the others are, few contacts are under way, and no read is refused.
+/// However slow the followers are, few rounds are in flight, and no read is refused.
 #[test]
 fn reads_gather_while_contacts_are_under_way() {
     let mut solo = Past::new(1).log(&[1]).establish();
@@ -123,7 +122,7 @@ fn lonely_leader_answered_before_its_first_commit() {
     assert_eq!(solo.ended(), [ready(ticket, 4)], "later ones need nobody");
 }
 
-/// What a read is to see must have been handed over, not only be committed.
+/// The read index must be delivered, not only committed.
 #[test]
 fn read_was_ready_before_its_entries_were_delivered() {
     let mut solo = Past::new(1).log(&[1]).establish();
@@ -139,7 +138,7 @@ fn read_was_ready_before_its_entries_were_delivered() {
     assert_eq!(solo.ended(), [ready(ticket, 3)]);
 }
 
-/// the name of a read came back, and a late answer to its first contact released another.
+/// a read context was reused, and a late response to its first use released another read.
 #[test]
 fn question_that_comes_again_released_another_read() {
     let mut solo = Past::new(1).log(&[1]).establish();
@@ -182,7 +181,7 @@ fn leader_in_a_partition_answered() {
     assert_eq!(world.raft(old).read(now), Err(ReadError::NoLeader));
 }
 
-/// While two sets of voters are in force, one of them alone may have a new leader.
+/// In a joint configuration, one of the two sets may already have a new leader.
 #[test]
 fn one_of_two_majorities_confirmed_a_read() {
     let mut solo = Past::new(1).log(&[1]).establish();
@@ -227,7 +226,7 @@ fn followers_and_learners_read_what_was_acknowledged() {
     }
 }
 
-/// One question covers all that gathered, and the next waits for its answer.
+/// One request covers all batched reads, and the next waits for its reply.
 #[test]
 fn follower_asks_once_for_many() {
     let mut solo = Past::new(2).log(&[1]).start();
@@ -244,7 +243,7 @@ fn follower_asks_once_for_many() {
         number,
         index,
     };
-    // Of another life, of another question, of somebody else.
+    // A wrong nonce, a wrong number, and a wrong sender.
     for (from, said) in [
         (1, reply(nonce ^ 1, number, 1)),
         (1, reply(nonce, number + 5, 1)),
@@ -298,7 +297,7 @@ fn read_without_an_answer_ends_in_time() {
     assert_eq!(solo.ended(), [failed(ticket, ReadFailure::TimedOut)]);
 }
 
-/// Confirmed, but the state machine does not get there.
+/// The read is confirmed, but its index is never applied.
 #[test]
 fn read_that_waits_for_entries_ends_in_time() {
     let mut solo = Past::new(2).log(&[1]).start();
@@ -327,7 +326,7 @@ fn question_went_in_circles() {
     let (nonce, number) = (1, 1);
     let outcome = solo.say(3, 1, Said::ReadRequest { nonce, number });
     assert!(outcome.is_silent(), "{outcome:?}");
-    // Nor does a leader answer whom it does not know.
+    // A leader does not answer a non-member either.
     let mut solo = Past::new(1).log(&[1]).establish();
     let term = solo.term();
     let outcome = solo.say(9, term, Said::ReadRequest { nonce, number });
@@ -349,7 +348,7 @@ fn reads_of_a_node_that_changes_its_leader_fail() {
     assert_eq!(solo.ended(), [failed(ticket, ReadFailure::LeaderChanged)]);
 }
 
-/// A question that a leader keeps is not answered in a later office of it.
+/// A request from an earlier term is not answered when the same node leads again.
 #[test]
 fn question_to_an_earlier_office_was_answered() {
     let mut solo = Past::new(1).log(&[1]).establish();
@@ -368,7 +367,7 @@ fn question_to_an_earlier_office_was_answered() {
     }
 }
 
-/// Found by hostile input: the answer was due, and the leader had lost its office.
+/// Found by hostile input: a reply was still pending when the leader stepped down.
 #[test]
 fn leader_that_gave_way_answered_a_question() {
     let mut solo = Past::new(1).log(&[1]).establish();
@@ -412,8 +411,8 @@ fn outcomes_that_nobody_fetches_are_refused_more_reads() {
     let _ = read(&mut solo);
 }
 
-/// A piece of a snapshot hands its round to its receiver like an append does: what it acknowledges
-/// may be from before the read.
+/// A snapshot chunk carries a round like an append does, so its acknowledgement may predate the
+/// read.
 #[test]
 fn read_joined_a_round_that_left_with_a_piece_of_a_snapshot() {
     let mut solo = Past::new(1).base(3, 1, b"snapshot").log(&[1]).lead();
@@ -426,7 +425,7 @@ fn read_joined_a_round_that_left_with_a_piece_of_a_snapshot() {
         chunk: None,
     };
     solo.hear(2, term, &nothing);
-    // A round that leaves with a piece alone: the link to the other is busy.
+    // The round is sent only with a chunk, because the other link is busy.
     solo.tick(20);
     let (node, only) = (NodeId::new(2), [NodeId::new(2)]);
     let sent = solo.raft.poll_transmit(solo.now, Ready::Only(&only));

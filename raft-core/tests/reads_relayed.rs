@@ -1,5 +1,5 @@
-//! Reads that a member asks the leader for, in a group of five: there the asker and the leader alone are no quorum, as
-//! they are among three.
+//! ReadIndex requests from followers in a group of five, where the requester and the leader are not
+//! a quorum by themselves.
 
 use crate::support::past::Past;
 use crate::support::readers::{replies, round};

@@ -1,8 +1,8 @@
 //! Whatever happens, every ticket ends in exactly one outcome, and no read is stale.
 //!
-//! Random histories of a group: frames are lost, repeated and reordered, nodes crash and come back,
-//! are cut off, leaders change, members come and go. Each ticket that a life of a node made is
-//! counted; a read that is ready must see what any node knew to be committed when it began.
+//! Random runs with lost, duplicated and reordered frames, crashes, partitions, elections and
+//! membership changes. Every ticket is tracked, and a successful read must see everything that any
+//! node knew to be committed when it began.
 
 use std::collections::HashMap;
 
@@ -58,7 +58,7 @@ fn any_step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Who asked: node, which of its lives, and what was committed anywhere at that time.
+/// A pending read: its node, that node's start count, and the highest commit index at the time.
 struct Asked {
     node: u64,
     life: u64,
@@ -207,7 +207,7 @@ proptest! {
     }
 }
 
-/// The random histories above are not idle: reads end in both ways.
+/// Checks that the harness reaches both outcomes.
 #[test]
 fn reads_end_in_both_ways() {
     let (ready, failed) = (0, 0);

@@ -1,12 +1,10 @@
-//! Rounds of contacts that reads share: with each other, with heartbeats, and with the questions
-//! of other members.
+//! How reads share rounds with each other, with heartbeats, and with other members' requests.
 
 use crate::support::past::{Past, commands};
 use crate::support::readers::{read, ready, replies, round};
 use crate::support::solo::{Said, ack, append};
 
-/// Reads open rounds besides those of heartbeats; a follower that answers late is nevertheless
-/// known to follow.
+/// Reads start extra rounds. A follower that responds late must still count for check-quorum.
 #[test]
 fn reads_made_a_slow_follower_look_dead() {
     let mut solo = Past::new(1).log(&[1]).establish();
@@ -35,7 +33,7 @@ fn reads_made_a_slow_follower_look_dead() {
     assert!(solo.raft.is_leader());
 }
 
-/// Of many members each may ask, and the leader opens no round for each.
+/// Requests from many members do not each start a round.
 #[test]
 fn questions_of_many_members_share_rounds() {
     let mut solo = Past::new(1).voters(&[1, 2, 3, 4, 5]).log(&[1]).establish();
@@ -52,7 +50,7 @@ fn questions_of_many_members_share_rounds() {
     assert_eq!(rounds.len(), 2, "{rounds:?}");
 }
 
-/// What gathers counts on the next heartbeat, too.
+/// Batched reads can also use the next heartbeat's round.
 #[test]
 fn heartbeat_serves_what_gathered() {
     let mut solo = Past::new(1).log(&[1]).establish();
@@ -81,7 +79,7 @@ fn one_answer_of_two_released_a_read() {
     assert_eq!(solo.ended(), [ready(ticket, 2)]);
 }
 
-/// All records are taken, the last one gathers: it goes on as soon as an outcome is fetched.
+/// All batch slots are taken. The last batch proceeds as soon as an outcome is fetched.
 #[test]
 fn fetched_outcome_makes_room_for_what_gathered() {
     let mut solo = Past::new(1).log(&[1]).establish();
@@ -106,7 +104,7 @@ fn fetched_outcome_makes_room_for_what_gathered() {
 fn fetched_outcome_lets_a_follower_ask_for_what_gathered() {
     let mut solo = Past::new(2).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
-    // Each answer names an entry that has not arrived, so its record stays taken.
+    // Each reply names an entry that has not arrived, so its batch stays in use.
     loop {
         let _ = read(&mut solo);
         let [Said::ReadRequest { nonce, number }] = solo.drain().to(1)[..] else {

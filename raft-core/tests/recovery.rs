@@ -1,4 +1,4 @@
-//! Recovery by force: a majority is lost, and one survivor goes on in a new group.
+//! Forced recovery: a majority is lost, and one survivor continues in a new group.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -20,7 +20,7 @@ fn replayed(journal: &[Vec<u8>]) -> Stored {
     recovered
 }
 
-/// The machine of a new group, of which nothing is stored yet.
+/// A recovered node, before its first write.
 fn forced(id: u64, journal: &[Vec<u8>], now: Instant) -> Machine {
     let recovered = replayed(journal);
     let applied = recovered.snapshot().last.index;
@@ -74,7 +74,7 @@ fn survivor_goes_on_and_others_join_anew() {
     for id in [1, 4, 5] {
         assert_eq!(applied(&mut world, id), ["a", "b"], "node {id}");
     }
-    // It is a group like any other: the survivor may go.
+    // It is an ordinary group now, and survives the loss of the recovered node.
     world.crash(1);
     world.run(Duration::from_millis(1000));
     assert!(world.leader().is_some());
@@ -97,8 +97,7 @@ fn survivor_with_a_snapshot_goes_on_from_it() {
     assert_eq!(applied(&mut world, 4), ["a", "b"]);
 }
 
-/// The majority was only switched off. It goes on in the old group, and nothing of it reaches the
-/// new one, nor the other way round.
+/// The majority was only switched off. It continues as the old group, isolated from the new one.
 #[test]
 fn majority_that_comes_back_is_a_stranger() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
@@ -127,7 +126,7 @@ fn majority_that_comes_back_is_a_stranger() {
     assert!(world.host(1).events.iter().any(is_stranger));
 }
 
-/// What was not committed is committed, and what this survivor lacks is gone.
+/// Uncommitted entries become committed, and entries that the survivor lacks are lost.
 #[test]
 fn survivor_keeps_all_that_it_holds_and_nothing_else() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
@@ -143,7 +142,7 @@ fn survivor_keeps_all_that_it_holds_and_nothing_else() {
     world.crash(1);
     recover(&mut world, 1);
     assert_eq!(applied(&mut world, 1), ["of all"], "documented loss");
-    // An entry that reached nobody else.
+    // An entry that reached no other node.
     let log = [(1, Item::NoOp), (1, command(2, 1))];
     let past = Past::new(1).items(&log).commit(1);
     let mut raft = forced(1, &[past.record()], Instant::ZERO);
@@ -154,7 +153,7 @@ fn survivor_keeps_all_that_it_holds_and_nothing_else() {
     assert_eq!(world.host(1).applied.len(), 1);
 }
 
-/// Whatever rests on the new group waits until the new group is on the medium.
+/// Nothing is sent or delivered until the new group is durable.
 #[test]
 fn nothing_happens_before_the_first_write_is_stored() {
     let past = Past::new(1).log(&[1, 1]).commit(2);
@@ -189,7 +188,7 @@ fn crash_leaves_the_old_group_or_the_new_one() {
         let applied = LogIndex::ZERO;
         Machine::restore(config(1), recovered, applied, 5, now).unwrap()
     };
-    // Not stored, or torn anywhere: as if nobody had wished it.
+    // If the record is missing or torn, the node is still in the old group.
     for len in 0..record.len() {
         let mut recovered = replayed(&old);
         let torn = recovered.replay_prefix(&record[..len]);
@@ -212,7 +211,7 @@ fn crash_leaves_the_old_group_or_the_new_one() {
             .unwrap();
         assert_eq!(raft.role(), Role::Candidate, "alone it needs nobody");
     }
-    // The record of another life, or one that does not begin anew, is foreign as before.
+    // Another incarnation's record, or one that is not a full record, is still refused.
     let mut recovered = replayed(&[Past::new(2).record()]);
     let foreign = Err(RestoreError::ForeignRecord);
     assert_eq!(recovered.replay(&record), foreign);
@@ -222,8 +221,8 @@ fn crash_leaves_the_old_group_or_the_new_one() {
     assert_eq!(replayed(&[record]).replay(&appended), foreign);
 }
 
-/// A record of the old group states a commit beyond what the medium kept of it. In the new group
-/// other entries stand there, and the node delivered them before anybody else had them.
+/// A torn record of the old group had a commit index beyond the stored log. The new group put other
+/// entries there, and the node delivered them before they were replicated.
 #[test]
 fn commit_of_the_old_group_counted_in_the_new_one() {
     let past = Past::new(1).term(3).log(&[1, 2]).commit(1);
@@ -290,7 +289,8 @@ fn report_says_what_the_survivor_holds() {
     assert_eq!(report.term, Term::new(7));
 }
 
-/// The later last term wins, the longer log among equals; what was known to be committed does not count.
+/// The later last term wins, the longer log among equals; what was known to be committed does not
+/// count.
 #[test]
 fn best_survivor_has_the_most_up_to_date_log() {
     let report = |terms: &[u32], commit| survivor(&Past::new(1).log(terms).commit(commit)).unwrap();
@@ -315,7 +315,7 @@ fn only_a_member_that_holds_something_can_be_recovered() {
     let past = Past::new(1).items(&gone);
     let removed = past.clone().commit(2);
     assert_eq!(survivor(&removed), Err(RecoverError::NotAMember));
-    // Not committed, the removal may never have been.
+    // An uncommitted removal may never have taken effect.
     let report = survivor(&past.commit(1)).unwrap();
     assert_eq!(report.standing, None);
     // A learner holds as much as a voter.
@@ -350,7 +350,7 @@ fn what_does_not_fit_is_refused() {
     assert_eq!(recover(&late, WINDOW, 0), Err(RecoverError::TermsExhausted));
     let earlier = Past::new(1).term(u32::MAX - 3).log(&[1]);
     assert_eq!(recover(&earlier, WINDOW, 0), Ok(()));
-    // A window that holds the log and no configuration more.
+    // A window that holds the log, but not one more configuration.
     let large = vec![(1, Item::Command(vec![0; 600])); 12];
     let full = Past::new(1).items(&large);
     let windows = (0..=WINDOW).step_by(8).filter(|window| {
@@ -366,7 +366,8 @@ fn what_does_not_fit_is_refused() {
     };
     let count = outcomes.iter().filter(refused).count();
     assert!(count > 0, "of {}", outcomes.len());
-    // A window that is a little longer may have more places and less room; a long one has both.
+    // A slightly larger window may have more offsets and fewer bytes. A large one has enough of
+    // both.
     let accepted = outcomes.iter().filter(|outcome| outcome.is_ok()).count();
     assert_eq!(count + accepted, outcomes.len());
     assert_eq!(outcomes.last(), Some(&Ok(())));

@@ -13,7 +13,7 @@ use crate::support::past::{
 };
 use crate::support::solo::{Said, append, reject};
 
-/// At the end of time every timer was due again as soon as it was set, and the call never ended.
+/// At `Instant::MAX` every timer was due as soon as it was set, so the call never returned.
 #[test]
 fn timers_at_the_end_of_time_fired_for_ever() {
     for past in [Past::new(1), Past::new(1).voters(&[1])] {
@@ -26,11 +26,11 @@ fn timers_at_the_end_of_time_fired_for_ever() {
     }
 }
 
-/// A candidate that finished receiving a snapshot took its configuration, and its votes, noted
-/// by place in the member table, became those of other members.
+/// A candidate installed a snapshot's configuration. Its votes were recorded by position in the
+/// member table, and so were attributed to other members.
 #[test]
 fn votes_changed_hands_when_a_candidate_installed_a_snapshot() {
-    // {1, 2, 3}; node 3 stores the last piece of a snapshot while it stands for election.
+    // {1, 2, 3}; node 3 stores the last snapshot chunk while it campaigns.
     let mut solo = Past::new(3).start();
     let seats = voters(&[3, 4, 5, 6]);
     let said = Said::Chunk {
@@ -59,8 +59,8 @@ fn votes_changed_hands_when_a_candidate_installed_a_snapshot() {
     assert!(!solo.raft.is_leader(), "the old votes are void");
 }
 
-/// The answer to a new life of a member was made out to the old one: the vote was given, and the
-/// candidate was told the contrary.
+/// The reply to a member's new incarnation was computed for the old one, so a granted vote was
+/// reported as refused.
 #[test]
 fn vote_for_a_new_life_was_denied_to_it() {
     let mut solo = Past::new(2).term(3).start();
@@ -100,8 +100,7 @@ fn stickiness_held_only_for_higher_terms() {
     assert_eq!(outcome.sent, [(3, 4, Said::VoteReply(true))]);
 }
 
-/// A torn record that begins anew replaced the whole log by what was left of it, acknowledged
-/// entries of the older records included.
+/// A torn full record replaced the whole log, including acknowledged entries of older records.
 #[test]
 fn torn_new_beginning_dropped_acknowledged_entries() {
     let old = Past::new(2).log(&[1, 1, 1, 1]).record();
@@ -137,7 +136,7 @@ fn damaged_record_cut_the_log_before_it_was_refused() {
         vote: None,
     };
     let bad_bodies = [
-        // A term that falls, and a configuration that is none.
+        // A decreasing term, and invalid configurations.
         encode_entries(&[(2, command(3, 2)), (1, command(4, 1))]),
         encode_entries(&[(2, command(3, 2)), (2, Item::Seats(Vec::new()))]),
         vec![0xff; 20],
@@ -153,8 +152,8 @@ fn damaged_record_cut_the_log_before_it_was_refused() {
     }
 }
 
-/// A write that completed late, with more to write behind it, stopped the clock on the medium:
-/// the next one could hang for ever.
+/// A write that completed late, with more pending, stopped the write timeout. The next write could
+/// then hang forever.
 #[test]
 fn medium_that_hung_twice_was_noticed_once() {
     let mut solo = Past::new(1).log(&[1]).start();
@@ -171,7 +170,7 @@ fn medium_that_hung_twice_was_noticed_once() {
     assert!(solo.events().contains(&Event::DiskStalled));
 }
 
-/// The event was said to mean that the proposals would never be committed: but a third node may
+/// `Event::Lost` was documented to mean that the proposals would never commit. But a third node may
 /// still have them, and lead later, `[Ongaro14 §3.6.2]` (figure 8).
 #[test]
 fn lost_proposal_was_taken_for_one_that_is_never_committed() {
@@ -216,8 +215,8 @@ fn log_from_the_future_won_votes() {
     assert_eq!(said.to(1), [Said::VoteReply(true)]);
 }
 
-/// A leader that compacted faster than the follower's medium stored made it begin again and again:
-/// a later snapshot took the place of the one of which a piece was being stored.
+/// A leader that compacted faster than the follower stored kept restarting the transfer, because
+/// each new snapshot replaced the one being stored.
 #[test]
 fn snapshot_being_stored_gave_way_to_a_later_one() {
     let mut solo = Past::new(3).start();
@@ -246,8 +245,8 @@ fn snapshot_being_stored_gave_way_to_a_later_one() {
     assert!(again, "it is stored: a later one may begin");
 }
 
-/// As a message may not, a record may not begin where there is no place for entries behind it: those that it held all
-/// stood at the last index. Found by the fuzz target `raft_restore`.
+/// Like a message, a record must not start so high that no indexes are left. Its entries all
+/// saturated at the last index. Found by the fuzz target `raft_restore`.
 #[test]
 fn record_that_begins_at_the_end_of_all_indexes_is_damaged() {
     for (index, is_sound) in [
@@ -266,8 +265,8 @@ fn record_that_begins_at_the_end_of_all_indexes_is_damaged() {
     }
 }
 
-/// A follower that had lost what it acknowledged refused an append, was sent the same append at
-/// once, refused it, and so on: frames without end, and more of them with each heartbeat.
+/// A follower that had lost acknowledged entries rejected an append and was sent it again at once,
+/// in an endless loop. Each heartbeat added another such loop.
 #[test]
 fn refusal_of_what_was_acknowledged_called_forth_the_same_append_at_once() {
     let mut solo = Past::new(1).establish();

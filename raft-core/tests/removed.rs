@@ -1,4 +1,4 @@
-//! A voter that was removed while it was away: those who stay tell it, and it falls silent.
+//! A voter that was removed while it was away is notified by the members, and stops campaigning.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -12,7 +12,7 @@ fn remove(id: u64) -> Change {
     Change::Remove(NodeId::new(id))
 }
 
-/// B-16, D-61: nobody sends anything to a removed node, and it asked for pre-votes for ever.
+/// B-16, D-61: a removed node is sent nothing, so it requested pre-votes forever.
 #[test]
 fn removed_node_asked_for_ever() {
     let mut world = World::of(&[1, 2, 3, 4].map(|id| Past::new(id).voters(&[1, 2, 3, 4])));
@@ -31,7 +31,7 @@ fn removed_node_asked_for_ever() {
     assert_eq!(world.raft(4).poll_timeout(), None, "nothing wakes it");
     world.raft(4).campaign(now).unwrap();
     assert_eq!(world.transmit(4), 0);
-    // Let in again, it votes and stands as before.
+    // Once added again, it votes and campaigns as before.
     let identity = world.identity(4);
     let add = [Change::AddVoter(identity)];
     world.raft(1).reconfigure(&add).unwrap();
@@ -42,14 +42,14 @@ fn removed_node_asked_for_ever() {
     assert_eq!(world.role(4), Role::PreCandidate);
 }
 
-/// Node 4, whose log ends with entry 2 of term 2, asks; the attempt that it names.
+/// Node 4, with entry 2 of term 2 as its last, as a pre-candidate. Also returns its attempt.
 fn asker() -> (Solo, u32) {
     let mut solo = Past::new(4).voters(&[1, 2, 4]).log(&[1, 2]).start();
     let attempt = solo.stand();
     (solo, attempt)
 }
 
-/// A member that lags has committed less than the asker has, and cannot know.
+/// A lagging member's notice may predate the requester's log, and is ignored.
 #[test]
 fn only_what_lies_beyond_the_own_log_counts() {
     for (at, is_removed) in [
@@ -67,7 +67,7 @@ fn only_what_lies_beyond_the_own_log_counts() {
     }
 }
 
-/// An answer to another attempt, or of a stranger, says nothing; nor does it to who does not ask.
+/// A notice is ignored if it is for another attempt, from a non-member, or unsolicited.
 #[test]
 fn only_the_answer_of_a_member_to_this_attempt_counts() {
     let at = (3, 2);
@@ -89,7 +89,7 @@ fn only_the_answer_of_a_member_to_this_attempt_counts() {
     assert!(!solo.drain().sent.is_empty(), "it stands again");
 }
 
-/// A configuration that is not committed may be taken back: nobody is told of it.
+/// An uncommitted removal may be reverted, so no notice is sent.
 #[test]
 fn nobody_is_told_before_the_removal_is_committed() {
     let log = [
@@ -107,12 +107,12 @@ fn nobody_is_told_before_the_removal_is_committed() {
     let at = (2, 1);
     let told = Said::Removed { attempt, at };
     assert_eq!(solo.say(4, 1, asked.clone()).sent, [(4, 1, told)]);
-    // Whom the configuration names is not told so.
+    // A member gets a plain refusal.
     let refused = Said::PreVoteReply { attempt, granted };
     assert_eq!(solo.say(3, 1, asked).sent, [(3, 1, refused)]);
 }
 
-/// Whoever is silent still votes, and follows a leader that it hears.
+/// A node that has stopped campaigning still votes, and follows a leader.
 #[test]
 fn silent_node_still_votes_and_follows() {
     let (mut solo, attempt) = asker();

@@ -1,8 +1,8 @@
-//! The rules of elections, configuration and identity: each test fails when its rule is removed.
+//! The rules of elections, configuration and identity. Each test fails if its rule is removed.
 //!
-//! Elsewhere: a refusal teaches the term (B-12), a hung disk ends an office (B-21), no change of
-//! the membership before the own first commit (D-49), the fallback of a truncation (D-58, D-59),
-//! who may stand (D-53), other lives (D-60): `histories_elections`, `histories_membership`.
+//! `histories_elections` and `histories_membership` cover more: a refusal updates the term (B-12),
+//! a leader with a hung disk steps down (B-21), no change before the leader's first commit (D-49),
+//! reverting a configuration (D-58, D-59), who may campaign (D-53), and other incarnations (D-60).
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -269,7 +269,7 @@ fn joiner_has_no_vote_until_a_configuration_names_its_life() {
     let later = now.saturating_add(Duration::from_secs(3600));
     raft.handle_timeout(later).unwrap();
     assert_eq!(raft.role(), Role::Follower);
-    // A configuration that names another life of it does not give it one.
+    // A configuration that lists another incarnation does not make it a voter.
     let mut solo = Past::new(4).members(vec![]).start();
     let mut others = voters(&[1, 3, 4]);
     others[2].identity.incarnation = raft_core::Incarnation::new(99);
@@ -316,8 +316,7 @@ fn answer_of_a_stranger_does_not_count() {
     assert_eq!(solo.raft.role(), Role::Candidate);
 }
 
-/// Only the life that the configuration names has a vote: another one of the same node has not
-/// promised what that one did.
+/// Only the incarnation in the configuration has a vote. Another one does not know its promises.
 #[test]
 fn vote_of_another_life_does_not_count() {
     let mut solo = Past::new(1).start();
@@ -336,8 +335,8 @@ fn vote_of_another_life_does_not_count() {
     assert_eq!(solo.raft.role(), Role::Leader);
 }
 
-/// A commit below the joint configuration is none of it: left then, the new majority alone would
-/// count while members of the old one do not know of the change.
+/// Committing an earlier entry must not end joint consensus. The new majority would then decide
+/// alone, while the old one did not know of the change.
 #[test]
 fn joint_configuration_is_not_left_before_it_is_committed() {
     let add = Change::AddVoter(identity(4));

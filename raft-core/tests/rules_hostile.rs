@@ -1,7 +1,8 @@
-//! The rules of snapshots and of hostile fields: each test fails when its rule is removed.
+//! The rules for snapshots and hostile input. Each test fails if its rule is removed.
 //!
-//! Elsewhere: a snapshot that the log covers only moves the commit (`histories_replication`), a
-//! snapshot is handed over before any entry (E-72), what is compacted is no conflict (E-69).
+//! Covered elsewhere: a snapshot that the log covers only advances the commit index
+//! (`histories_replication`), a snapshot is delivered before any entry (E-72), and compacted
+//! entries never conflict (E-69).
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -50,7 +51,7 @@ fn stored(index: u64, stored: u64) -> Said {
     }
 }
 
-/// Says it, and expects it to be dropped for this reason with nothing else happening.
+/// Delivers a message, and checks that it is dropped for this reason with no other effect.
 fn is_dropped(solo: &mut Solo, from: u64, term: u32, said: Said, reason: DropReason) {
     let (last, commit, own) = (solo.last(), solo.commit(), solo.term());
     let outcome = solo.say(from, term, said.clone());
@@ -277,7 +278,7 @@ fn conflict_below_the_commit_is_dropped() {
     assert_eq!((outcome.dropped(), solo.terms()), (None, vec![1, 1, 2]));
 }
 
-/// Memory that somebody else overwrites.
+/// A buffer that the test can corrupt from outside.
 #[derive(Clone)]
 struct Shared {
     bytes: Vec<u8>,

@@ -1,7 +1,6 @@
-//! The rules of log and window: each test fails when its rule is removed.
+//! The rules of the log and its window. Each test fails if its rule is removed.
 //!
-//! Elsewhere: commit counts the own term only, is bounded by what a message verified, an
-//! acknowledgement names that, a match never falls (`histories_replication`, C-26 to C-32).
+//! `histories_replication` covers the rules for the commit and match indexes (C-26 to C-32).
 
 use quorum::NodeId;
 use raft_core::error::{CompactError, ProposeError, RestoreError};
@@ -68,7 +67,7 @@ fn entries_stay_whole_as_the_ring_goes_round() {
                 Err(ProposeError::Full) => {
                     solo.level();
                     let delivered = solo.raft.delivered();
-                    // Leaves some, so that the ring does not start anew each time.
+                    // Keep some entries, so that the ring is not reset each time.
                     solo.raft
                         .compact(LogIndex::new(delivered.value() - 3), 0, 0)
                         .unwrap();
@@ -219,7 +218,7 @@ fn follower_without_room_gets_heartbeats_only() {
 #[test]
 fn window_too_small_says_how_much_is_needed() {
     let record = Past::new(2).log(&[1; 300]).record();
-    // What is needed is known as far as it was read: a few turns at most.
+    // The error covers only what was read so far, so this takes a few tries.
     let (mut bytes, mut turns) = (2048, 0);
     loop {
         let mut recovered = Recovered::<_, 5>::new(vec![0; bytes]).unwrap();
@@ -270,6 +269,6 @@ fn unreachable_follower_is_asked_again_from_what_it_has() {
     let entry = (1, Item::Command(b"x".to_vec()));
     let outcome = solo.say(2, 1, ack(1, 2));
     assert_eq!(outcome.to(2), [append((1, 1), 1, 2, &[entry])]);
-    // A refusal that belongs to the lost flight changes nothing.
+    // A rejection of one of the lost appends changes nothing.
     assert_eq!(solo.say(2, 1, reject(0, 1, 9, (8, 1))).to(2), []);
 }

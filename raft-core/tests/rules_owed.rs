@@ -1,7 +1,7 @@
-//! The rules of owed replies: each test fails when its rule is removed.
+//! The rules of pending replies. Each test fails if its rule is removed.
 //!
-//! Elsewhere: two guests, the newest wins (`laws`, bounded_work); votes are judged by the
-//! candidate's configuration (`histories_membership`, D-54).
+//! Covered elsewhere: only the two newest non-members get replies (`laws`, `bounded_work`), and the
+//! candidate's configuration decides which votes count (`histories_membership`, D-54).
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -45,10 +45,10 @@ fn leader_that_is_a_stranger_is_answered() {
 fn what_is_owed_is_reset_with_the_term() {
     let mut solo = Past::new(2).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 0, 9, &commands(2, &[1, 1])));
-    // The new leader has verified nothing but what it says.
+    // Only what the new leader's append covers is verified.
     let outcome = solo.say(3, 2, append((1, 1), 0, 1, &[]));
     assert_eq!(outcome.sent, [(3, 2, ack(1, 1))]);
-    // A refusal owed to the old one is not told to the new one.
+    // A rejection pending for the old leader is not sent to the new one.
     let mut solo = Past::new(2).log(&[1]).start();
     solo.hear(1, 1, &append((7, 1), 0, 1, &[]));
     assert_eq!(
@@ -74,7 +74,7 @@ fn grant_follows_from_the_durable_vote_at_the_time_of_sending() {
     let mut solo = Past::new(2).term(3).start();
     solo.hear(1, 4, &Said::Vote { last: (0, 0) });
     assert!(solo.store());
-    // Before it is told, a later candidate gets the next vote.
+    // Before the reply is sent, a later candidate gets the next term's vote.
     solo.hear(3, 5, &Said::Vote { last: (0, 0) });
     assert_eq!(solo.sends(), [], "the new term is not stored");
     assert!(solo.store());
@@ -203,8 +203,8 @@ fn sends_start_with_another_member_each_time() {
     assert_eq!(first, [2, 2, 3, 3, 4, 4, 5, 5]);
 }
 
-/// One history with an election, entries, a change of members and a snapshot, in which the n-th
-/// frame is lost; says how many there were.
+/// Runs an election, replication, a membership change and a snapshot, dropping frame number `lost`.
+/// Returns the number of frames.
 fn history_without_frame(lost: usize) -> usize {
     let past = |id| Past::new(id).voters(&[1, 2, 3]);
     let mut world = World::of(&[past(1), past(2), past(3), past(4).members(vec![])]);
@@ -255,8 +255,8 @@ fn history_without_frame(lost: usize) -> usize {
     frames
 }
 
-/// Every due flag names the timer or the message that arms it again: whichever frame is lost,
-/// the history comes to the same end.
+/// Every message is retried by some timer or response, so the result is the same whichever frame is
+/// lost.
 #[test]
 fn any_single_frame_may_be_lost() {
     let frames = history_without_frame(usize::MAX);

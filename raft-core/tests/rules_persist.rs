@@ -1,8 +1,8 @@
-//! The rules of persist-before-send: each test fails when its rule is removed.
+//! The rules of persist-before-send. Each test fails if its rule is removed.
 //!
-//! Elsewhere: votes (B-05, B-07), the own copy (C-44, C-47), what a truncation takes from an
-//! outstanding ticket (C-45), the term of the last entry (B-06), every crash between two steps
-//! (`laws`, persist_before_promise).
+//! Covered elsewhere: votes (B-05, B-07), the leader's own copy (C-44, C-47), truncation during a
+//! write (C-45), the last entry's term (B-06), and a crash at every step (`laws`,
+//! `persist_before_promise`).
 
 use raft_core::error::{HandleError, RestoreError};
 use raft_core::{Event, LogIndex, Recovered, Role};
@@ -33,7 +33,7 @@ fn pre_vote_may_precede_the_write() {
 #[test]
 fn vote_request_waits_for_term_vote_and_the_claimed_tail() {
     let mut solo = with_a_volatile_tail();
-    // A write of the tail is under way when the campaign begins: it holds neither term nor vote.
+    // A write of the tail is in flight when the campaign begins. It has neither term nor vote.
     let early = solo.take_write().unwrap();
     solo.tick(0);
     solo.sends();
@@ -121,7 +121,7 @@ fn dropped_write_is_offered_again() {
 
 #[test]
 fn tickets_of_others_and_of_an_earlier_life_are_refused() {
-    // The first write of each: nothing but the life, the node or the group tells them apart.
+    // Each ticket is for a first write, so only the nonce, node or group tells them apart.
     let mut solo = Past::new(1).restart();
     let (old, _) = solo.take_write().unwrap();
     solo.crash();
@@ -168,7 +168,7 @@ fn failed_write_is_offered_again_as_a_whole() {
 
 #[test]
 fn failed_write_of_nothing_new_is_repeated_too() {
-    // The medium may hold anything beyond what is durable, so it is written again.
+    // Storage may hold anything beyond the durable index, so it is written again.
     let mut solo = Past::new(2).log(&[1]).start();
     solo.hear(1, 1, &append((1, 1), 0, 1, &commands(2, &[1])));
     let (ticket, _) = solo.take_write().unwrap();

@@ -1,4 +1,4 @@
-//! Values come back as they went, for whoever logs, stores or shows them.
+//! Round trips through `serde`.
 #![cfg(feature = "serde")]
 
 use core::fmt::Debug;

@@ -1,5 +1,4 @@
-//! Sessions by example: what repeats, what is forgotten, who is evicted, and the mistakes that are
-//! made with such tables.
+//! Client sessions by example: retries, acknowledgements, eviction, and the classic mistakes.
 
 use std::collections::BTreeMap;
 
@@ -181,7 +180,7 @@ fn an_acknowledged_answer_is_forgotten_and_not_computed_again() {
     assert_eq!(machine.executed, [1, 2, 3]);
 }
 
-/// A late copy carries an old acknowledgement; taking it back would open used places again.
+/// A delayed duplicate carries an old acknowledgement. Accepting it would allow a second execution.
 #[test]
 fn an_acknowledgement_is_not_taken_back() {
     let mut machine = Machine::default();
@@ -218,7 +217,7 @@ fn a_late_copy_of_a_command_that_was_ahead_is_executed() {
     assert_eq!(machine.executed, [1, 4]);
 }
 
-/// The client would be told of its own answer that it is gone, and lose those of others.
+/// Accepting it would drop the reply that the client is asking for, and others.
 #[test]
 fn a_command_that_acknowledges_itself_drops_no_answer() {
     let mut machine = Machine::default();
@@ -233,8 +232,8 @@ fn a_command_that_acknowledges_itself_drops_no_answer() {
     assert_eq!(machine.executed, [1, 2]);
 }
 
-/// Two groups name their sessions alike. A client of the one, or of the time before the group was
-/// set up anew, is told nothing of what a client of the other did, and changes nothing.
+/// Two groups assign the same session ids. A client of another or a recreated group must not see or
+/// change this group's session.
 #[test]
 fn a_session_of_another_group_is_expired() {
     let mut machine = Machine::default();
@@ -253,7 +252,7 @@ fn a_session_of_another_group_is_expired() {
     assert_eq!(machine.executed, [1, 2]);
 }
 
-/// A client that drew a nonce which another has hears of it, and gets a session of its own.
+/// A client whose nonce is taken is told so, and registers again.
 #[test]
 fn a_nonce_that_is_taken_is_told_from_a_new_session() {
     let mut machine = Machine::default();
@@ -272,7 +271,7 @@ fn a_nonce_that_is_taken_is_told_from_a_new_session() {
     assert_eq!(machine.command(own.session, 0, 0, 2), answer(2));
 }
 
-/// What was sent under the first session of a nonce is no command of the second.
+/// Commands from a nonce's first session do not carry over to its second.
 #[test]
 fn a_second_session_for_a_nonce_knows_nothing_of_the_first() {
     let mut machine = Machine::default();
@@ -318,7 +317,7 @@ fn entries_out_of_order_register_nobody() {
     }
 }
 
-/// Entries applied again on a state that has them already: what is caught, and what is not.
+/// Which cases of reapplied entries are detected, and which are not.
 #[test]
 fn a_registration_applied_again_is_caught_if_its_session_was_evicted() {
     let mut machine = Machine::default();
@@ -387,7 +386,8 @@ fn ledger<const S: usize, const K: usize, const A: usize>() -> usize {
     bytes
 }
 
-/// What the module promises: `cargo test -p raft-core --test all session -- --nocapture`.
+/// The sizes that the module documents: `cargo test -p raft-core --test all session --
+/// --nocapture`.
 #[test]
 fn tables_fit_their_budget() {
     assert!(ledger::<4, 1, 8>() <= 200);

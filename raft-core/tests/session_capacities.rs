@@ -1,4 +1,4 @@
-//! A table that is enlarged: all members at one place of the log, or they part.
+//! Enlarging a session table. All members must do it at the same index, or they diverge.
 
 use raft_core::LogIndex;
 use raft_core::session::{DecodeError, Outcome, Request, SessionId, Sessions};

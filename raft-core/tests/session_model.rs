@@ -1,5 +1,4 @@
-//! The table against maps, and as bytes: equal histories make equal tables, what is written comes
-//! back, and no bytes hurt.
+//! Model tests of the session table and its encoding: determinism, round trips and hostile bytes.
 
 use core::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,7 +81,7 @@ struct NaiveSession {
     answers: BTreeMap<u64, Vec<u8>>,
 }
 
-/// What the table should be, with maps and no bounds but the stated ones.
+/// The reference model, built from maps.
 #[derive(Default)]
 struct Naive {
     sessions: BTreeMap<u64, NaiveSession>,
@@ -91,7 +90,7 @@ struct Naive {
 }
 
 impl Naive {
-    /// Name, whether it is new, and who was evicted.
+    /// Returns the session id, whether it is new, and the evicted session.
     fn register(&mut self, index: u64, nonce: u64) -> (u64, bool, Option<u64>) {
         let known = self.sessions.iter().find(|(_, held)| held.nonce == nonce);
         if let Some(id) = known.map(|(id, _)| *id) {
@@ -299,7 +298,8 @@ fn bytes_have_one_meaning_and_tables_one_encoding() {
             }
             let longer = [&bytes[..], &[byte]].concat();
             assert_eq!(restored(&longer), Err(DecodeError::TrailingBytes));
-            // A damaged one is refused, and changes nothing, or is the encoding of what it made.
+            // Corrupt bytes are either refused with no change, or decode to a table that encodes to
+            // them.
             let mut damaged = bytes.clone();
             damaged[place.index(bytes.len())] = byte;
             let mut other = table.clone();
@@ -313,7 +313,7 @@ fn bytes_have_one_meaning_and_tables_one_encoding() {
     result.unwrap_or_else(|failure| panic!("{failure}"));
 }
 
-/// Whatever is taken in works, and is written as it was read.
+/// Any accepted input gives a working table, which encodes to the same bytes.
 #[test]
 fn any_bytes_are_refused_or_taken() {
     let taken = RefCell::new(0);
@@ -379,7 +379,7 @@ fn tables_that_cannot_be_are_refused_with_the_reason() {
     }
     assert_eq!(with(7, 4), Err(DecodeError::Malformed)); // four sessions
     for name in [5, 4] {
-        // The second session is not named after the first.
+        // The second session's id is not above the first's.
         assert_eq!(with(9 + 32 + 3 * 2, name), Err(DecodeError::Malformed));
     }
     assert_eq!(with(9 + 16, 4), Err(DecodeError::Malformed)); // used before it was registered
@@ -388,7 +388,7 @@ fn tables_that_cannot_be_are_refused_with_the_reason() {
     let mut long = bytes.clone();
     long[9 + 32..][..2].copy_from_slice(&[5, 0]); // an answer of five bytes
     assert_eq!(restored(&long), Err(DecodeError::Malformed));
-    // The last number but one is the first unacknowledged: it stands at 2, and the last at 0.
+    // The first unacknowledged number is `u64::MAX - 1`. It has slot 2, and `u64::MAX` has slot 0.
     for (place, expected) in [(0, true), (1, false), (2, true)] {
         let mut last = bytes.clone();
         last[9 + 24..][..8].copy_from_slice(&(u64::MAX - 1).to_le_bytes());

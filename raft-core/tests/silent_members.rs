@@ -1,5 +1,5 @@
-//! A member that does not answer gets contacts and nothing else: it may be gone, or its link slower than
-//! heartbeats are. What it lacks is sent when it answers.
+//! An unresponsive member gets only empty heartbeats, since it may be down or behind a slow link.
+//! Its missing data is sent when it responds.
 
 use std::collections::VecDeque;
 
@@ -11,7 +11,7 @@ use crate::support::past::{Item, Past};
 use crate::support::solo::{Said, Solo, ack, append, reject};
 use crate::support::{Frame, World};
 
-/// What a frame carries beside its header: entries, or a piece of a snapshot.
+/// Whether a message carries entries or a snapshot chunk.
 fn is_loaded(said: &Said) -> bool {
     match said {
         Said::Append { entries, .. } => !entries.is_empty(),
@@ -21,7 +21,7 @@ fn is_loaded(said: &Said) -> bool {
     }
 }
 
-/// A heartbeat, which node 2 answers and node 3 does not; what node 3 is sent.
+/// A heartbeat that node 2 answers and node 3 does not. Returns what node 3 is sent.
 fn beat(solo: &mut Solo) -> Vec<Said> {
     solo.tick(20);
     let outcome = solo.drain();
@@ -42,7 +42,8 @@ fn rounds(said: &[Said]) -> Option<u64> {
     rounds.max()
 }
 
-/// Lets node 2 answer and propose a command each 10 ms, node 3 stay silent; what node 3 is sent.
+/// Proposes a command every 10 ms, while node 2 responds and node 3 is silent. Returns what node 3
+/// is sent.
 fn silence(solo: &mut Solo, millis: u64) -> Vec<Said> {
     let mut sent = Vec::new();
     for _ in 0..millis / 10 {
@@ -76,7 +77,7 @@ fn payloads_were_sent_for_ever_to_a_member_that_is_gone() {
     assert_eq!(sent.iter().filter(|said| is_loaded(said)).count(), 1);
 }
 
-/// A leader that was just elected does not know who is there.
+/// A new leader does not know which members are up.
 #[test]
 fn first_entries_were_repeated_with_each_heartbeat() {
     let mut solo = Past::new(1).log(&[1; 20]).lead();
@@ -88,7 +89,7 @@ fn first_entries_were_repeated_with_each_heartbeat() {
             assert!(!outcome.to(peer).iter().any(is_loaded), "{outcome:?}");
         }
     }
-    // Whoever answers gets them at once.
+    // A member that responds gets the entries at once.
     let term = solo.term();
     let outcome = solo.say(2, term, ack(20, 10));
     assert_eq!(
@@ -98,7 +99,7 @@ fn first_entries_were_repeated_with_each_heartbeat() {
     assert_eq!(outcome.to(3), []);
 }
 
-/// Node 1 leads, and node 3 said that it needs what is compacted: it was sent the first piece.
+/// Node 1 leads, and has sent the first snapshot chunk to node 3.
 fn sending() -> (Solo, Vec<Said>) {
     let mut solo = Past::new(1).base(8, 1, &[7; 9000]).lead();
     let term = solo.term();
@@ -117,7 +118,7 @@ fn piece_of_a_snapshot_was_repeated_to_a_member_that_is_gone() {
         let sent = beat(&mut solo);
         assert!(!sent.is_empty() && !sent.iter().any(is_loaded), "{sent:?}");
     }
-    // It is back: what it answers shows that it has not got the piece.
+    // It is back, and its response shows that the chunk was lost.
     let term = solo.term();
     let sent = solo.say(3, term, reject(0, 51, 8, (0, 0))).to(3);
     assert!(
@@ -126,7 +127,7 @@ fn piece_of_a_snapshot_was_repeated_to_a_member_that_is_gone() {
     );
 }
 
-/// Answers to contacts that left before the piece say nothing about it.
+/// Responses to heartbeats that were sent before a chunk say nothing about it.
 #[test]
 fn piece_was_repeated_because_an_older_contact_was_answered() {
     let (mut solo, _) = sending();
@@ -141,7 +142,7 @@ fn piece_was_repeated_because_an_older_contact_was_answered() {
         solo.tick(20);
         solo.drain();
     }
-    // The first piece arrives after three heartbeats, and then what was behind it.
+    // The first chunk arrives after three heartbeats, followed by those heartbeats.
     let sent = solo.say(3, term, stored(4000, 1)).to(3);
     assert!(matches!(sent[..], [Said::Chunk { offset: 4000, .. }]));
     for round in 2..=4 {
@@ -149,7 +150,7 @@ fn piece_was_repeated_because_an_older_contact_was_answered() {
     }
     solo.tick(20);
     solo.drain();
-    // This one left after the second piece, which is lost.
+    // This heartbeat was sent after the second chunk, which is lost.
     let sent = solo.say(3, term, reject(0, 5, 8, (0, 0))).to(3);
     assert!(
         matches!(sent[..], [Said::Chunk { offset: 4000, .. }]),
@@ -186,7 +187,7 @@ fn entries_were_repeated_to_a_witness_that_is_gone() {
     assert!(!after.iter().any(is_loaded), "{after:?}");
 }
 
-/// Whoever answers a contact with silence between is not sent what it has.
+/// A member that responds after a silence is not sent entries that it already has.
 #[test]
 fn answer_after_a_silence_goes_on_where_it_stopped() {
     let mut solo = Past::new(1).establish();
@@ -202,7 +203,7 @@ fn answer_after_a_silence_goes_on_where_it_stopped() {
     assert_eq!(sent, [append((last, 1), last, 11, &[(1, item)])]);
 }
 
-/// A link that carries so many bytes in a millisecond, one frame after the other.
+/// A link that carries `rate` bytes per millisecond, in order.
 struct Link {
     rate: usize,
     credit: usize,
@@ -230,7 +231,8 @@ impl Link {
     }
 }
 
-/// Node 3 was away, needs the snapshot, and hears its leader over this link. How long that takes, and how long it has to.
+/// Node 3 catches up from the snapshot over such a link. Returns the actual time, the ideal time
+/// and the longest queue.
 fn catch_up(rate: usize) -> (u64, u64, usize) {
     let mut world = World::group(3);
     world.isolate(3);
@@ -277,7 +279,7 @@ fn catch_up(rate: usize) -> (u64, u64, usize) {
     panic!("{rate} bytes a millisecond: not there after ten times as long as it has to take");
 }
 
-/// Each heartbeat repeated the piece that was still on its way, and the queue grew without end.
+/// Each heartbeat resent the chunk that was still in flight, so the queue grew without bound.
 #[test]
 fn snapshot_never_arrived_over_a_link_slower_than_a_frame_each_heartbeat() {
     // A frame of 4,096 bytes takes 4, 34, 137 and 410 ms; a heartbeat comes every 20.
@@ -289,7 +291,7 @@ fn snapshot_never_arrived_over_a_link_slower_than_a_frame_each_heartbeat() {
     }
 }
 
-/// Whom the transport cannot reach is treated like whoever is silent.
+/// A member reported as unreachable is treated like a silent one.
 #[test]
 fn entries_were_repeated_to_a_member_out_of_reach() {
     let mut solo = Past::new(1).establish();

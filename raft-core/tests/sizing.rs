@@ -1,4 +1,4 @@
-//! The formulas of docs/sizing.md, each held against a machine, and the page's table of examples.
+//! Checks the formulas and the example table of docs/sizing.md against real nodes.
 
 use std::fs;
 use std::path::Path;
@@ -11,7 +11,7 @@ use raft_core::{
     Change, Config, ENTRY_HEADER_BYTES, Identity, Incarnation, RECORD_HEADER_BYTES_MAX, Raft, Ready,
 };
 
-/// What an embedder chooses, in the letters of the page.
+/// The application's parameters, with the page's symbols.
 #[derive(Clone, Copy)]
 struct Chosen {
     /// M: members, those that join and those that leave counted together.
@@ -20,7 +20,7 @@ struct Chosen {
     frame: usize,
     /// W: the memory of the log window.
     window: usize,
-    /// A usual command.
+    /// The size of a typical command.
     command: usize,
 }
 
@@ -35,7 +35,7 @@ impl Chosen {
         6 * self.configuration() + 416
     }
 
-    /// P: places for entries.
+    /// P: the maximum number of entries.
     fn places(self) -> usize {
         1 << (self.window / 32).ilog2()
     }
@@ -55,7 +55,7 @@ impl Chosen {
         by_window.min(self.frame - APPEND_HEADER_BYTES) - ENTRY_HEADER_BYTES
     }
 
-    /// How many usual commands the window takes at a time.
+    /// The number of typical commands that the window holds.
     fn commands(self) -> usize {
         let entry = ENTRY_HEADER_BYTES + self.command;
         let gap = entry.max(ENTRY_HEADER_BYTES + self.configuration());
@@ -63,7 +63,7 @@ impl Chosen {
         by_bytes.min(self.places() - 18)
     }
 
-    /// How many usual commands make a driver compact that does so when half of the window is taken.
+    /// The number of typical commands that fill half of the window.
     fn commands_until_compaction(self) -> usize {
         let entry = ENTRY_HEADER_BYTES + self.command;
         let half = (self.places() / 2).min(self.log().div_ceil(2 * entry));
@@ -146,7 +146,7 @@ fn check<const N: usize>(chosen: Chosen) {
     };
     assert_eq!((taken, refused), (chosen.commands(), ProposeError::Full));
     assert_eq!(until_compaction, Some(chosen.commands_until_compaction()));
-    // This write begins anew, because the window was compacted: nothing makes a longer one.
+    // This is a full record, because the window was compacted. No record is longer.
     let record = store(&mut raft, Instant::from_micros(3_000_000));
     assert!(record > taken * (ENTRY_HEADER_BYTES + chosen.command));
     assert!(record <= chosen.record_max());
@@ -187,7 +187,7 @@ fn formulas_hold() {
     check::<3>(small);
 }
 
-/// What a write of one command takes beside its entry.
+/// The overhead of a write with one command.
 #[test]
 fn head_of_a_usual_record_is_short() {
     let mut raft = leader::<5>(BOARD);
@@ -198,7 +198,8 @@ fn head_of_a_usual_record_is_short() {
     assert!((25..=40).contains(&head), "{head} bytes");
 }
 
-/// A frame of 61 bytes and the configuration is enough for a group, and what is less says what is missing.
+/// A frame of 61 bytes plus the configuration is enough. A smaller one gives an error with the size
+/// needed.
 #[test]
 fn configuration_has_to_travel_beside_a_snapshot() {
     let let_in = |frame| {
@@ -240,7 +241,7 @@ fn shortest_frame_is_that_of_the_page() {
     assert_eq!(heads, [72, 40, 60, 8, 128]);
 }
 
-/// The first piece of a long snapshot fills its frame, and lacks only the head and the configuration.
+/// The first chunk of a long snapshot fills its frame, apart from header and configuration.
 #[test]
 fn snapshot_travels_in_full_frames() {
     let mut leader = leader::<5>(BOARD);

@@ -1,4 +1,4 @@
-//! Heartbeats that overtake entries, and contact without a message.
+//! Heartbeats that overtake entries, and signs of life that the transport reports.
 
 use quorum::NodeId;
 use raft_core::{Body, Role, wire};

@@ -1,4 +1,4 @@
-//! A snapshot that comes too late: while it was on its way, or being stored, the entries that it stands for came too.
+//! A snapshot whose entries arrive while it is still in flight or being stored.
 
 use quorum::NodeId;
 use raft_core::{Committed, Receipt};
@@ -6,7 +6,7 @@ use raft_core::{Committed, Receipt};
 use crate::support::past::{Past, commands, encode_seats, voters};
 use crate::support::solo::{Said, Solo, ack, append};
 
-/// A snapshot up to entry 5, in one piece.
+/// A snapshot up to entry 5, in one chunk.
 fn piece(round: u64) -> Said {
     Said::Chunk {
         last: (5, 1),
@@ -18,7 +18,7 @@ fn piece(round: u64) -> Said {
     }
 }
 
-/// Says it; the driver begins to store the piece.
+/// Delivers the chunk. The driver starts to store it.
 fn offer(solo: &mut Solo, from: u64, term: u32) -> Option<Receipt> {
     let now = solo.now;
     piece(1).with(from, term, 0, |message| {
@@ -27,8 +27,8 @@ fn offer(solo: &mut Solo, from: u64, term: u32) -> Option<Receipt> {
     })
 }
 
-/// Node 3 is storing the snapshot of leader 1. Meanwhile leader 2, who has the entries still, sent it eight of them, and
-/// all of them are acknowledged; of these so many are committed.
+/// Node 3 is storing leader 1's snapshot. Meanwhile it has acknowledged eight entries from leader
+/// 2, of which `commit` are committed.
 fn overtaken(commit: u64) -> (Solo, Receipt) {
     let mut solo = Past::new(3).start();
     let receipt = offer(&mut solo, 1, 1).expect("there is no log yet");
@@ -49,7 +49,7 @@ fn snapshot_stored_late_dropped_acknowledged_entries() {
         5,
         "it is not adopted"
     );
-    // It shows what is committed.
+    // The snapshot still advances the commit index.
     let outcome = solo.drain();
     assert_eq!(
         (outcome.applied, outcome.snapshots),
@@ -92,7 +92,7 @@ fn snapshot_offered_late_dropped_acknowledged_entries() {
     );
 }
 
-/// How a driver learns whether the snapshot whose last piece it has stored is the node's now.
+/// How a driver learns whether the snapshot that it has stored was installed.
 #[test]
 fn node_names_the_snapshot_that_it_adopted() {
     let (mut late, receipt) = overtaken(0);

@@ -1,6 +1,6 @@
-//! Journals that the first release wrote: today's code reads all of them, and goes on from there.
+//! Journals written by the first release must still restore and keep working.
 //!
-//! `tests/specimens/README.md` says how they were made. They never change.
+//! `tests/specimens/README.md` says how these fixtures were made. They never change.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +42,7 @@ impl Member {
         Self::new(raft.expect("a journal of this node"), journal)
     }
 
-    /// What it knows, a line for each fact.
+    /// Describes the node's state, one fact per line.
     fn describe(&self) -> String {
         let raft = &self.raft;
         let hard = raft.hard_state();
@@ -120,7 +120,7 @@ impl Group {
         panic!("it never comes to that");
     }
 
-    /// Does what a member wants; says whether there was anything.
+    /// Drives one member. Returns whether it had any output.
     fn serve(&mut self, place: usize) -> bool {
         let (now, mut is_busy) = (self.now, false);
         let member = &mut self.members[place];
@@ -194,8 +194,8 @@ impl Group {
     }
 }
 
-/// The life that the specimens come from: a group is founded and grows, one member makes a snapshot, and then all but that
-/// one fail while it is about to remove the third.
+/// The scenario behind the fixtures: a group is bootstrapped and grows, one member makes a
+/// snapshot, and the others fail while it starts to remove a member.
 fn life(third: fn(Identity) -> Change) -> Group {
     let window = || vec![0; WINDOW_BYTES];
     let founder = Raft::found(config(1), window(), 1, Instant::ZERO).expect("room");
@@ -233,8 +233,8 @@ fn life(third: fn(Identity) -> Change) -> Group {
     group
 }
 
-/// The journals of a group, one for each member: a record is a line of hexadecimal digits, and members are apart by an
-/// empty line.
+/// Parses one journal per member. Each record is a line of hexadecimal digits, and an empty line
+/// separates members.
 fn journals(text: &str) -> Vec<Vec<Vec<u8>>> {
     let record = |line: &str| {
         let byte = |at: usize| u8::from_str_radix(&line[at..at + 2], 16).expect("two digits");
@@ -246,7 +246,7 @@ fn journals(text: &str) -> Vec<Vec<Vec<u8>>> {
         .collect()
 }
 
-/// Writes the journals of a group, and what each member knows when it comes back from its own.
+/// Writes each member's journal, and the state that it restores from it.
 fn write(name: &str, group: &Group) {
     let home = std::env::var_os("SPECIMENS").expect("where to write them");
     let (mut journals, mut known) = (Vec::new(), Vec::new());
@@ -271,8 +271,7 @@ fn specimens_are_written() {
     write("witness", &life(Change::AddWitness));
 }
 
-/// What the first release stored is what these members know, and the first two complete what only the first one had begun:
-/// the removal of the third.
+/// Checks that the members restore the expected state, and then complete the pending removal.
 fn go_on(stored: &str, known: &str) {
     let journals = journals(stored);
     let mut members: Vec<Member> = (1..)
@@ -297,7 +296,7 @@ fn go_on(stored: &str, known: &str) {
     let all = [&["one", "two", "", "four"][..], &last].concat();
     assert_eq!(applied(&group.members[1]), all);
 
-    // Old records and new ones stand in one journal.
+    // A journal with both old and new records restores too.
     for (place, node) in [(0, 1), (1, 2)] {
         let journal = std::mem::take(&mut group.members[place].journal);
         group.members[place] = Member::restored(node, journal);

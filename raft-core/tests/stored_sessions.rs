@@ -1,6 +1,7 @@
-//! A table of sessions that the first release put into a snapshot: no command takes effect twice because of an upgrade.
+//! A session table from a snapshot of the first release. An upgrade must not execute a command
+//! twice.
 //!
-//! `tests/specimens/README.md` says how it was made. It never changes.
+//! `tests/specimens/README.md` says how this fixture was made. It never changes.
 
 use raft_core::LogIndex;
 use raft_core::session::{DecodeError, Outcome, Request, SessionId, Sessions};
@@ -29,7 +30,8 @@ fn request(session: u64, nonce: u64, number: u64, first_unacknowledged: u64) -> 
     }
 }
 
-/// Two clients: the first has acknowledged a command and waits for two, the second has done nothing yet.
+/// Two clients: the first has acknowledged a command and waits for two, the second has done nothing
+/// yet.
 fn table() -> Table {
     let mut table = Table::new();
     for (index, nonce) in [(0x0102, 0x0a0b_0c0d), (70_000, 9)] {

@@ -1,4 +1,4 @@
-//! Handing over the office, `[Ongaro14 §3.10]`.
+//! Leadership transfer, `[Ongaro14 §3.10]`.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -114,7 +114,7 @@ fn proposals_wait_until_the_transfer_is_over() {
     assert!(solo.raft.reconfigure(&change).is_ok());
 }
 
-/// Neither asks for pre-votes first, nor is refused by who has just heard from the leader.
+/// The target skips the pre-vote, and its vote requests override stickiness.
 #[test]
 fn successor_stands_at_once_and_nobody_is_sticky() {
     let mut solo = Past::new(3).log(&[1]).start();
@@ -131,7 +131,7 @@ fn successor_stands_at_once_and_nobody_is_sticky() {
         voter.say(3, 2, vote.clone()).sent,
         [(3, 2, Said::VoteReply(true))]
     );
-    // The old leader helps too.
+    // The old leader votes for it too.
     let mut old = Past::new(1).log(&[1]).establish();
     let (last, term) = (old.last(), old.term());
     let vote = Said::SuccessorVote { last };
@@ -139,7 +139,7 @@ fn successor_stands_at_once_and_nobody_is_sticky() {
     assert_eq!(sent, [(3, term + 1, Said::VoteReply(true))]);
 }
 
-/// The order holds for one campaign; after that stickiness counts again.
+/// `TimeoutNow` applies to one campaign. After that, stickiness applies again.
 #[test]
 fn failed_successor_asks_like_everybody() {
     let mut solo = Past::new(3).log(&[1]).start();
@@ -256,7 +256,7 @@ fn removed_leader_left_before_its_successor_was_level() {
     assert_eq!(told(&solo.say(3, term, ack(last, 1)).sent), [3]);
 }
 
-/// Who cannot store could not lead.
+/// A node that cannot persist could not lead.
 #[test]
 fn successor_whose_disk_stalls_does_not_stand() {
     let mut solo = Past::new(3).log(&[1]).start();

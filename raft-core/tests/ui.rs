@@ -1,6 +1,6 @@
-//! What must not compile: the promises that types make. Each file says in its first line what is tried.
+//! Misuse that must not compile. The first line of each file says what it tries.
 //!
-//! To write what the compiler says anew: `TRYBUILD=overwrite cargo test -p raft-core --test ui`.
+//! To regenerate the expected errors: `TRYBUILD=overwrite cargo test -p raft-core --test ui`.
 
 #[test]
 fn promises_cannot_be_forged_or_overtaken() {

@@ -1,4 +1,4 @@
-//! Frames: what is encoded decodes to the same, and no bytes can do harm.
+//! Property tests of the wire format: round trips, and arbitrary input.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -79,7 +79,7 @@ fn round() -> impl Strategy<Value = Round> {
 }
 
 prop_compose! {
-    /// The commit is what a frame can state: at most 2^31 - 1 away from the entry before.
+    /// The commit index is within 2^31 - 1 of `prev`, so that a frame can encode it.
     fn append()(prev in entry_id(), delta in -0x7fff_ffff..=0x7fff_ffff_i64, round in round())
         -> Append<'static>
     {
@@ -216,7 +216,7 @@ proptest! {
         }
     }
 
-    /// Whatever decodes says the same once it is encoded again.
+    /// Whatever decodes survives another round trip.
     #[test]
     fn decoding_is_total(mut frame in vec(any::<u8>(), 0..120), kind in 0..16_u8, flags in 0..5_u8) {
         for shape in 0..3 {
@@ -248,7 +248,7 @@ proptest! {
 
     #[test]
     fn unknown_kinds_are_refused(owned in message(), kind in select(&[0_u8, 13, 15][..])) {
-        // A broadcast is for those who ask for one.
+        // Only `decode_frame` accepts broadcasts.
         let mut frame = owned.encoded();
         frame[0] = (wire::VERSION << 4) | kind;
         prop_assert_eq!(wire::decode(&frame), Err(DecodeError::UnknownKind(frame[0])));
@@ -258,7 +258,7 @@ proptest! {
     fn unknown_flags_are_refused(owned in message(), flags in any::<u8>()) {
         let known: u8 = match owned.message().body {
             Body::Vote(_) | Body::VoteReply(_) | Body::Chunk(_) | Body::QuietReply(_) => 1,
-            // Each of two, and never both.
+            // Either flag is valid, but not both.
             Body::PreVoteReply(_) if flags == 3 => 0,
             Body::PreVoteReply(_) => 3,
             Body::Ack(_) => 3,
@@ -329,7 +329,8 @@ proptest! {
     }
 }
 
-/// The distance was computed modulo 2^64 and so came out small: a commit of 0 was read as one beyond all entries.
+/// The distance was computed modulo 2^64 and so came out small: a commit of 0 was read as one
+/// beyond all entries.
 #[test]
 fn commit_too_far_from_prev_is_left_unsaid() {
     let far = 1_u64 << 31;

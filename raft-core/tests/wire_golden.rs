@@ -1,6 +1,7 @@
 //! The vectors of docs/WIRE.md, checked both ways: the document and the code cannot drift apart.
 //!
-//! To write new vectors, change the document: a vector that differs is printed as the code makes it.
+//! To write new vectors, change the document: a vector that differs is printed as the code makes
+//! it.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +22,8 @@ const DOCUMENT: &str = include_str!("../../docs/WIRE.md");
 
 type Machine = Raft<Vec<u8>, 5>;
 
-/// The blocks of the document that begin with "```wire NAME": bytes in hexadecimal up to a bar, then what they mean.
+/// The blocks of the document that begin with "```wire NAME": bytes in hexadecimal up to a bar,
+/// then what they mean.
 fn vectors() -> BTreeMap<&'static str, Vec<u8>> {
     let mut vectors = BTreeMap::new();
     for block in DOCUMENT.split("```wire ").skip(1) {
@@ -71,7 +73,7 @@ const fn id(index: u64, term: u32) -> EntryId {
     EntryId::new(LogIndex::new(index), Term::new(term))
 }
 
-/// Stickiness and count, then node, incarnation and standing of each seat.
+/// Stickiness and count, then each member's node id, incarnation and role.
 const CONFIGURATION: [u8; 17] = [1, 0xc0, 0x84, 0x3d, 4, 1, 9, 1, 2, 9, 1, 3, 9, 2, 4, 9, 0];
 
 fn messages() -> Vec<(&'static str, Body<'static>)> {
@@ -271,14 +273,14 @@ fn every_kind_of_message_is_as_written() {
     assert_eq!(decoded, Ok(wire::Frame::Many(broadcast)));
     let mut written = take(&mut vectors, "greeting");
     if cfg!(not(feature = "witnesses")) {
-        // A build without them says so.
+        // A build without witnesses clears that flag.
         written[1] = 1;
     }
     assert_same("greeting", &greeting(), &written);
     assert!(vectors.is_empty(), "nobody checks {:?}", vectors.keys());
 }
 
-/// What a node says to the leader that it begins to follow.
+/// The handshake that a node sends to its new leader.
 fn greeting() -> Vec<u8> {
     let mut solo = Past::new(2)
         .set(|config| config.commands_version(7))

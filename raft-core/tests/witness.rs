@@ -1,4 +1,4 @@
-//! Witnesses: members that vote and count, and keep of the log index and term alone.
+//! Witnesses: voters that store only the index and term of each entry.
 
 use clocks::Duration;
 use raft_core::error::{CampaignError, ReadError, ReconfigureError, TransferError};
@@ -11,7 +11,7 @@ use crate::support::past::{Item, Past, identity, seats};
 use crate::support::solo::{Run, Said, ack, append, hollow};
 use crate::support::witnesses::{V, W, applied, group, kinds, leader, node, witness};
 
-// ----- what it is for -----
+// ----- availability -----
 
 #[test]
 fn leader_and_witness_commit_while_the_other_member_is_away() {
@@ -43,7 +43,7 @@ fn level_group_survives_the_loss_of_either_full_member() {
     }
 }
 
-/// The group stands still rather than forget what only the lost leader and the witness had.
+/// The group stops rather than lose an entry that only the lost leader and the witness had.
 #[test]
 fn follower_that_lagged_is_not_elected_by_a_witness_that_knows_more() {
     let mut world = group();
@@ -136,8 +136,8 @@ fn payload_never_goes_to_a_witness_and_a_hollow_entry_never_to_another() {
     assert!(hollow_frames > 10);
 }
 
-/// The leader's write was still under way when it crashed, and the witness refused its vote to
-/// everybody for ever: nobody had the entry that it knew of.
+/// The leader crashed before its write completed. The witness knew an entry that no node had, and
+/// refused every vote forever.
 #[test]
 fn witness_is_told_of_nothing_that_its_leader_could_forget() {
     let mut solo = leader();
@@ -156,8 +156,8 @@ fn witness_is_told_of_nothing_that_its_leader_could_forget() {
     assert_eq!(solo.sends(), [(3, term, expected)]);
 }
 
-/// A read that was asked for before the node knew that it is to be a witness would be answered
-/// from an empty state once the index is delivered: found by simulation.
+/// A read that began before the node became a witness would be served from an empty state. Found by
+/// simulation.
 #[test]
 fn read_of_a_node_that_becomes_a_witness_fails() {
     for is_confirmed in [false, true] {
@@ -234,9 +234,9 @@ fn witness_refuses_reads_and_a_leader_does_not_hand_over_to_it() {
     assert_eq!(solo.raft, before);
 }
 
-// ----- how many -----
+// ----- quorums -----
 
-/// Of the voters at most half can be witnesses: then every majority holds a payload.
+/// At most half of the voters can be witnesses, so that every majority has the payloads.
 #[test]
 fn witnesses_alone_are_never_a_majority() {
     let full = |count: u64| (1..=count).map(|id| (id, V));
@@ -267,7 +267,7 @@ fn witnesses_alone_are_never_a_majority() {
     assert_eq!(removed, Err(ReconfigureError::WitnessQuorum));
 }
 
-/// Nobody takes such a configuration from a peer or a medium either, whichever set it is.
+/// Such a configuration is also refused when it is received, for either set of voters.
 #[test]
 fn configuration_in_which_witnesses_are_a_majority_is_malformed() {
     let incoming = Standing::IncomingWitness;
@@ -321,8 +321,8 @@ fn joint_configuration_lets_the_witness_go() {
 
 // ----- hostile -----
 
-/// A run may claim more entries than there is room for in the world: the work is that of the
-/// window, and what does not fit is not verified.
+/// A run can claim any number of entries. The work is bounded by the window, and entries that do
+/// not fit are not acknowledged.
 #[test]
 fn run_of_a_quarter_of_a_billion_entries_costs_no_more_than_the_window() {
     let mut solo = witness(&[1]).window(2048).start();

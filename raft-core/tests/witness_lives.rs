@@ -1,4 +1,4 @@
-//! The lives of witnesses: what one life may be, and what it comes back from.
+//! An incarnation is permanently a witness or a full member, also across restarts.
 
 use clocks::Duration;
 use raft_core::error::{ReconfigureError, RestoreError};
@@ -11,7 +11,7 @@ use crate::support::solo::{Run, Said, ack, append, chunk, hollow};
 use crate::support::witnesses::{W, applied, group, kinds, leader, node, two_and_one, witness};
 use crate::support::{WINDOW, World, config};
 
-// ----- one life is one or the other -----
+// ----- one role per incarnation -----
 
 #[test]
 fn witness_takes_nothing_that_carries_payloads() {
@@ -55,8 +55,8 @@ fn full_member_takes_nothing_that_lacks_payloads() {
     assert_eq!(solo.last(), before);
 }
 
-/// A node took hollow entries, its leader died with the change that let it in, and the next one
-/// lets it in as a learner: index and term of what it has agree, and would count.
+/// A node accepted entries as a witness, but the change that added it was lost. The next leader
+/// adds it as a learner. Its indexes and terms match, and must not count as copies.
 #[test]
 fn hollow_entries_are_not_taken_for_real_ones_when_the_change_was_undone() {
     let mut solo = Past::new(4).members(vec![]).start();
@@ -78,7 +78,8 @@ fn hollow_entries_are_not_taken_for_real_ones_when_the_change_was_undone() {
     assert_eq!(outcome.dropped(), Some(DropReason::IsWitness));
 }
 
-/// The same life is let in again: as a witness it goes on, as anything else it never catches up.
+/// The same incarnation is added again. It works as a witness, and never catches up in another
+/// role.
 #[test]
 fn removed_witness_comes_back_as_a_witness_or_as_another_life() {
     let mut world = group();
@@ -107,7 +108,7 @@ fn removed_witness_comes_back_as_a_witness_or_as_another_life() {
     world.run(Duration::from_millis(300));
     assert!(world.raft(3).is_voter() && world.raft(3).is_witness());
     assert_eq!(world.raft(3).last(), world.raft(1).last());
-    // Another life of the node learns from nothing on, and is promoted then.
+    // A new incarnation starts as an empty learner, and is then promoted.
     world
         .raft(1)
         .reconfigure(&[Change::Remove(node(3))])
@@ -240,7 +241,7 @@ fn records_that_mix_the_two_are_damaged() {
     }
 }
 
-/// The driver of a witness compacts like any other, and there is nothing to keep for it.
+/// A witness's driver compacts as usual, but has no snapshot to keep.
 #[test]
 fn witness_compacts_without_a_snapshot() {
     let mut world = group();
@@ -289,7 +290,7 @@ fn witness_that_lags_behind_a_compaction_needs_one_frame() {
     assert_eq!(seat.map(|seat| seat.standing), Some(W));
 }
 
-/// A window that holds hundreds of hollow entries could not hold a handful of the real ones.
+/// A window that holds hundreds of entries without payloads could hold only a few real ones.
 #[test]
 fn witness_with_a_small_window_follows_a_leader_with_a_large_one() {
     let mut world = World::group(2);

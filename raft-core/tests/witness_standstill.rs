@@ -1,4 +1,4 @@
-//! What a witness may be told, so that nobody who could win is refused by it.
+//! Limits on what a witness is sent, so that it never refuses every viable candidate.
 
 use raft_core::{DropReason, Seat, Standing};
 
@@ -17,8 +17,8 @@ fn leader(members: Vec<Seat>) -> Solo {
     Past::new(1).members(members).log(&[1]).establish()
 }
 
-/// Of four, two full members are left when the leader is lost. A witness that knew of an entry
-/// which nobody else has refused both of them, although nothing was committed.
+/// In a group of four, two full members survived the leader. The witness knew an uncommitted entry
+/// that neither had, and refused both.
 #[test]
 fn witness_knew_more_than_a_majority_without_its_leader() {
     let mut solo = leader(seats(&[(1, V), (2, V), (3, V), (4, W)]));
@@ -43,8 +43,8 @@ fn leader_of_two_tells_its_witness_what_it_has() {
     assert!(is_told(&solo.sends(), 3));
 }
 
-/// A leader that is out of the configuration adds an entry, which reached the witness and then
-/// nobody any more: the last full member was refused for ever.
+/// A removed leader's last entry reached only the witness, which then refused the last full member
+/// forever.
 #[test]
 fn witness_knew_more_than_the_last_member_with_a_payload() {
     let members = seats(&[(1, Standing::Outgoing), (2, V), (3, W)]);
@@ -55,8 +55,7 @@ fn witness_knew_more_than_the_last_member_with_a_payload() {
     assert!(!is_told(&solo.sends(), 3));
 }
 
-/// Terms below the base were skipped with the entries that they stand for, and the log's end fell
-/// back into an earlier term.
+/// The terms of compacted entries were not checked, so the log's last term decreased.
 #[test]
 fn run_across_the_base_had_another_term() {
     let members = seats(&[(1, V), (2, V), (3, W)]);

@@ -22,7 +22,7 @@ fn one_reading_far_in_the_future_stopped_all_timers_until_then() {
         let leader = world.leader().expect("within a second");
         world.propose(b"x");
         world.settle();
-        // Its timers run: when the leader is gone, somebody else leads.
+        // Its timers still run: if the leader crashes, another node takes over.
         world.crash(leader);
         world.run(Duration::from_millis(1000));
         let next = world.leader().expect("within another");
@@ -33,7 +33,7 @@ fn one_reading_far_in_the_future_stopped_all_timers_until_then() {
     }
 }
 
-/// What was begun by the wrong time ends by the right one.
+/// A write that started at the wrong time times out by the right one.
 #[test]
 fn write_begun_far_in_the_future_was_never_given_up() {
     let mut solo = Past::new(2).log(&[1]).start();
@@ -64,7 +64,7 @@ fn leader_stays_in_office_when_its_clock_is_behind() {
     assert!(solo.raft.poll_timeout().is_some_and(|due| due > at));
 }
 
-/// Law: a promise holds by whichever clock was right.
+/// The stickiness period holds by both the old and the corrected clock.
 #[test]
 fn promise_ended_early_because_the_clock_went_back_and_forth() {
     let mut solo = Past::new(2).term(3).start();

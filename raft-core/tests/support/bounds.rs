@@ -1,4 +1,4 @@
-//! Filling every capacity, and counting what comes out of one input.
+//! Helpers that fill every bounded structure, and count the output that one input causes.
 
 use quorum::NodeId;
 use raft_core::error::{ProposeError, ReconfigureError};
@@ -8,7 +8,7 @@ use super::MEMBERS;
 use super::past::{Past, commands, identity, seats};
 use super::solo::{Said, Solo, ack, append};
 
-/// Everything that has a capacity, full at the same time.
+/// Fills each bounded structure to its capacity.
 pub fn every_capacity_is_filled() {
     full_member_table();
     full_window();
@@ -16,7 +16,7 @@ pub fn every_capacity_is_filled() {
     full_guests();
 }
 
-/// As many members as the type holds: each input makes at most one message to each.
+/// With a full member table, each input causes at most one message per member.
 fn full_member_table() {
     let members: Vec<u64> = (1..=MEMBERS as u64).collect();
     let mut solo = Past::new(1).voters(&members).establish();
@@ -47,7 +47,7 @@ fn full_member_table() {
     assert_eq!(solo.last(), (0, 0));
 }
 
-/// A window without room takes nothing, says so, and sends no more for it.
+/// A full window refuses entries and reports it, without causing extra messages.
 fn full_window() {
     let mut solo = Past::new(1).window(2048).establish();
     let mut count = 0;
@@ -79,7 +79,7 @@ fn full_window() {
     assert_eq!(follower.last(), full);
 }
 
-/// Events that nobody fetches take one place per kind.
+/// Unfetched events take one slot per kind.
 fn full_events() {
     let mut solo = Past::new(2).log(&[1, 1]).start();
     for step in 0..50_u32 {
@@ -116,7 +116,7 @@ fn full_events() {
     assert_eq!(dropped, Some(50), "counts add up");
 }
 
-/// Of strangers, the two latest are answered.
+/// Only the two most recent non-members get a reply.
 fn full_guests() {
     let mut solo = Past::new(2).term(5).start();
     for stranger in 10..30 {
@@ -133,7 +133,7 @@ fn full_guests() {
     assert_eq!(sent, [28, 29]);
 }
 
-/// With nothing to do every call does nothing.
+/// On an idle node, no call changes anything.
 pub fn idle_calls_do_nothing(zoo: Vec<Solo>) {
     for mut solo in zoo {
         solo.drain();

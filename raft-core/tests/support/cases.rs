@@ -1,9 +1,9 @@
-//! Tests over random input.
+//! A small wrapper for property tests.
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
-/// Runs a test on so many values; a failure names the smallest.
+/// Runs `test` on `cases` random values. A failure reports the shrunk value.
 #[track_caller]
 pub fn check<S: Strategy>(cases: u32, strategy: S, test: impl Fn(S::Value)) {
     let config = Config {

@@ -1,4 +1,4 @@
-//! A group whose members differ: in how many members they can hold, in frames, windows and timeouts.
+//! A test cluster whose members differ in member limit, frame size, window size and timeouts.
 
 use std::collections::VecDeque;
 
@@ -16,7 +16,7 @@ use super::{decode_snapshot, encode_snapshot};
 /// A member of any size, with its driver.
 pub trait Peer {
     fn tick(&mut self, now: Instant);
-    /// Stores, applies, compacts, and gives what it wants to send.
+    /// Persists, applies and compacts, and returns the frames to send.
     fn turn(&mut self, now: Instant) -> Vec<(u64, Vec<u8>)>;
     fn hear(&mut self, now: Instant, from: u64, frame: &[u8]);
     fn status(&self) -> Status;
@@ -40,7 +40,7 @@ pub struct Driven<const N: usize> {
     snapshot: Vec<u8>,
     incoming: Vec<u8>,
     applied: Vec<(u64, Vec<u8>)>,
-    /// Whether its driver is of the time before greetings.
+    /// Its driver predates capability handshakes.
     is_old: bool,
 }
 
@@ -162,7 +162,7 @@ impl<const N: usize> Peer for Driven<N> {
     }
 
     fn hear(&mut self, now: Instant, from: u64, frame: &[u8]) {
-        // What is longer than its transport carries does not arrive.
+        // Frames above the transport's limit are lost.
         if frame.len() > self.config.frame_bytes_max() {
             return;
         }
@@ -229,7 +229,7 @@ impl<const N: usize> Peer for Driven<N> {
 
 const START: Instant = Instant::from_micros(1_000_000);
 
-/// Members 1, 2, 3, …, joined by frames in a queue.
+/// Members 1, 2, 3, …, connected by a queue of frames.
 pub struct Mixed {
     pub now: Instant,
     pub peers: Vec<Box<dyn Peer>>,
@@ -291,7 +291,7 @@ impl Mixed {
         }
     }
 
-    /// Lets this member lead.
+    /// Makes this member the leader.
     pub fn elect(&mut self, id: u64) {
         self.settle();
         self.now = self.now.saturating_add(Duration::from_millis(100));
@@ -311,7 +311,7 @@ impl Mixed {
     }
 }
 
-/// The first life of a node.
+/// The identity of a node's first incarnation.
 pub fn identity(id: u64) -> Identity {
     past::identity(id)
 }

@@ -1,7 +1,10 @@
-//! A small world for tests: nodes with journals, joined by frames in a queue. Every message goes
-//! through the wire format, and a crash keeps only what was stored.
+//! Test harnesses. [`World`] is a simulated cluster of nodes with journals, connected by a queue of
+//! frames. Every message goes through the wire format, and a crash keeps only what was stored.
+//!
+//! `solo::Solo` drives a single node, and `past::Past` builds the stored state that a node starts
+//! from.
 #![allow(missing_docs, unreachable_pub)]
-// Who looks at a part is left out with it.
+// Without the default features, some tests and so their helpers are compiled out.
 #![cfg_attr(not(feature = "reads"), allow(dead_code, unused_imports))]
 
 pub mod bounds;
@@ -30,7 +33,7 @@ pub type Machine = Raft<Vec<u8>, MEMBERS>;
 pub const WINDOW: usize = 16 * 1024;
 pub const FRAME: usize = 4096;
 
-/// A frame on its way.
+/// A frame in flight.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
     pub from: u64,
@@ -48,7 +51,7 @@ impl Frame {
     }
 }
 
-/// One machine with what a driver keeps for it.
+/// One node and its driver's state.
 #[derive(Clone)]
 pub struct Host {
     pub raft: Option<Machine>,
@@ -106,7 +109,7 @@ impl Host {
 }
 
 impl World {
-    /// A founder, nodes that joined, and everybody a voter, with node 1 leading.
+    /// A bootstrapped cluster of `size` voters, with node 1 as leader.
     pub fn group(size: u64) -> World {
         let mut world = World::founded();
         for id in 2..=size {
@@ -147,7 +150,7 @@ impl World {
         world
     }
 
-    /// Nodes with these pasts, nobody leading yet.
+    /// A cluster of nodes restarted from these states, with no leader yet.
     pub fn of(pasts: &[past::Past]) -> World {
         let mut world = World {
             now: Instant::from_micros(1_000_000),
@@ -166,9 +169,9 @@ impl World {
         world
     }
 
-    /// Lets this node stand for election until it leads, the others passive.
+    /// Makes this node the leader, without firing the others' timers.
     pub fn elect(&mut self, id: u64) {
-        // Whoever heard of a leader has forgotten it.
+        // Let the stickiness period expire.
         self.now = self.now.saturating_add(Duration::from_millis(100));
         let now = self.now;
         self.raft(id).campaign(now).expect("alive");
@@ -217,7 +220,7 @@ impl World {
         leaders.last().map(|(_, id)| *id)
     }
 
-    /// Stores what the node wants stored.
+    /// Persists the node's pending write.
     pub fn persist(&mut self, id: u64) -> bool {
         let now = self.now;
         let host = self.host(id);
@@ -241,7 +244,7 @@ impl World {
         true
     }
 
-    /// The write reaches the medium, and the node crashes before it learns so.
+    /// Stores the pending write without reporting it, as before a crash.
     pub fn store_without_report(&mut self, id: u64) -> bool {
         let host = self.host(id);
         let Some(write) = host.raft.as_mut().and_then(|raft| raft.poll_persist()) else {
@@ -260,7 +263,7 @@ impl World {
         self.hosts[id as usize - 1].raft.is_some()
     }
 
-    /// Takes what the node wants to send.
+    /// Moves the node's outgoing messages to the network.
     #[allow(deprecated)]
     pub fn transmit(&mut self, id: u64) -> usize {
         let now = self.now;
@@ -270,7 +273,7 @@ impl World {
         let Some(raft) = host.raft.as_mut() else {
             return 0;
         };
-        // What is sent as a message and what is sent as a frame are the same.
+        // Check that the message API and the frame API produce the same bytes.
         let (mut twin, mut other) = (raft.clone(), vec![0; FRAME]);
         while let Some(transmit) = raft.poll_transmit(now, Ready::All) {
             let mut frame = vec![0; FRAME];
@@ -382,7 +385,7 @@ impl World {
         panic!("the group does not come to rest");
     }
 
-    /// Lets time pass: fires what is due, in steps of a millisecond.
+    /// Advances time in steps of a millisecond, firing timers.
     pub fn run(&mut self, duration: Duration) {
         let end = self.now.saturating_add(duration);
         while self.now < end {

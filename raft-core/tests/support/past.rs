@@ -1,4 +1,5 @@
-//! What a node may have stored: the records of any past, encoded by hand as docs/WIRE.md says.
+//! Builds the stored state that a test node starts from. Records are encoded by hand, following
+//! docs/WIRE.md.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -12,22 +13,22 @@ use super::{FRAME, Machine, WINDOW};
 pub const GROUP: u64 = 77;
 pub const STICKINESS_MICROS: u64 = 100_000;
 
-/// What an entry holds.
+/// The contents of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Item {
     Command(Vec<u8>),
     NoOp,
     Seats(Vec<Seat>),
-    /// On a witness: any other.
+    /// A command or no-op as a witness stores it.
     Hollow,
 }
 
-/// The first life of a node.
+/// The identity of a node's first incarnation.
 pub fn identity(id: u64) -> Identity {
     Identity::new(NodeId::new(id), Incarnation::new(id as u32))
 }
 
-/// Seats with these standings.
+/// Members with these roles.
 pub fn seats(members: &[(u64, Standing)]) -> Vec<Seat> {
     let seat = |&(id, standing)| Seat {
         identity: identity(id),
@@ -73,18 +74,19 @@ pub fn encode_entries(entries: &[(u32, Item)]) -> Vec<u8> {
     encoded.collect::<Vec<_>>().concat()
 }
 
-/// A command whose bytes name its place and term, so that two entries differ when they should.
+/// A command whose payload names its index and term, so that different entries have different
+/// bytes.
 pub fn command(index: u64, term: u32) -> Item {
     Item::Command(format!("{index}/{term}").into_bytes())
 }
 
-/// Commands of these terms, the first standing at `first`.
+/// Commands with these terms, starting at index `first`.
 pub fn commands(first: u64, terms: &[u32]) -> Vec<(u32, Item)> {
     let entry = |(index, &term)| (term, command(index, term));
     (first..).zip(terms).map(entry).collect()
 }
 
-/// What is stored of a node. Starts as an empty member of {1, 2, 3}.
+/// A builder for a node's stored state and settings. Starts as an empty member of {1, 2, 3}.
 #[derive(Clone, Debug)]
 pub struct Past {
     pub id: u64,
@@ -99,17 +101,17 @@ pub struct Past {
     pub window: usize,
     pub frame: usize,
     pub stickiness_micros: u64,
-    /// Leases are on, for clocks that are wrong by so many millionths.
+    /// Enables leases, with this drift in ppm.
     pub lease: Option<u32>,
     pub is_witness: bool,
-    /// It may be quiet after so many milliseconds.
+    /// Enables quiescence after this many milliseconds.
     pub quiet: Option<u64>,
     pub priority: u8,
-    /// What is set besides.
+    /// Further settings.
     pub settings: Option<Settings>,
 }
 
-/// Changes what a configuration is built from.
+/// Adjusts a node's settings.
 pub type Settings = fn(ConfigBuilder) -> ConfigBuilder;
 
 impl Past {
@@ -253,7 +255,7 @@ impl Past {
         settings(builder).build().unwrap()
     }
 
-    /// The one record that holds all of it.
+    /// The whole state as one full record.
     pub fn record(&self) -> Vec<u8> {
         let configuration = if self.seats.is_empty() {
             Vec::new()
@@ -290,7 +292,7 @@ impl Past {
     }
 }
 
-/// The head of a record: postcard writes a tuple like a struct.
+/// Encodes a record header. Postcard encodes a tuple like a struct.
 pub fn record_header(
     identity: Identity,
     hard: HardState,

@@ -1,4 +1,4 @@
-//! What a node has promised, and whether it still knows after a crash.
+//! Checks that votes and acknowledgements survive a crash at any point.
 
 use std::collections::HashMap;
 
@@ -9,19 +9,19 @@ use raft_core::{Body, Change, LogIndex, Term};
 use super::past::{Past, identity};
 use super::{Frame, World};
 
-/// Everything a node said that it must not forget.
+/// Everything that nodes have sent and must not forget.
 #[derive(Clone, Default, Debug)]
 pub struct Promises {
     /// Votes given: (voter, term) to the candidate that may count it.
     votes: HashMap<(u64, u32), u64>,
     /// Entries acknowledged: node to (index, term).
     entries: HashMap<u64, Vec<(u64, u32)>>,
-    /// The latest term in which a node spoke.
+    /// The latest term in which each node sent a message.
     terms: HashMap<u64, u32>,
 }
 
 impl Promises {
-    /// Notes what a frame promises, as it leaves.
+    /// Records what an outgoing frame promises.
     pub fn note(&mut self, world: &mut World, frame: &Frame) {
         let message = frame.message();
         let (from, term) = (frame.from, message.term.value());
@@ -32,7 +32,7 @@ impl Promises {
                 let earlier = self.votes.insert((from, term), frame.to);
                 assert!(earlier.is_none_or(|to| to == frame.to), "voted twice");
             }
-            // A request for a vote claims the sender's own.
+            // A vote request implies the sender's vote for itself.
             Body::Vote(_) => {
                 let earlier = self.votes.insert((from, term), from);
                 assert!(earlier.is_none_or(|to| to == from), "voted twice");
@@ -49,8 +49,8 @@ impl Promises {
         }
     }
 
-    /// The node has come back: does it know what it said? `before` are the entries that it
-    /// held when it crashed: a later leader may have overwritten what was acknowledged.
+    /// Checks that a restarted node remembers what it promised. `before` is its log at the crash,
+    /// since a later leader may have overwritten acknowledged entries.
     pub fn check(&self, world: &mut World, id: u64, before: &[(u64, u32)]) {
         let raft = world.raft(id);
         let (hard, base) = (raft.hard_state(), raft.base().index.value());
@@ -78,7 +78,7 @@ impl Promises {
     }
 }
 
-/// One thing that a driver does.
+/// One driver action.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Persist(u64),
@@ -89,8 +89,8 @@ enum Step {
     Act(u8),
 }
 
-/// A history in steps: elections, commands, another leader that overwrites, a change of the
-/// membership, a snapshot. The order is the same whenever the same steps were done before.
+/// A deterministic scenario: elections, commands, a new leader that overwrites entries, a
+/// membership change and a snapshot.
 #[derive(Clone)]
 struct Script {
     world: World,
@@ -99,7 +99,7 @@ struct Script {
     quiet: u8,
     acted: u8,
     seen: usize,
-    /// Whom the last step changed; zero for everybody.
+    /// The node that the last step changed, or zero for all nodes.
     touched: u64,
 }
 
@@ -119,7 +119,7 @@ impl Script {
         }
     }
 
-    /// What comes next: one round over the nodes, then a message or an action.
+    /// The next step. The cycle visits each node, then delivers messages or performs an action.
     fn next(&mut self) -> Step {
         let ids = 4;
         let phase = self.turn % (ids * 3 + 3);
@@ -234,15 +234,14 @@ impl Script {
     }
 }
 
-/// Runs the history once to its end, and then again and again: up to each of its steps, where
-/// one node crashes and comes back, once with the write in progress stored and once without.
-/// Afterwards the group must go on, with every promise kept.
+/// Crashes each node at each step of the scenario, both with and without its pending write stored.
+/// After the restart the group must make progress and keep every promise.
 pub fn crash_between_any_two_steps() {
     let mut script = Script::new();
     let (mut steps, mut crashes) = (0, 0_u32);
     while !script.is_over() {
         for victim in 1..=4 {
-            // A crash between two steps that do not concern the victim is the same crash.
+            // If the last step did not change the victim, this crash was already tested.
             if !script.concerns(victim) {
                 continue;
             }
@@ -277,7 +276,7 @@ pub fn crash_between_any_two_steps() {
     assert!(crashes > 500, "{crashes} crashes in {steps} steps");
 }
 
-/// Says whether there was anything to lose or to keep.
+/// Returns `false` if the crash needed a pending write and there was none.
 fn crash(mut script: Script, victim: u64, is_torn: bool) -> bool {
     let turn = script.turn;
     let world = &mut script.world;
@@ -294,11 +293,11 @@ fn crash(mut script: Script, victim: u64, is_torn: bool) -> bool {
     if is_torn && !world.store_without_report(victim) {
         return false;
     }
-    // What it said before stays on its way.
+    // Its earlier messages stay in flight.
     world.host(victim).raft = None;
     world.restart(victim);
     script.promises.check(world, victim, &before);
-    // Life goes on. No promise of the old life is broken by the new one: `note` watches.
+    // Finish the scenario. `note` checks that the restarted node contradicts no promise.
     while !script.is_over() {
         let step = script.next();
         script.perform(step);

@@ -1,4 +1,4 @@
-//! Reads of one machine, and what its leader says about them.
+//! Helpers for tests of reads.
 
 use raft_core::{LogIndex, ReadFailure, ReadOutcome, ReadTicket};
 
@@ -22,7 +22,7 @@ pub fn read(solo: &mut Solo) -> ReadTicket {
     ticket
 }
 
-/// The latest round that was sent to anybody.
+/// The latest round in these messages.
 pub fn round(sent: &[(u64, u32, Said)]) -> u64 {
     let rounds = sent.iter().filter_map(|(_, _, said)| match said {
         Said::Append { round, .. } => Some(*round),

@@ -1,4 +1,4 @@
-//! What messages say, in a form that owns its parts and is easy to write down.
+//! An owned form of messages that is easy to write in tests.
 
 use raft_core::{
     Ack, Append, Body, Chunk, ChunkAck, ChunkData, Entries, Entry, EntryId, EntryKind, GroupId,
@@ -10,7 +10,7 @@ use super::past::{
     GROUP, Item, STICKINESS_MICROS, encode_entries, encode_entry, encode_seats, voters,
 };
 
-/// What a message says, in a form that owns its parts and is easy to write down.
+/// A message body that owns its data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Said {
     PreVote {
@@ -21,7 +21,7 @@ pub enum Said {
         attempt: u32,
         granted: bool,
     },
-    /// A refusal that says that the asker is out of the group.
+    /// A pre-vote refusal with a removal notice.
     Removed {
         attempt: u32,
         at: (u64, u32),
@@ -29,7 +29,7 @@ pub enum Said {
     Vote {
         last: (u64, u32),
     },
-    /// A vote for whom the leader told to stand.
+    /// A vote request from the target of a leadership transfer.
     SuccessorVote {
         last: (u64, u32),
     },
@@ -68,7 +68,7 @@ pub enum Said {
         commit: u64,
         round: u64,
     },
-    /// The sender agreed and is quiet.
+    /// The sender agrees to quiesce.
     Agree {
         round: u64,
     },
@@ -89,7 +89,7 @@ pub enum Said {
     },
 }
 
-/// What a witness is told of consecutive entries.
+/// A run of entries as sent to a witness.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Run {
     Entries(u32),
@@ -140,7 +140,7 @@ pub fn append(prev: (u64, u32), commit: u64, round: u64, entries: &[(u32, Item)]
     }
 }
 
-/// A whole snapshot in one piece, the configuration {1, 2, 3}.
+/// A whole snapshot in one chunk, with the configuration {1, 2, 3}.
 pub fn chunk(last: (u64, u32), data: &[u8], round: u64) -> Said {
     Said::Chunk {
         last,
@@ -161,7 +161,7 @@ pub fn pair(id: EntryId) -> (u64, u32) {
 }
 
 impl Said {
-    /// Calls `then` with the message of `from`'s first life in `term`.
+    /// Calls `then` with this message, sent by the first incarnation of `from` in `term`.
     pub fn with<R>(
         &self,
         from: u64,
@@ -310,7 +310,7 @@ impl Said {
         })
     }
 
-    /// What a message says. The data of a chunk to be sent is a zero for every byte it wants.
+    /// Converts a message. Wanted chunk data becomes zeros.
     pub fn of(message: &Message<'_>) -> Said {
         match &message.body {
             Body::PreVote(request) => Said::PreVote {
@@ -397,7 +397,7 @@ impl Said {
     }
 }
 
-/// The seats of an encoded configuration.
+/// The members of an encoded configuration.
 pub fn decode_seats(bytes: &[u8]) -> Vec<Seat> {
     let ((_, _, count), mut rest): ((u8, u64, u16), _) = postcard::take_from_bytes(bytes).unwrap();
     let mut seats = Vec::new();

@@ -1,7 +1,7 @@
-//! One machine alone with the test, which plays all the others: says a thing, sees every output.
+//! A harness for a single node. The test plays all its peers.
 //!
-//! It is no driver to be shared with the simulator: a test looks at each write before it is reported and at each
-//! message before it leaves, in the words of [`Said`].
+//! Unlike the simulator's driver, it lets a test inspect each write before it is reported and each
+//! outgoing message, as a [`Said`].
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -15,7 +15,7 @@ use super::past::Past;
 use super::said::pair;
 pub use super::said::{Run, Said, ack, append, chunk, hollow, reject};
 
-/// Everything that came out.
+/// All output of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outcome {
     /// (to, term, what), in the order of sending.
@@ -44,20 +44,20 @@ impl Outcome {
     }
 }
 
-/// One machine and its medium.
+/// One node and its storage.
 #[derive(Clone)]
 pub struct Solo {
     pub raft: Machine,
     pub now: Instant,
     pub id: u64,
-    /// What a follower played by the test says of its room.
+    /// The free space that the test's followers report.
     pub room: u32,
     pub journal: Vec<Vec<u8>>,
     pub past: Past,
 }
 
 impl Past {
-    /// The node as it comes back, its first write done, nobody sticky any more.
+    /// Restarts the node, completes its first write, and lets the stickiness period expire.
     pub fn start(self) -> Solo {
         let mut solo = self.restart();
         solo.drain();
@@ -78,14 +78,14 @@ impl Past {
         }
     }
 
-    /// The node leading in the term after its own, first entry durable here alone.
+    /// Elects the node in the next term. Its first entry is durable only locally.
     pub fn lead(self) -> Solo {
         let mut solo = self.start();
         solo.win();
         solo
     }
 
-    /// The node leading, everything replicated and committed by all.
+    /// Elects the node, and replicates and commits its whole log.
     pub fn establish(self) -> Solo {
         let mut solo = self.lead();
         solo.level();
@@ -130,25 +130,25 @@ impl Solo {
         self.raft.hard_state().vote.map(|vote| vote.node.value())
     }
 
-    /// Time passes and the machine does not know yet.
+    /// Advances time without calling the node.
     pub fn pass(&mut self, millis: u64) {
         self.now = self.now.saturating_add(Duration::from_millis(millis));
     }
 
-    /// Time passes and the machine is told; nothing is drained.
+    /// Advances time and calls `handle_timeout`, without draining output.
     pub fn tick(&mut self, millis: u64) {
         self.pass(millis);
         self.raft.handle_timeout(self.now).expect("never faulted");
     }
 
-    /// Wakes the machine exactly when it wants to be woken.
+    /// Advances time to the node's next deadline, and calls `handle_timeout`.
     pub fn wake(&mut self) {
         let when = self.raft.poll_timeout().expect("a timer is set");
         self.now = self.now.max(when);
         self.raft.handle_timeout(self.now).expect("never faulted");
     }
 
-    /// A message arrives; nothing is drained.
+    /// Delivers a message, without draining output.
     pub fn hear(&mut self, from: u64, term: u32, said: &Said) {
         let (now, room) = (self.now, self.room);
         said.with(from, term, room, |message| self.take(now, from, message));
@@ -165,7 +165,7 @@ impl Solo {
         self.check();
     }
 
-    /// A message arrives, and everything that follows.
+    /// Delivers a message, and drains the output.
     pub fn say(&mut self, from: u64, term: u32, said: Said) -> Outcome {
         self.hear(from, term, &said);
         self.drain()
@@ -177,7 +177,7 @@ impl Solo {
         }
     }
 
-    /// Begins a write, of which the medium does not report yet.
+    /// Takes the pending write, without reporting it as durable.
     pub fn take_write(&mut self) -> Option<(Ticket, Vec<u8>)> {
         let write = self.raft.poll_persist()?;
         let mut scratch = [0; RECORD_HEADER_BYTES_MAX];
@@ -211,7 +211,7 @@ impl Solo {
         sent
     }
 
-    /// The reads that have ended.
+    /// The outcomes of completed reads.
     pub fn ended(&mut self) -> Vec<ReadOutcome> {
         std::iter::from_fn(|| self.raft.poll_read()).collect()
     }
@@ -258,16 +258,16 @@ impl Solo {
         self.raft = raft.expect("what was stored can be restored");
     }
 
-    /// Asks for pre-votes, without an answer yet.
+    /// Starts a pre-vote, and returns its attempt number.
     pub fn stand(&mut self) -> u32 {
         if self.raft.role() == Role::Candidate {
-            // It waits for its timeout before it tries again.
+            // A candidate retries only after its timeout.
             self.pass(400);
             self.tick(0);
         } else {
             self.raft.campaign(self.now).expect("never faulted");
             if self.raft.role() != Role::PreCandidate {
-                // It has just heard from a leader, or come back, and waits.
+                // Wait out the stickiness period.
                 self.pass(100);
                 self.raft.campaign(self.now).expect("never faulted");
             }
@@ -277,7 +277,7 @@ impl Solo {
         self.attempt()
     }
 
-    /// The attempt that this pre-candidate names.
+    /// This pre-candidate's attempt number.
     pub fn attempt(&self) -> u32 {
         let mut copy = self.clone();
         copy.tick(20);
@@ -290,7 +290,7 @@ impl Solo {
             .expect("it asks again")
     }
 
-    /// Everybody would vote for this node: it asks for votes.
+    /// Wins the pre-vote, so that the node becomes a candidate.
     pub fn run_for_office(&mut self) -> Outcome {
         let attempt = self.stand();
         let (term, mut outcome) = (self.term(), Outcome::default());
@@ -323,7 +323,7 @@ impl Solo {
         outcome
     }
 
-    /// Every follower has everything.
+    /// Makes every follower acknowledge the whole log.
     pub fn level(&mut self) -> Outcome {
         let mut outcome = Outcome::default();
         for _ in 0..3 {

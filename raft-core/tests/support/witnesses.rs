@@ -1,4 +1,4 @@
-//! Groups with a witness: nodes 1 and 2 keep everything, node 3 keeps no payloads.
+//! Helpers for groups with two full members, nodes 1 and 2, and a witness, node 3.
 
 use quorum::NodeId;
 use raft_core::{Change, EntryKind, LogIndex, Seat, Standing};
@@ -14,12 +14,12 @@ pub fn node(id: u64) -> NodeId {
     NodeId::new(id)
 }
 
-/// Nodes 1 and 2 keep everything, node 3 is a witness.
+/// Nodes 1 and 2 are voters, and node 3 is a witness.
 pub fn two_and_one() -> Vec<Seat> {
     seats(&[(1, V), (2, V), (3, W)])
 }
 
-/// Node 1 founds, node 2 joins in full, node 3 as a witness.
+/// Node 1 bootstraps, node 2 joins as a voter, and node 3 as a witness.
 pub fn group() -> World {
     let mut world = World::group(2);
     world.join(3, config(3), WINDOW);
@@ -51,7 +51,7 @@ pub fn kinds(world: &mut World, id: u64) -> Vec<EntryKind> {
     indexes.map(kind).collect()
 }
 
-/// Node 3 as it comes back: a witness with entries of these terms.
+/// The stored state of node 3: a witness with entries of these terms.
 pub fn witness(terms: &[u32]) -> Past {
     Past::new(3).members(two_and_one()).witness(terms)
 }

@@ -1,4 +1,4 @@
-//! Nobody outside the one private module can even name what is durable.
+//! `Durable` cannot be named outside the crate.
 
 use raft_core::durable::Durable;
 

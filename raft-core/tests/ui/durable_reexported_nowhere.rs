@@ -1,4 +1,4 @@
-//! There is no second way to what is durable.
+//! `Durable` is not re-exported.
 
 use raft_core::Durable;
 

@@ -1,4 +1,4 @@
-//! What is being applied is lent from the window, which cannot be compacted meanwhile.
+//! A committed entry borrows the window, which cannot be compacted meanwhile.
 
 use raft_core::{Committed, Raft};
 

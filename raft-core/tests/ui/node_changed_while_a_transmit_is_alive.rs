@@ -1,4 +1,4 @@
-//! What is being sent is lent from the window, which cannot change meanwhile.
+//! An outgoing message borrows the window, which cannot change meanwhile.
 
 use clocks::Instant;
 use raft_core::{Raft, Ready, wire};

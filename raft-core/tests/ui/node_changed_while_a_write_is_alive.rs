@@ -1,4 +1,4 @@
-//! What is being written cannot change under the driver's hands.
+//! A write borrows the node, which cannot change meanwhile.
 
 use clocks::Instant;
 use raft_core::Raft;

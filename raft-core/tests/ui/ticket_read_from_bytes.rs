@@ -1,4 +1,4 @@
-//! A ticket is a fact of this start: it cannot be stored and read back.
+//! A ticket is valid only until a restart, so it cannot be deserialised.
 
 fn read<T: serde::de::DeserializeOwned>(_: &[u8]) -> Option<T> {
     None
