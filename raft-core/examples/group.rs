@@ -16,7 +16,7 @@ const FRAME_BYTES_MAX: usize = 1_500;
 /// Ten simulated seconds, which is more than any step of this example needs.
 const STEPS_MAX: u32 = 10_000;
 /// The log of this short run fits in its window.
-const NO_SNAPSHOTS: &str = "nobody here makes snapshots";
+const NO_SNAPSHOTS: &str = "this example makes no snapshots";
 
 struct Frame {
     from: NodeId,
@@ -129,12 +129,12 @@ fn main() -> Done {
     };
     let window = || vec![0; 4_096];
     // 11, 12 and 13 are seeds. Real ones come from an entropy source, and differ at every start.
-    let founder = Raft::found(config(1)?, window(), 11, now)?;
-    let second = Raft::join(config(2)?, founder.group(), window(), 12, now)?;
-    let third = Raft::join(config(3)?, founder.group(), window(), 13, now)?;
+    let first_node = Raft::found(config(1)?, window(), 11, now)?;
+    let second = Raft::join(config(2)?, first_node.group(), window(), 12, now)?;
+    let third = Raft::join(config(3)?, first_node.group(), window(), 13, now)?;
     let newcomers = [second.identity(), third.identity()];
     let mut group = Group {
-        nodes: [founder, second, third].map(Node::new).into(),
+        nodes: [first_node, second, third].map(Node::new).into(),
         network: Vec::new(),
         now,
     };

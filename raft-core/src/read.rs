@@ -440,7 +440,7 @@ mod tests {
         reads.batches_mut()[1].stage = Stage::Failed(ReadFailure::TimedOut);
         assert!(reads.reserve(), "but one may join the last");
         reads.batches_mut()[2].stage = confirmed(3);
-        assert!(!reads.reserve(), "nothing alike stands side by side");
+        assert!(!reads.reserve(), "no adjacent batches can be merged");
     }
 
     /// Found by review: each new read raised the first batch's index beyond the delivered one,

@@ -4,7 +4,7 @@
 use raft_core::{LogIndex, Recovered};
 
 use crate::support::past::{Past, commands};
-use crate::support::solo::{Said, Solo, ack, append};
+use crate::support::solo::{Msg, Solo, ack, append};
 use crate::support::{MEMBERS, WINDOW};
 
 /// A follower whose driver lost the ticket for a write of two entries of term 2.
@@ -22,7 +22,7 @@ fn dropped_ticket_stalled_the_node_until_a_restart() {
     solo.tick(100);
     assert!(
         solo.raft.poll_persist().is_none(),
-        "a write may be under way"
+        "a write may be in flight"
     );
     solo.raft.handle_persist_abandoned();
     solo.check();
@@ -32,7 +32,7 @@ fn dropped_ticket_stalled_the_node_until_a_restart() {
 }
 
 #[test]
-fn without_a_write_under_way_nothing_is_abandoned() {
+fn abandoning_without_a_write_in_flight_does_nothing() {
     let mut solo = Past::new(2).log(&[1, 1]).start();
     let before = solo.raft.clone();
     solo.raft.handle_persist_abandoned();
@@ -61,7 +61,7 @@ fn ticket_of_an_abandoned_write_proves_nothing() {
     solo.raft
         .handle_persist_failed(solo.now, late.clone())
         .unwrap();
-    assert!(solo.raft == before, "while the next is under way");
+    assert!(solo.raft == before, "while the next is in flight");
     assert_eq!((solo.durable(), solo.sends()), (2, vec![]));
     solo.finish_write(next);
     let after = solo.raft.clone();
@@ -76,7 +76,7 @@ fn next_write_replaces_what_is_left_of_an_abandoned_one() {
     let (mut solo, record) = abandoned();
     solo.raft.handle_persist_abandoned();
     solo.pass(200);
-    solo.hear(3, 3, &Said::Vote { last: (9, 2) });
+    solo.hear(3, 3, &Msg::Vote { last: (9, 2) });
     assert_eq!(solo.vote(), Some(3));
     solo.hear(3, 3, &append((2, 1), 1, 1, &commands(3, &[3])));
     let write = solo.raft.poll_persist().expect("there is much to store");

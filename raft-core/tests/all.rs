@@ -5,7 +5,7 @@
 mod abandoned_writes;
 mod backups;
 mod basics;
-mod borders;
+mod boundaries;
 mod broadcast;
 mod broadcast_wire;
 mod canonical;
@@ -27,7 +27,7 @@ mod histories_restart;
 mod histories_time;
 mod hold;
 mod hostile;
-mod late_orders;
+mod late_transfers;
 mod laws;
 #[cfg(feature = "reads")]
 mod leases;
@@ -65,8 +65,8 @@ mod removed;
 mod rules_group;
 mod rules_hostile;
 mod rules_log;
-mod rules_owed;
 mod rules_persist;
+mod rules_replies;
 mod serde;
 #[cfg(feature = "serde")]
 mod serde_checks;
@@ -86,9 +86,9 @@ mod wire_golden;
 #[cfg(feature = "witnesses")]
 mod witness;
 #[cfg(feature = "witnesses")]
-mod witness_limits;
+mod witness_incarnations;
 #[cfg(feature = "witnesses")]
-mod witness_lives;
+mod witness_limits;
 #[cfg(feature = "witnesses")]
 mod witness_standstill;
 mod wrong_clock;

@@ -49,8 +49,8 @@ fn config(id: u64) -> Config {
 impl Trio {
     fn new() -> Self {
         let now = Instant::ZERO;
-        let founder = Machine::found(config(1), [0; WINDOW], 1, now).expect("founded");
-        let group = founder.group();
+        let first_node = Machine::found(config(1), [0; WINDOW], 1, now).expect("bootstrapped");
+        let group = first_node.group();
         let join = |id| Machine::join(config(id), group, [0; WINDOW], id, now).expect("joins");
         let frame = Frame {
             from: 0,
@@ -60,7 +60,7 @@ impl Trio {
         };
         let mut trio = Trio {
             now,
-            machines: [founder, join(2), join(3)],
+            machines: [first_node, join(2), join(3)],
             frames: [frame; FRAMES],
             sent: 0,
             received: 0,

@@ -4,7 +4,7 @@ use clocks::{Duration, Instant};
 use raft_core::error::RestoreError;
 use raft_core::{Change, Snapshot};
 
-use crate::support::said::entry_id;
+use crate::support::msg::entry_id;
 use crate::support::{Machine, WINDOW, World, config, encode_snapshot};
 
 fn found_after(last: (u64, u32), size: u64) -> Result<Machine, RestoreError> {

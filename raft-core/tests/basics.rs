@@ -25,7 +25,7 @@ fn another_leader_takes_over_and_nothing_is_lost() {
     world.settle();
     world.crash(1);
     world.run(Duration::from_millis(600));
-    let leader = world.leader().expect("somebody took over");
+    let leader = world.leader().expect("a new leader");
     assert_ne!(leader, 1);
     world.propose(b"after");
     world.settle();
@@ -39,7 +39,7 @@ fn another_leader_takes_over_and_nothing_is_lost() {
 }
 
 #[test]
-fn a_lagging_member_is_brought_up_by_a_snapshot() {
+fn lagging_member_catches_up_from_a_snapshot() {
     let mut world = World::group(3);
     world.isolate(3);
     for number in 0..50_u32 {
@@ -63,7 +63,7 @@ fn a_lagging_member_is_brought_up_by_a_snapshot() {
 }
 
 #[test]
-fn everybody_restarts_and_nothing_is_lost() {
+fn all_nodes_restart_and_nothing_is_lost() {
     let mut world = World::group(3);
     for number in 0..20_u8 {
         world.propose(&[number; 16]);

@@ -9,25 +9,25 @@ use raft_core::{Broadcast, Change, Message, Ready, Standing};
 
 use crate::support::World;
 use crate::support::past::{Item, Past, command, encode_entries, seats};
-use crate::support::solo::{Said, Solo, ack, append, reject};
+use crate::support::solo::{Msg, Solo, ack, append, reject};
 
 const FIVE: [u64; 5] = [1, 2, 3, 4, 5];
 
 /// Drains a node's broadcasts, as recipients and message.
-fn broadcasts(solo: &mut Solo, ready: Ready<'_>) -> Vec<(Vec<u64>, Said)> {
+fn broadcasts(solo: &mut Solo, ready: Ready<'_>) -> Vec<(Vec<u64>, Msg)> {
     let names: Vec<u64> = solo
         .raft
         .members()
         .map(|seat| seat.identity.node.value())
         .collect();
-    let mut said = Vec::new();
+    let mut msg = Vec::new();
     while let Some(broadcast) = solo.raft.poll_broadcast(solo.now, ready) {
         let named = broadcast.members.iter().map(|member| names[member.index()]);
-        said.push((named.collect(), Said::of(&broadcast.message)));
-        assert!(said.len() < 100, "sending does not end");
+        msg.push((named.collect(), Msg::of(&broadcast.message)));
+        assert!(msg.len() < 100, "sending does not end");
     }
     solo.check();
-    said
+    msg
 }
 
 /// A member set with these positions, counted from 0.
@@ -38,9 +38,9 @@ fn places(places: &[usize]) -> MemberSet {
         .collect()
 }
 
-fn hears(solo: &mut Solo, from: u64, term: u32, members: MemberSet, said: &Said) {
+fn hears(solo: &mut Solo, from: u64, term: u32, members: MemberSet, msg: &Msg) {
     let (now, node) = (solo.now, NodeId::new(from));
-    said.with(from, term, u32::MAX, |message: Message<'_>| {
+    msg.with(from, term, u32::MAX, |message: Message<'_>| {
         let broadcast = Broadcast { members, message };
         solo.raft.handle_broadcast(now, node, broadcast).unwrap();
     });
@@ -55,15 +55,12 @@ fn leader() -> Solo {
 }
 
 #[test]
-fn one_frame_serves_all_who_are_level() {
+fn one_frame_serves_all_caught_up_followers() {
     let mut solo = leader();
     solo.raft.propose(b"for all").unwrap();
     let item = (1, Item::Command(b"for all".to_vec()));
-    let said = append((1, 1), 1, 1, &[item]);
-    assert_eq!(
-        broadcasts(&mut solo, Ready::All),
-        [(vec![2, 3, 4, 5], said)]
-    );
+    let msg = append((1, 1), 1, 1, &[item]);
+    assert_eq!(broadcasts(&mut solo, Ready::All), [(vec![2, 3, 4, 5], msg)]);
     assert_eq!(solo.sends(), [], "nothing is left to say one to one");
     // The commit index is broadcast too.
     for peer in [2, 3] {
@@ -86,7 +83,7 @@ fn one_frame_serves_all_who_are_level() {
 }
 
 #[test]
-fn who_is_not_ready_or_not_level_is_left_out() {
+fn busy_or_lagging_follower_is_left_out() {
     let mut solo = leader();
     // Node 5 rejects an append, and is probed again.
     solo.raft.propose(b"a").unwrap();
@@ -95,9 +92,9 @@ fn who_is_not_ready_or_not_level_is_left_out() {
     solo.drain();
     solo.raft.propose(b"b").unwrap();
     let asleep = [NodeId::new(4)];
-    let said = broadcasts(&mut solo, Ready::Except(&asleep));
-    assert_eq!(said.len(), 1);
-    assert_eq!(said[0].0, [2, 3]);
+    let msg = broadcasts(&mut solo, Ready::Except(&asleep));
+    assert_eq!(msg.len(), 1);
+    assert_eq!(msg[0].0, [2, 3]);
     let sent = solo.sends();
     assert!(sent.iter().any(|(to, _, _)| *to == 4), "{sent:?}");
     assert!(sent.iter().all(|(to, _, _)| *to >= 4), "{sent:?}");
@@ -109,7 +106,7 @@ fn who_is_not_ready_or_not_level_is_left_out() {
 
 /// A follower cannot report a missed frame, so it is left out as soon as a response is missing.
 #[test]
-fn who_does_not_answer_is_served_alone() {
+fn silent_follower_is_served_by_unicast() {
     let mut solo = leader();
     for round in 2..=3 {
         solo.tick(20);
@@ -133,7 +130,7 @@ fn who_does_not_answer_is_served_alone() {
 /// A round that requests quiescence is never acknowledged.
 #[cfg(feature = "quiet")]
 #[test]
-fn refused_silence_leaves_all_level() {
+fn refused_quiescence_keeps_all_recipients() {
     let mut solo = Past::new(1).voters(&FIVE).quiet(300).establish();
     let mut asked = false;
     for _ in 0..100 {
@@ -141,10 +138,10 @@ fn refused_silence_leaves_all_level() {
             break;
         }
         solo.tick(20);
-        for (to, term, said) in solo.drain().sent {
-            match said {
-                Said::Append { round, .. } => drop(solo.say(to, term, ack(1, round))),
-                said => asked = matches!(said, Said::Quiet { .. }),
+        for (to, term, msg) in solo.drain().sent {
+            match msg {
+                Msg::Append { round, .. } => drop(solo.say(to, term, ack(1, round))),
+                msg => asked = matches!(msg, Msg::Quiet { .. }),
             }
         }
     }
@@ -155,7 +152,7 @@ fn refused_silence_leaves_all_level() {
 
 /// Followers cannot interpret member positions before they have the configuration.
 #[test]
-fn configuration_goes_one_to_one() {
+fn configuration_is_sent_by_unicast() {
     let mut solo = leader();
     let remove = [Change::Remove(NodeId::new(5))];
     solo.raft.reconfigure(&remove).unwrap();
@@ -167,9 +164,9 @@ fn configuration_goes_one_to_one() {
 }
 
 #[test]
-fn only_a_leader_speaks_to_all() {
+fn only_a_leader_broadcasts() {
     let mut follower = Past::new(1).start();
-    follower.stand();
+    follower.start_pre_vote();
     assert_eq!(broadcasts(&mut follower, Ready::All), []);
     let mut solo = leader();
     solo.raft.propose(b"a").unwrap();
@@ -179,7 +176,7 @@ fn only_a_leader_speaks_to_all() {
 
 /// A broadcast fits in one frame and in every recipient's free space.
 #[test]
-fn smallest_room_and_the_frame_bound_what_is_said() {
+fn smallest_room_and_frame_size_bound_a_broadcast() {
     let mut solo = Past::new(1).voters(&FIVE).frame(200).establish();
     for _ in 0..4 {
         solo.raft.propose(&[7; 60]).unwrap();
@@ -207,12 +204,12 @@ fn follower() -> Solo {
     solo
 }
 
-fn fourth() -> Said {
+fn fourth() -> Msg {
     append((3, 1), 3, 2, &[(1, command(4, 1))])
 }
 
 #[test]
-fn who_is_named_and_level_answers_as_always() {
+fn listed_follower_with_a_matching_log_acknowledges() {
     let mut solo = follower();
     hears(&mut solo, 1, 1, places(&[1, 2]), &fourth());
     let outcome = solo.drain();
@@ -221,10 +218,10 @@ fn who_is_named_and_level_answers_as_always() {
 }
 
 #[test]
-fn who_is_not_named_or_not_level_is_silent() {
+fn unlisted_or_mismatched_follower_is_silent() {
     let beyond = append((4, 1), 3, 2, &[(1, command(5, 1))]);
     let other = append((3, 2), 3, 2, &[(2, command(4, 2))]);
-    for (members, said) in [
+    for (members, msg) in [
         (places(&[0, 2]), fourth()),
         (MemberSet::EMPTY, fourth()),
         (places(&[1, 2]), beyond),
@@ -233,8 +230,8 @@ fn who_is_not_named_or_not_level_is_silent() {
         let mut solo = follower();
         let before = solo.raft.clone();
         let term = solo.term();
-        hears(&mut solo, 1, term, members, &said);
-        assert_eq!(solo.raft, before, "{members:?} {said:?}");
+        hears(&mut solo, 1, term, members, &msg);
+        assert_eq!(solo.raft, before, "{members:?} {msg:?}");
         assert!(solo.drain().is_silent());
     }
 }
@@ -242,7 +239,7 @@ fn who_is_not_named_or_not_level_is_silent() {
 /// If all followers missed one frame, they all campaigned: the next broadcast did not match their
 /// logs, and so did not reset their election timers.
 #[test]
-fn who_is_not_level_was_deaf_to_its_leader() {
+fn mismatched_broadcast_did_not_reset_the_election_timer() {
     let beyond = append((4, 1), 3, 2, &[(1, command(5, 1))]);
     let mut solo = follower();
     let end = solo.raft.poll_timeout().expect("it waits for its leader");
@@ -256,7 +253,7 @@ fn who_is_not_level_was_deaf_to_its_leader() {
 
 /// Positions refer to one configuration. A node with a later one may be at another position.
 #[test]
-fn who_has_another_configuration_is_silent() {
+fn follower_with_another_configuration_is_silent() {
     let mut solo = follower();
     let group = seats(&[
         (2, Standing::Voter),
@@ -287,7 +284,7 @@ fn terms_are_those_of_any_message() {
     hears(&mut solo, 1, 1, places(&[2]), &append((3, 1), 3, 9, &[]));
     assert_eq!(solo.drain().sent, []);
     hears(&mut solo, 1, 1, places(&[1, 2]), &append((3, 1), 3, 9, &[]));
-    assert_eq!(solo.drain().sent, [(1, 2, Said::VoteReply(false))]);
+    assert_eq!(solo.drain().sent, [(1, 2, Msg::VoteReply(false))]);
 }
 
 /// No member set lets a broadcast do more than an append could.
@@ -296,7 +293,7 @@ fn frames_that_make_no_sense_are_dropped() {
     let mut solo = follower();
     let before = solo.raft.clone();
     let all = MemberSet::from_bits(u64::MAX);
-    hears(&mut solo, 1, 1, all, &Said::Vote { last: (9, 9) });
+    hears(&mut solo, 1, 1, all, &Msg::Vote { last: (9, 9) });
     let events = solo.events();
     assert_eq!(events.len(), 1, "{events:?}");
     assert_eq!(solo.raft.last(), before.last());
@@ -462,7 +459,7 @@ fn broadcast_fits_a_frame_of_a_radio() {
 
 /// Followers that lose frames catch up with the next heartbeats.
 #[test]
-fn who_misses_frames_is_brought_level() {
+fn follower_that_misses_frames_catches_up() {
     for size in [3, 5] {
         let mut air = Air::new(size, 4096, true);
         air.loses = |frame, to| (frame * 7 + to as usize * 3).is_multiple_of(5);
@@ -486,7 +483,7 @@ fn who_misses_frames_is_brought_level() {
 
 /// A node that receives no broadcasts is served by unicast.
 #[test]
-fn who_hears_no_broadcast_follows_all_the_same() {
+fn follower_that_hears_no_broadcast_still_follows() {
     let mut air = Air::new(3, 4096, true);
     air.loses = |_, to| to == 3;
     for _ in 0..20 {

@@ -5,7 +5,7 @@ use raft_core::Broadcast;
 use raft_core::wire::{self, Frame};
 
 use crate::support::past::command;
-use crate::support::solo::{Said, append};
+use crate::support::solo::{Msg, append};
 
 /// A member set with these positions, counted from 0.
 fn places(places: &[usize]) -> MemberSet {
@@ -17,10 +17,10 @@ fn places(places: &[usize]) -> MemberSet {
 
 #[test]
 fn sets_are_written_in_one_way() {
-    let said = append((3, 1), 3, 2, &[(1, command(4, 1))]);
+    let msg = append((3, 1), 3, 2, &[(1, command(4, 1))]);
     let mut frame = [0; 128];
     for members in [places(&[0]), places(&[7, 8]), places(&[1, 63])] {
-        said.with(1, 1, 0, |message| {
+        msg.with(1, 1, 0, |message| {
             let broadcast = Broadcast { members, message };
             let bytes = wire::encode_broadcast(&broadcast, &mut frame).unwrap();
             assert_eq!(bytes.len(), wire::encoded_broadcast_len(&broadcast));
@@ -46,13 +46,13 @@ fn sets_are_written_in_one_way() {
             Err(wire::DecodeError::UnknownKind(0x1d))
         );
     }
-    said.with(1, 1, 0, |message| {
+    msg.with(1, 1, 0, |message| {
         let members = MemberSet::EMPTY;
         let nobody = Broadcast { members, message };
         let refused = Err(wire::EncodeError::NoBroadcast);
         assert_eq!(wire::encode_broadcast(&nobody, &mut [0; 128]), refused);
     });
-    let message = Said::Vote { last: (1, 1) };
+    let message = Msg::Vote { last: (1, 1) };
     message.with(1, 1, 0, |message| {
         let broadcast = Broadcast {
             members: places(&[1]),

@@ -70,20 +70,20 @@ fn after(now: Instant, millis: u64) -> Instant {
 /// The canonical forms of a node's outgoing messages and of its resulting state.
 fn goes_on(raft: &mut Machine, now: Instant) -> Vec<Vec<u64>> {
     let me = raft.identity().node;
-    let mut said = Vec::new();
+    let mut msg = Vec::new();
     while let Some(transmit) = raft.poll_transmit(now, Ready::All) {
         let mut words = Vec::new();
         let message = transmit.message;
         message.canonical(me, transmit.to, &AsTheyAre, &mut |word| words.push(word));
-        said.push(words);
+        msg.push(words);
     }
-    said.sort_unstable();
-    said.push(form(raft));
-    said
+    msg.sort_unstable();
+    msg.push(form(raft));
+    msg
 }
 
 #[test]
-fn the_time_of_day_is_no_part_of_the_form() {
+fn absolute_time_is_not_part_of_the_form() {
     let found = |at: u64, seed: u64| {
         let now = Instant::from_micros(at);
         Machine::found(config(1), vec![0; support::WINDOW], seed, now).unwrap()
@@ -93,7 +93,7 @@ fn the_time_of_day_is_no_part_of_the_form() {
 }
 
 #[test]
-fn counters_are_no_part_of_the_form() {
+fn counters_are_not_part_of_the_form() {
     let mut world = World::group(3);
     let now = after(world.now, 10_000);
     let raft = world.raft(2);
@@ -108,7 +108,7 @@ fn counters_are_no_part_of_the_form() {
 }
 
 #[test]
-fn a_group_looks_as_it_did_before_from_where_it_is_now() {
+fn forms_repeat_with_relative_indexes_and_terms() {
     let mut world = World::group(3);
     let forms = |world: &mut World| {
         world.settle();
@@ -229,7 +229,7 @@ fn messages_have_forms() {
 /// Nodes with equal forms respond equally to every input. Each node of a run is compared with a
 /// copy whose clock was advanced without firing a timer.
 #[test]
-fn equal_forms_go_on_equally() {
+fn equal_forms_respond_equally() {
     let mut compared = 0;
     for history in 0..40_u64 {
         let mut world = World::group(3);

@@ -46,7 +46,7 @@ fn asked(world: &World, before: usize) -> Machine {
 }
 
 #[test]
-fn which_question_is_open_shows_only_where_questions_are_told_apart() {
+fn pending_request_shows_only_if_names_keep_it() {
     let world = World::group(3);
     let (mut one, mut other) = (asked(&world, 0), asked(&world, 0));
     assert_eq!(form(&one, &Asking), form(&other, &Asking));
@@ -67,13 +67,13 @@ fn reads_that_ended_leave_nothing_but_a_number() {
     let fresh = world.raft(2).clone();
     let mut used = fresh.clone();
     let _ = used.read(now).expect("it knows a leader");
-    let patient = after(now, 100_000);
+    let slow = after(now, 100_000);
     for raft in [&mut used, &mut world.raft(2).clone()] {
-        raft.handle_timeout(patient).expect("it runs");
+        raft.handle_timeout(slow).expect("it runs");
         while raft.poll_read().is_some() {}
     }
     let mut waited = fresh;
-    waited.handle_timeout(patient).expect("it runs");
+    waited.handle_timeout(slow).expect("it runs");
     assert_eq!(form(&used, &AsTheyAre), form(&waited, &AsTheyAre));
     assert_ne!(form(&used, &Asking), form(&waited, &Asking));
 }

@@ -28,7 +28,11 @@ fn configuration_that_the_others_cannot_hold() {
     group.elect(1);
     group.run(50);
     assert_eq!(
-        group.peer(1).capacity(2).expect("it greeted").members_max,
+        group
+            .peer(1)
+            .capacity(2)
+            .expect("it sent a handshake")
+            .members_max,
         3
     );
     let refused = Err(ChangeError::Refused(ReconfigureError::TooManyMembers {
@@ -93,7 +97,10 @@ fn promoted_learner_lacks_an_entry_longer_than_its_frames() {
         group.run(100);
     }
     let now = group.now;
-    group.peer(1).change(now, &promote).expect("it is level");
+    group
+        .peer(1)
+        .change(now, &promote)
+        .expect("it has caught up");
     group.run(100);
     // Three of four voters are up, so all of them are needed.
     group.down = vec![3];
@@ -114,7 +121,7 @@ fn small_witness_stops_no_change() {
     let mut group = Mixed::new(vec![whole(1), whole(2), small]);
     group.elect(1);
     group.run(100);
-    let witness = group.peer(1).capacity(3).expect("it greeted");
+    let witness = group.peer(1).capacity(3).expect("it sent a handshake");
     assert!(witness.entry_bytes_max < 1000);
     group.down = vec![2];
     let long = group.peer(1).propose(&[7; 1000]).expect("it leads");
@@ -127,7 +134,7 @@ fn small_witness_stops_no_change() {
 
 /// A member was repeatedly served an entry that was too long for it, and never got the snapshot.
 #[test]
-fn loan_that_a_member_cannot_take() {
+fn stored_entry_too_long_for_the_member() {
     let mut small = Past::new(2).frame(500).start();
     let mut buffer = [0; FRAME];
     let ask = |small: &mut Solo, buffer: &mut [u8]| {
@@ -137,7 +144,7 @@ fn loan_that_a_member_cannot_take() {
     ask(&mut small, &mut buffer);
     small.say(1, 2, append((0, 0), 0, 1, &[]));
     let frames = std::iter::from_fn(|| ask(&mut small, &mut buffer));
-    let greeting = frames
+    let handshake = frames
         .into_iter()
         .find(|frame| raft_core::wire::version(frame) == Some(2));
 
@@ -146,7 +153,7 @@ fn loan_that_a_member_cannot_take() {
     solo.say(3, 2, ack(11, 1));
     solo.raft.compact(LogIndex::new(11), 5, 0).expect("applied");
     solo.drain();
-    let heard = greeting.expect("it greets its leader");
+    let heard = handshake.expect("it sends its leader a handshake");
     let heard = solo.raft.handle_frame(solo.now, NodeId::new(2), &heard);
     assert_eq!(heard.expect("alive"), None);
     solo.say(2, 2, reject(0, 1, 10, (3, 1)));
@@ -166,7 +173,7 @@ fn loan_that_a_member_cannot_take() {
 /// The group's stickiness comes from the bootstrap node. A leader with slower heartbeats was
 /// deposed repeatedly.
 #[test]
-fn heartbeats_slower_than_the_patience_of_the_group() {
+fn heartbeats_slower_than_the_groups_stickiness() {
     let slow = Config::builder(NodeId::new(1))
         .election_timeout(ms(2000), ms(4000))
         .heartbeat_interval(ms(500))
@@ -182,7 +189,7 @@ fn heartbeats_slower_than_the_patience_of_the_group() {
 
 /// Half of a 1 µs stickiness is zero, so the leader's heartbeat timer fired in a busy loop.
 #[test]
-fn heartbeats_of_a_group_without_patience_never_rested() {
+fn tiny_stickiness_made_the_heartbeat_timer_spin() {
     let mut solo = Past::new(1).stickiness(1).establish();
     solo.wake();
     let next = solo.raft.poll_timeout().expect("it leads");
@@ -193,11 +200,11 @@ fn heartbeats_of_a_group_without_patience_never_rested() {
 /// its members' settings.
 #[test]
 fn failover_could_never_be_made_faster() {
-    let patient = |id| {
+    let slow = |id| {
         let past = Past::new(id).stickiness(10_000_000);
         Driven::<3>::boxed(&past, past.config())
     };
-    let mut group = Mixed::new(vec![patient(1), patient(2), patient(3)]);
+    let mut group = Mixed::new(vec![slow(1), slow(2), slow(3)]);
     group.run(25_000);
     let leader = group.leader().expect("a leader");
     let needed = ms(40);
@@ -242,7 +249,7 @@ fn healthy_member_removed_while_another_is_down() {
 
 /// The bootstrap node added a voter that never responded, and could not undo the change.
 #[test]
-fn voter_that_never_answered_is_let_in() {
+fn voter_that_never_answered_is_added() {
     let past = Past::new(1).voters(&[1]);
     let mut group = Mixed::new(vec![
         Driven::<5>::boxed(&past, past.config()),
@@ -275,14 +282,21 @@ fn voter_that_never_answered_is_let_in() {
 /// A member on the first version ignores handshakes. The others assume no limits for it, and use no
 /// newer format.
 #[test]
-fn member_of_the_first_version_stands_for_no_limits() {
+fn member_of_the_first_version_counts_as_unlimited() {
     let past = Past::new(3);
     let old = Driven::<3>::old(&past, past.config());
     let mut group = Mixed::new(vec![member::<5>(1), member::<5>(2), old]);
     group.elect(1);
     group.run(1000);
     assert_eq!(group.peer(1).capacity(3), None);
-    assert_eq!(group.peer(1).capacity(2).expect("it greeted").version, 2);
+    assert_eq!(
+        group
+            .peer(1)
+            .capacity(2)
+            .expect("it sent a handshake")
+            .version,
+        2
+    );
     assert_eq!(group.peer(1).common().version, 1);
     group.peer(1).propose(b"all the same").expect("it leads");
     group.run(50);
@@ -362,7 +376,7 @@ fn group_with_a_voter_of_the_first_version_grows() {
 /// A quiescent group sends no heartbeats by which to recognise a voter on the first version.
 #[cfg(feature = "quiet")]
 #[test]
-fn silent_group_with_a_voter_of_the_first_version_grows() {
+fn quiescent_group_with_a_voter_of_the_first_version_grows() {
     let past = |id| Past::new(id).quiet(300);
     let new = |id| Driven::<5>::boxed(&past(id), past(id).config());
     let old = Driven::<5>::old(&past(3), past(3).config());
@@ -377,7 +391,7 @@ fn silent_group_with_a_voter_of_the_first_version_grows() {
 
 /// If the leader's driver sends no handshakes, no member can answer one.
 #[test]
-fn group_whose_drivers_never_greet_grows_while_a_voter_is_down() {
+fn group_without_handshakes_grows_while_a_voter_is_down() {
     let old = |id| Driven::<5>::old(&Past::new(id), Past::new(id).config());
     let mut group = Mixed::new(vec![old(1), old(2), old(3)]);
     group.down = vec![3];
@@ -390,7 +404,7 @@ fn group_whose_drivers_never_greet_grows_while_a_voter_is_down() {
 
 /// Without `members_alike` the leader waits, both for the old voter and for the one that is down.
 #[test]
-fn group_of_members_that_are_alike_grows_before_they_have_greeted() {
+fn group_of_alike_members_grows_before_their_handshakes() {
     let grow = |first: Past| {
         let old = Driven::<5>::old(&Past::new(2), Past::new(2).config());
         let first = Driven::<5>::boxed(&first, first.config());

@@ -4,13 +4,13 @@ use quorum::NodeId;
 use raft_core::Receipt;
 
 use crate::support::past::{Past, STICKINESS_MICROS, encode_seats, voters};
-use crate::support::solo::{Said, Solo, reject};
+use crate::support::solo::{Msg, Solo, reject};
 
 const SNAPSHOT: &[u8] = b"snapshot";
 
 /// Delivers the half of the snapshot at `offset`. The driver has not reported it yet.
 fn half(solo: &mut Solo, offset: usize) -> Receipt {
-    let half = Said::Chunk {
+    let half = Msg::Chunk {
         last: (5, 1),
         size: SNAPSHOT.len() as u64,
         offset: offset as u64,
@@ -26,8 +26,8 @@ fn half(solo: &mut Solo, offset: usize) -> Receipt {
 
 /// The number of stored bytes that the follower reports.
 fn told(solo: &mut Solo) -> Option<u64> {
-    solo.drain().to(1).iter().find_map(|said| match said {
-        Said::Ack {
+    solo.drain().to(1).iter().find_map(|msg| match msg {
+        Msg::Ack {
             chunk: Some((5, stored)),
             ..
         } => Some(*stored),
@@ -37,7 +37,7 @@ fn told(solo: &mut Solo) -> Option<u64> {
 
 /// The driver refused the last chunk, as documented, and was then sent that chunk forever.
 #[test]
-fn damaged_piece_was_never_replaced() {
+fn damaged_chunk_was_never_replaced() {
     let mut solo = Past::new(2).start();
     let now = solo.now;
     let first = half(&mut solo, 0);
@@ -59,19 +59,19 @@ fn damaged_piece_was_never_replaced() {
 
 /// Acknowledging zero bytes restarts the transfer, even on a leader of the first version.
 #[test]
-fn leader_begins_anew_when_nothing_is_stored() {
+fn leader_restarts_the_transfer_when_nothing_is_stored() {
     let mut solo = Past::new(1).base(8, 1, &[7; 9000]).lead();
     let term = solo.term();
     solo.say(3, term, reject(0, 1, 8, (0, 0)));
     for (stored, offset) in [(4000, 4000), (8000, 8000), (0, 0), (4000, 4000)] {
-        let answer = Said::Ack {
+        let answer = Msg::Ack {
             verified: 0,
             round: 1,
             reject: None,
             chunk: Some((8, stored)),
         };
         let sent = solo.say(3, term, answer).to(3);
-        let is_next = |said: &Said| matches!(said, Said::Chunk { offset: it, .. } if *it == offset);
+        let is_next = |msg: &Msg| matches!(msg, Msg::Chunk { offset: it, .. } if *it == offset);
         assert!(sent.len() == 1 && sent.iter().all(is_next), "{sent:?}");
     }
 }

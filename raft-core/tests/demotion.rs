@@ -7,7 +7,7 @@ use raft_core::{Change, Role, Standing};
 
 use crate::support::World;
 use crate::support::past::{Item, Past, identity, seats, voters};
-use crate::support::solo::{Said, Solo, ack, append};
+use crate::support::solo::{Msg, Solo, ack, append};
 
 fn demote(id: u64) -> Change {
     Change::Demote(NodeId::new(id))
@@ -79,7 +79,7 @@ fn vote_moves_from_one_member_to_another() {
 
 /// A demoted node receives the log, and does not campaign.
 #[test]
-fn demoted_node_follows_and_does_not_stand() {
+fn demoted_node_follows_and_does_not_campaign() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     world.raft(1).reconfigure(&[demote(3)]).unwrap();
@@ -149,8 +149,8 @@ fn newest_log_on_a_demoted_node() {
     let settled = seats(&[(1, Standing::Learner), (2, Standing::Voter)]);
     let log = [(1, Item::Seats(leaving)), (1, Item::Seats(settled))];
     let mut solo = Past::new(1).voters(&[1, 2]).items(&log).commit(1).start();
-    solo.run_for_office();
-    solo.say(2, 2, Said::VoteReply(true));
+    solo.become_candidate();
+    solo.say(2, 2, Msg::VoteReply(true));
     assert!(solo.raft.is_leader());
     // Once the demotion is committed, it does not.
     let mut solo = Past::new(1).voters(&[1, 2]).items(&log).commit(2).start();
@@ -174,5 +174,5 @@ fn demotion_is_taken_back_with_its_entry() {
     assert_eq!(solo.raft.members().collect::<Vec<_>>(), voters(&[1, 2, 3]));
     assert_eq!(solo.raft.identity(), identity(3));
     solo.pass(1000);
-    solo.stand();
+    solo.start_pre_vote();
 }

@@ -39,7 +39,7 @@ fn sent(
     while let Some(draft) = raft.poll_draft(now, Ready::All, &mut buffer).unwrap() {
         let (to, wanted) = (draft.to(), draft.wanted());
         let Some(frame) = draft.fill(start, snapshot) else {
-            assert!(wanted.is_some(), "only a piece can be missing");
+            assert!(wanted.is_some(), "only chunk data can be missing");
             continue;
         };
         assert_eq!(
@@ -68,7 +68,7 @@ fn sent(
 }
 
 #[test]
-fn frame_left_with_what_the_buffer_held_before() {
+fn chunk_was_sent_with_stale_buffer_contents() {
     let solo = leader();
     let with = |start, snapshot| sent(&mut solo.raft.clone(), solo.now, start, snapshot);
     let all = with(0, SNAPSHOT);
@@ -82,7 +82,7 @@ fn frame_left_with_what_the_buffer_held_before() {
 }
 
 #[test]
-fn piece_that_was_not_there_is_wanted_again() {
+fn unfilled_chunk_is_requested_again() {
     let mut solo = leader();
     let now = solo.now;
     sent(&mut solo.raft, now, 0, &[]);
@@ -185,7 +185,7 @@ fn entry_that_is_longer_than_the_buffer_is_named_and_stays_due() {
 }
 
 #[test]
-fn short_buffer_carries_shorter_pieces_of_the_snapshot() {
+fn short_buffer_carries_smaller_snapshot_chunks() {
     let mut world = World::group(3);
     world.isolate(3);
     for number in 0..10 {
@@ -203,7 +203,7 @@ fn short_buffer_carries_shorter_pieces_of_the_snapshot() {
 }
 
 #[test]
-fn buffer_without_room_for_a_piece_is_refused() {
+fn buffer_without_room_for_a_chunk_is_refused() {
     let mut solo = leader();
     let refused = solo
         .raft

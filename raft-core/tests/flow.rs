@@ -6,7 +6,7 @@ use raft_core::error::{ConfigError, ProposeError};
 use raft_core::{Change, Config, ConfigBuilder, InFlight};
 
 use crate::support::past::{Item, Past, encode_entry, identity};
-use crate::support::solo::{Outcome, Said, Solo, ack, reject};
+use crate::support::solo::{Msg, Outcome, Solo, ack, reject};
 use crate::support::{self, FRAME, World};
 
 /// Two appends at a time, of any size.
@@ -25,8 +25,8 @@ fn in_flight(solo: &Solo, peer: u64) -> InFlight {
 
 /// How many entries each append to node 2 carries.
 fn carried(outcome: &Outcome) -> Vec<usize> {
-    let appends = outcome.to(2).into_iter().filter_map(|said| match said {
-        Said::Append { entries, .. } => Some(entries.len()),
+    let appends = outcome.to(2).into_iter().filter_map(|msg| match msg {
+        Msg::Append { entries, .. } => Some(entries.len()),
         _ => None,
     });
     appends.collect()
@@ -52,7 +52,7 @@ fn as_many_appends_leave_as_are_allowed() {
 
 /// Entries that waited for the in-flight limit are sent as one batch.
 #[test]
-fn what_waits_gathers() {
+fn waiting_entries_are_batched() {
     let mut solo = Past::new(1).set(two_messages).establish();
     let last = solo.last().0;
     propose(&mut solo, 5, 9);
@@ -82,7 +82,7 @@ fn as_many_bytes_leave_as_are_allowed() {
 
 /// Each follower has its own limit.
 #[test]
-fn members_are_counted_apart() {
+fn members_are_counted_separately() {
     let mut solo = Past::new(1).set(two_messages).establish();
     propose(&mut solo, 4, 9);
     let last = solo.last().0;
@@ -145,8 +145,8 @@ fn commit_passes_a_full_window() {
     let commits: Vec<u64> = outcome
         .to(2)
         .into_iter()
-        .filter_map(|said| match said {
-            Said::Append { commit, .. } => Some(commit),
+        .filter_map(|msg| match msg {
+            Msg::Append { commit, .. } => Some(commit),
             _ => None,
         })
         .collect();
@@ -195,14 +195,14 @@ fn member_that_was_held_back_was_overtaken() {
     solo.tick(20);
     let outcome = solo.drain();
     assert!(
-        matches!(outcome.to(2)[..], [Said::Chunk { .. }]),
+        matches!(outcome.to(2)[..], [Msg::Chunk { .. }]),
         "{outcome:?}"
     );
 }
 
 /// A new term starts with nothing in flight.
 #[test]
-fn next_term_of_office_begins_with_an_empty_window() {
+fn next_term_begins_with_nothing_in_flight() {
     let mut solo = Past::new(1).set(two_messages).establish();
     propose(&mut solo, 4, 9);
     solo.say(3, 2, support::solo::append((1, 1), 0, 1, &[]));
@@ -313,7 +313,7 @@ fn inherited_entries_are_uncommitted_until_the_first_commit() {
     let mut solo = Past::new(1).set(two_entries).log(&[1; 40]).lead();
     let bytes = refused(&mut solo, 0).expect("forty entries wait");
     assert!(bytes > 40 * 8, "{bytes}");
-    solo.level();
+    solo.catch_up_all();
     assert_eq!(refused(&mut solo, 0), None);
 }
 
@@ -327,7 +327,7 @@ fn lost_proposals_are_not_uncommitted() {
     solo.say(2, 2, support::solo::append((1, 1), 2, 1, &entries));
     solo.pass(400);
     solo.win();
-    solo.level();
+    solo.catch_up_all();
     assert_eq!(solo.raft.uncommitted_bytes(), 0);
     assert_eq!(refused(&mut solo, 100), None);
 }

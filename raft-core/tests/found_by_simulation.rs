@@ -5,11 +5,11 @@ use quorum::NodeId;
 use raft_core::{Body, Change, EntryKind, Event, LogIndex, Role, Standing};
 
 use crate::support::past::{Item, Past, commands, seats, voters};
-use crate::support::solo::{Said, Solo, ack, append};
+use crate::support::solo::{Msg, Solo, ack, append};
 use crate::support::{Frame, WINDOW, World, config};
 
 #[test]
-fn entries_that_are_here_already_do_not_start_the_clock_on_the_disk() {
+fn duplicate_entries_do_not_start_the_write_timeout() {
     let mut world = World::group(3);
     world.propose(b"once");
     world.transmit(1);
@@ -29,7 +29,7 @@ fn entries_that_are_here_already_do_not_start_the_clock_on_the_disk() {
 /// A member that joined had no configuration before the entry that added it. Its snapshots of that
 /// time listed no members, and every receiver refused them.
 #[test]
-fn whoever_joins_knows_the_configuration_from_the_first_entry_on() {
+fn new_member_knows_the_configuration_from_the_first_entry_on() {
     let mut world = World::group(3);
     let first = LogIndex::new(1);
     for id in 1..=3 {
@@ -43,14 +43,14 @@ fn whoever_joins_knows_the_configuration_from_the_first_entry_on() {
     // A member that joined becomes leader, with a snapshot from before it was added.
     world.crash(1);
     world.run(Duration::from_millis(600));
-    let leader = world.leader().expect("somebody leads");
+    let leader = world.leader().expect("a leader");
     let identity = world.identity(4);
     let added = world
         .raft(leader)
         .reconfigure(&[Change::AddLearner(identity)]);
-    let let_in = added.expect("added").index;
+    let add_member = added.expect("added").index;
     world.run(Duration::from_millis(200));
-    assert!(world.raft(4).delivered() >= let_in);
+    assert!(world.raft(4).delivered() >= add_member);
     assert_eq!(world.raft(4).members().count(), 4);
 }
 
@@ -72,7 +72,7 @@ fn next_chunk(world: &mut World, to: u64) -> Frame {
             }
         }
     }
-    panic!("no piece of a snapshot was sent");
+    panic!("no snapshot chunk was sent");
 }
 
 /// The last chunk is stored while its receiver campaigns. Votes are recorded by position in the
@@ -164,7 +164,7 @@ fn one_lost_append_does_not_send_everything_again_and_again() {
 /// A leader that was removed, and added again before it had stepped down, stepped down anyway.
 /// Found by the reference model.
 #[test]
-fn a_leader_that_is_let_in_again_stays() {
+fn leader_that_is_added_again_stays() {
     let mut solo = Past::new(1).voters(&[1, 2, 3]).establish();
     let both = |solo: &mut Solo, verified, round| {
         for id in [2, 3] {
@@ -218,7 +218,7 @@ fn a_timer_from_before_the_removal_does_not_make_a_candidate() {
 /// `propose` has no `now` argument, and the write timeout started at the last time seen. So after a
 /// long idle period, the next command made the only voter step down.
 #[test]
-fn a_command_after_a_long_sleep_does_not_blame_the_medium() {
+fn command_after_a_long_sleep_does_not_time_out_its_write() {
     let millis = |millis: u64| clocks::Instant::from_micros(millis * 1000);
     let config = raft_core::Config::builder(quorum::NodeId::new(1))
         .persist_timeout(clocks::Duration::from_millis(100))
@@ -237,20 +237,20 @@ fn a_command_after_a_long_sleep_does_not_blame_the_medium() {
     raft.propose(b"after a long sleep")
         .expect("a leader with room");
     raft.handle_timeout(millis(150)).expect("sound");
-    assert!(raft.is_leader(), "the medium has had no time yet");
+    assert!(raft.is_leader(), "the write has only just started");
     raft.handle_timeout(millis(251)).expect("sound");
-    assert!(!raft.is_leader(), "the medium has had more than its 100 ms");
+    assert!(!raft.is_leader(), "the write has taken more than 100 ms");
 }
 
 /// Attempt numbers repeated after a restart, so a reply from before a crash counted afterwards.
 #[test]
 fn pre_vote_of_an_earlier_start_counted() {
     let mut solo = Past::new(1).term(3).log(&[1, 3]).restart();
-    let before = solo.stand();
+    let before = solo.start_pre_vote();
     solo.crash();
     solo.pass(1);
-    let after = solo.stand();
-    let granted = |attempt| Said::PreVoteReply {
+    let after = solo.start_pre_vote();
+    let granted = |attempt| Msg::PreVoteReply {
         attempt,
         granted: true,
     };
@@ -265,9 +265,9 @@ fn pre_vote_of_an_earlier_start_counted() {
 /// A non-member with a pending reply became a member, and got two replies: an old grant and a
 /// refusal.
 #[test]
-fn stranger_that_became_a_member_was_answered_twice() {
+fn non_member_that_became_a_member_was_answered_twice() {
     let mut solo = Past::new(2).term(1).start();
-    let ask = Said::PreVote {
+    let ask = Msg::PreVote {
         last: (9, 1),
         attempt: 6,
     };
@@ -275,7 +275,7 @@ fn stranger_that_became_a_member_was_answered_twice() {
     let with_4 = (1, Item::Seats(voters(&[1, 2, 3, 4])));
     solo.hear(1, 1, &append((0, 0), 0, 1, &[with_4]));
     solo.hear(4, 1, &ask);
-    let refused = Said::PreVoteReply {
+    let refused = Msg::PreVoteReply {
         attempt: 6,
         granted: false,
     };
@@ -286,7 +286,7 @@ fn stranger_that_became_a_member_was_answered_twice() {
 /// Node 2's log makes the learner a voter, so it needs that vote, which the learner refuses because
 /// its log is newer. Node 3 needs node 2, whose log is longer. The learner does not campaign.
 #[test]
-fn learner_with_the_newest_log_is_needed_by_who_knows_it_as_a_voter() {
+fn learner_with_the_newest_log_blocks_an_election() {
     let standings = |first| {
         seats(&[
             (1, first),

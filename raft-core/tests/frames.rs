@@ -115,7 +115,7 @@ fn short_buffer_is_refused_and_nothing_changes() {
 
 #[test]
 #[allow(deprecated)]
-fn frame_with_a_piece_of_the_snapshot_leaves_its_place() {
+fn chunk_frame_leaves_space_for_its_data() {
     let mut world = World::group(3);
     let leader = world.leader().expect("a leader");
     let away = 1 + leader % 3;
@@ -165,5 +165,5 @@ fn frame_with_a_piece_of_the_snapshot_leaves_its_place() {
         assert_eq!(chunk.data, ChunkData::Received(data));
         pieces += 1;
     }
-    assert_eq!(pieces, 1, "for whoever was away");
+    assert_eq!(pieces, 1, "for the member that was away");
 }

@@ -12,48 +12,48 @@ use raft_core::{Event, Role, Term};
 
 use crate::support::World;
 use crate::support::past::{Past, command};
-use crate::support::solo::{Said, ack, append};
+use crate::support::solo::{Msg, ack, append};
 
 const FIVE: [u64; 5] = [1, 2, 3, 4, 5];
 
-fn granted(attempt: u32) -> Said {
+fn granted(attempt: u32) -> Msg {
     let granted = true;
-    Said::PreVoteReply { attempt, granted }
+    Msg::PreVoteReply { attempt, granted }
 }
 
 /// B-05: a vote was sent before it was stored, forgotten in a crash, and cast again.
 #[test]
-fn vote_told_before_it_was_stored() {
+fn vote_sent_before_it_was_stored() {
     let mut solo = Past::new(2).term(1).start();
-    solo.hear(1, 2, &Said::Vote { last: (0, 0) });
+    solo.hear(1, 2, &Msg::Vote { last: (0, 0) });
     assert_eq!(solo.vote(), Some(1));
     assert_eq!(solo.sends(), [], "nothing is told yet");
     solo.crash();
     assert_eq!((solo.term(), solo.vote()), (1, None));
     solo.drain();
     solo.pass(100);
-    let outcome = solo.say(3, 2, Said::Vote { last: (0, 0) });
-    assert_eq!(outcome.sent, [(3, 2, Said::VoteReply(true))]);
+    let outcome = solo.say(3, 2, Msg::Vote { last: (0, 0) });
+    assert_eq!(outcome.sent, [(3, 2, Msg::VoteReply(true))]);
     solo.crash();
     assert_eq!((solo.term(), solo.vote()), (2, Some(3)));
 }
 
 /// B-05: nothing is sent while the write is in flight either.
 #[test]
-fn vote_told_while_it_was_being_stored() {
+fn vote_sent_while_it_was_being_stored() {
     let mut solo = Past::new(2).term(1).start();
-    solo.hear(1, 2, &Said::Vote { last: (0, 0) });
+    solo.hear(1, 2, &Msg::Vote { last: (0, 0) });
     let write = solo.take_write().unwrap();
     assert_eq!(solo.sends(), []);
     solo.finish_write(write);
-    assert_eq!(solo.sends(), [(1, 2, Said::VoteReply(true))]);
+    assert_eq!(solo.sends(), [(1, 2, Msg::VoteReply(true))]);
 }
 
 /// B-05: the term was already durable, and a vote in it was sent before it was stored.
 #[test]
-fn vote_in_a_stored_term_told_before_it_was_stored() {
+fn vote_in_a_stored_term_sent_before_it_was_stored() {
     let mut solo = Past::new(2).term(2).start();
-    solo.hear(1, 2, &Said::Vote { last: (0, 0) });
+    solo.hear(1, 2, &Msg::Vote { last: (0, 0) });
     assert_eq!(solo.sends(), [], "not even a refusal");
     solo.crash();
     assert_eq!((solo.term(), solo.vote()), (2, None));
@@ -68,7 +68,7 @@ fn entry_stored_without_its_term() {
     assert_eq!((solo.term(), solo.vote()), (5, None));
     solo.drain();
     let outcome = solo.say(1, 1, append((1, 1), 2, 1, &[(1, command(2, 1))]));
-    assert_eq!(outcome.sent, [(1, 5, Said::VoteReply(false))]);
+    assert_eq!(outcome.sent, [(1, 5, Msg::VoteReply(false))]);
     assert_eq!(solo.terms(), [1, 5]);
 }
 
@@ -76,11 +76,11 @@ fn entry_stored_without_its_term() {
 #[test]
 fn own_vote_counted_before_it_was_stored() {
     let mut solo = Past::new(1).log(&[1]).start();
-    let attempt = solo.stand();
+    let attempt = solo.start_pre_vote();
     solo.hear(2, 1, &granted(attempt));
     assert_eq!((solo.raft.role(), solo.term()), (Role::Candidate, 2));
     assert_eq!(solo.sends(), [], "it does not even ask");
-    solo.hear(2, 2, &Said::VoteReply(true));
+    solo.hear(2, 2, &Msg::VoteReply(true));
     assert_eq!(solo.raft.role(), Role::Candidate, "one vote of three");
     let write = solo.take_write().unwrap();
     assert_eq!(solo.raft.role(), Role::Candidate);
@@ -92,10 +92,10 @@ fn own_vote_counted_before_it_was_stored() {
 #[test]
 fn leader_whose_own_vote_was_not_stored() {
     let mut solo = Past::new(1).log(&[1]).start();
-    let attempt = solo.stand();
+    let attempt = solo.start_pre_vote();
     solo.hear(2, 1, &granted(attempt));
-    solo.hear(2, 2, &Said::VoteReply(true));
-    solo.hear(3, 2, &Said::VoteReply(true));
+    solo.hear(2, 2, &Msg::VoteReply(true));
+    solo.hear(3, 2, &Msg::VoteReply(true));
     assert_eq!(solo.raft.role(), Role::Candidate);
     solo.crash();
     assert_eq!((solo.term(), solo.vote()), (1, None));
@@ -105,11 +105,11 @@ fn leader_whose_own_vote_was_not_stored() {
 #[test]
 fn grant_of_an_earlier_campaign_counted() {
     let mut solo = Past::new(1).start();
-    solo.run_for_office();
-    solo.run_for_office();
+    solo.become_candidate();
+    solo.become_candidate();
     assert_eq!(solo.term(), 2);
     let before = solo.raft.clone();
-    let outcome = solo.say(2, 1, Said::VoteReply(true));
+    let outcome = solo.say(2, 1, Msg::VoteReply(true));
     assert!(outcome.is_silent());
     assert_eq!(solo.raft, before);
 }
@@ -118,7 +118,7 @@ fn grant_of_an_earlier_campaign_counted() {
 #[test]
 fn pre_vote_counted_as_vote() {
     let mut solo = Past::new(1).voters(&FIVE).start();
-    let attempt = solo.stand();
+    let attempt = solo.start_pre_vote();
     for peer in [2, 3, 4, 5] {
         solo.say(peer, 0, granted(attempt));
     }
@@ -127,9 +127,9 @@ fn pre_vote_counted_as_vote() {
         solo.say(peer, 1, granted(attempt));
     }
     assert_eq!(solo.raft.role(), Role::Candidate);
-    solo.say(2, 1, Said::VoteReply(true));
+    solo.say(2, 1, Msg::VoteReply(true));
     assert_eq!(solo.raft.role(), Role::Candidate, "two votes of five");
-    solo.say(3, 1, Said::VoteReply(true));
+    solo.say(3, 1, Msg::VoteReply(true));
     assert!(solo.raft.is_leader());
 }
 
@@ -149,12 +149,12 @@ fn logs_compared_by_term_and_index_apart() {
 #[test]
 fn higher_term_adopted_as_a_vote() {
     let mut solo = Past::new(1).start();
-    solo.run_for_office();
-    solo.say(2, 7, Said::VoteReply(true));
+    solo.become_candidate();
+    solo.say(2, 7, Msg::VoteReply(true));
     assert_eq!((solo.raft.role(), solo.term()), (Role::Follower, 7));
     assert_eq!(solo.vote(), None);
     let mut solo = Past::new(2).log(&[3]).start();
-    solo.say(1, 7, Said::Vote { last: (0, 0) });
+    solo.say(1, 7, Msg::Vote { last: (0, 0) });
     assert_eq!(
         (solo.term(), solo.vote()),
         (7, None),
@@ -179,14 +179,14 @@ fn grant_from_a_voter_that_is_behind_ignored() {
 #[test]
 fn grant_of_a_lower_term_did_not_count() {
     let mut solo = Past::new(2).log(&[1, 5]).start();
-    let attempt = solo.stand();
+    let attempt = solo.start_pre_vote();
     solo.say(3, 2, granted(attempt));
     assert_eq!((solo.raft.role(), solo.term()), (Role::Candidate, 6));
 }
 
 /// B-12: a refused pre-vote did not update the term, and two voters refused each other forever.
 #[test]
-fn refusal_did_not_teach_the_term() {
+fn refusal_did_not_update_the_term() {
     let mut world = World::of(&[
         Past::new(1).voters(&[1, 2]).log(&[1]).term(5),
         Past::new(2).voters(&[1, 2]).log(&[1, 2, 3]),
@@ -200,15 +200,15 @@ fn refusal_did_not_teach_the_term() {
 fn pre_vote_of_a_lower_term_left_unanswered() {
     let mut solo = Past::new(1).term(5).start();
     let (last, attempt) = ((9, 3), 4);
-    let outcome = solo.say(2, 3, Said::PreVote { last, attempt });
+    let outcome = solo.say(2, 3, Msg::PreVote { last, attempt });
     let granted = false;
     assert_eq!(
         outcome.sent,
-        [(2, 5, Said::PreVoteReply { attempt, granted })]
+        [(2, 5, Msg::PreVoteReply { attempt, granted })]
     );
     let mut asking = Past::new(2).log(&[3]).start();
-    let attempt = asking.stand();
-    asking.say(1, 5, Said::PreVoteReply { attempt, granted });
+    let attempt = asking.start_pre_vote();
+    asking.say(1, 5, Msg::PreVoteReply { attempt, granted });
     assert_eq!((asking.raft.role(), asking.term()), (Role::Follower, 5));
 }
 
@@ -217,7 +217,7 @@ fn pre_vote_of_a_lower_term_left_unanswered() {
 fn pre_candidate_kept_what_was_before() {
     let mut solo = Past::new(1).voters(&FIVE).term(3).start();
     solo.say(2, 3, append((0, 0), 0, 1, &[]));
-    let first = solo.stand();
+    let first = solo.start_pre_vote();
     assert_eq!(solo.raft.leader(), None);
     solo.say(3, 3, granted(first));
     solo.pass(400);
@@ -263,11 +263,11 @@ fn removed_server_disturbed_the_group() {
 fn vote_request_of_a_higher_term_deposed_a_leader() {
     let mut solo = Past::new(2).term(3).start();
     solo.say(1, 3, append((0, 0), 0, 1, &[]));
-    let outcome = solo.say(3, 9, Said::Vote { last: (9, 3) });
+    let outcome = solo.say(3, 9, Msg::Vote { last: (9, 3) });
     assert!(outcome.is_silent());
     assert_eq!(solo.term(), 3);
     let mut leader = Past::new(1).establish();
-    let outcome = leader.say(3, 9, Said::Vote { last: (9, 3) });
+    let outcome = leader.say(3, 9, Msg::Vote { last: (9, 3) });
     assert!(outcome.is_silent());
     assert!(leader.raft.is_leader());
 }
@@ -316,12 +316,12 @@ fn leader_at_the_tip_of_a_star() {
 
 /// B-17: a leader that could send but not receive prevented a new election.
 #[test]
-fn leader_that_only_sends_stayed_in_office() {
+fn leader_that_only_sends_did_not_step_down() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     world.cut.extend([(2, 1), (3, 1)]);
     world.run(Duration::from_millis(250));
-    assert_ne!(world.role(1), Role::Leader, "it gives way");
+    assert_ne!(world.role(1), Role::Leader, "it steps down");
     world.run(Duration::from_millis(1000));
     let leader = world.leader().expect("another leads");
     assert_ne!(leader, 1);
@@ -352,7 +352,7 @@ fn heartbeats_of_an_old_leader_postponed_the_election() {
 
 /// B-21: a leader whose disk hung sent heartbeats for ever, and nothing was committed.
 #[test]
-fn leader_with_a_hung_disk_stayed_in_office() {
+fn leader_with_a_hung_disk_did_not_step_down() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     world.host(1).disk_works = false;
@@ -371,7 +371,7 @@ fn leader_with_a_hung_disk_stayed_in_office() {
 
 /// B-21: a node whose disk hangs does not campaign either.
 #[test]
-fn node_with_a_hung_disk_stood_for_election() {
+fn node_with_a_hung_disk_campaigned() {
     let mut solo = Past::new(2).log(&[1]).start();
     solo.hear(1, 1, &append((1, 1), 0, 1, &[(1, command(2, 1))]));
     let write = solo.take_write().unwrap();
@@ -406,25 +406,25 @@ fn campaign_of_a_leader() {
 #[test]
 fn campaign_twice_and_late_grants() {
     let mut solo = Past::new(1).voters(&FIVE).start();
-    let attempt = solo.stand();
+    let attempt = solo.start_pre_vote();
     let last = (0, 0);
     // It resends the request to voters that have not granted it, in the same attempt.
     solo.raft.campaign(solo.now).unwrap();
-    let again = Said::PreVote { last, attempt };
+    let again = Msg::PreVote { last, attempt };
     let asked = [2, 3, 4, 5].map(|peer| (peer, 0, again.clone()));
     assert_eq!(solo.drain().sent, asked);
     solo.say(2, 0, granted(attempt));
     solo.say(3, 0, granted(attempt));
     solo.raft.campaign(solo.now).unwrap();
-    let asked = [2, 3, 4, 5].map(|peer| (peer, 1, Said::Vote { last }));
+    let asked = [2, 3, 4, 5].map(|peer| (peer, 1, Msg::Vote { last }));
     assert_eq!(solo.drain().sent, asked);
     for peer in [2, 3] {
-        solo.say(peer, 1, Said::VoteReply(true));
+        solo.say(peer, 1, Msg::VoteReply(true));
     }
     let before = solo.raft.clone();
     for peer in [4, 5] {
         assert!(solo.say(peer, 0, granted(attempt)).is_silent());
-        assert!(solo.say(peer, 1, Said::VoteReply(true)).is_silent());
+        assert!(solo.say(peer, 1, Msg::VoteReply(true)).is_silent());
     }
     assert_eq!(solo.raft, before);
 }
@@ -449,7 +449,7 @@ fn lone_voter_with_a_slow_disk_went_through_terms() {
 #[test]
 fn candidate_with_a_slow_disk_went_through_terms() {
     let mut solo = Past::new(1).log(&[1]).start();
-    let attempt = solo.stand();
+    let attempt = solo.start_pre_vote();
     solo.hear(2, 1, &granted(attempt));
     let write = solo.take_write().unwrap();
     for _ in 0..4 {
@@ -464,7 +464,7 @@ fn candidate_with_a_slow_disk_went_through_terms() {
         Role::Candidate,
         "and has time for answers"
     );
-    solo.say(3, 2, Said::VoteReply(true));
+    solo.say(3, 2, Msg::VoteReply(true));
     assert!(solo.raft.is_leader());
 }
 

@@ -7,7 +7,7 @@ use quorum::NodeId;
 use raft_core::{Change, Role};
 
 use crate::support::past::{Item, Past, voters};
-use crate::support::solo::{Said, append};
+use crate::support::solo::{Msg, append};
 use crate::support::{Machine, WINDOW, World, config};
 
 /// Wipes a node's storage, and lets it rejoin under the same id.
@@ -81,7 +81,7 @@ fn removed_server_with_a_log_as_good_was_helped() {
     let group = [1, 2, 3, 4];
     let refused = |attempt| {
         let granted = false;
-        Said::PreVoteReply { attempt, granted }
+        Msg::PreVoteReply { attempt, granted }
     };
     let mut leader = Past::new(4).voters(&group).log(&[1]).establish();
     let mut solo = Past::new(2).voters(&group).log(&[1]).term(2).start();
@@ -93,7 +93,7 @@ fn removed_server_with_a_log_as_good_was_helped() {
         .unwrap();
     for attempt in 1..10 {
         let last = (2, 2);
-        let asked = Said::PreVote { last, attempt };
+        let asked = Msg::PreVote { last, attempt };
         solo.pass(99);
         let outcome = solo.say(1, 2, asked.clone());
         assert_eq!(outcome.sent, [(1, 2, refused(attempt))]);

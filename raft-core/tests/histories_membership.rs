@@ -15,7 +15,7 @@ use raft_core::error::ReconfigureError;
 use raft_core::{Change, DropReason, LogIndex, Role, Standing};
 
 use crate::support::past::{Item, Past, command, commands, encode_seats, identity, seats, voters};
-use crate::support::solo::{Said, Solo, ack, append, chunk};
+use crate::support::solo::{Msg, Solo, ack, append, chunk};
 use crate::support::{self, World};
 
 const ADD_4: Change = Change::AddVoter(identity_of_4());
@@ -182,14 +182,14 @@ fn newest_log_on_a_removed_node() {
 
 /// D-53: the same across a restart and a truncation: the configuration before the latest counts.
 #[test]
-fn removed_node_stands_while_its_removal_is_uncommitted() {
+fn removed_node_campaigns_while_its_removal_is_uncommitted() {
     let log = [
         (1, Item::Seats(joint())),
         (1, Item::Seats(voters(&[1, 2, 4]))),
     ];
     let mut solo = Past::new(3).items(&log).commit(1).start();
     assert!(!solo.raft.is_voter());
-    solo.stand();
+    solo.start_pre_vote();
     let mut solo = Past::new(3).items(&log).commit(2).start();
     solo.raft.campaign(solo.now).unwrap();
     assert_eq!(
@@ -210,11 +210,11 @@ fn learner_refused_its_vote() {
     let learner = seats(&[(1, Standing::Voter), (2, Standing::Learner)]);
     for members in [learner, vec![], voters(&[1, 3])] {
         let mut solo = Past::new(2).members(members).term(1).start();
-        let outcome = solo.say(1, 2, Said::Vote { last: (0, 0) });
-        assert_eq!(outcome.sent, [(1, 2, Said::VoteReply(true))]);
+        let outcome = solo.say(1, 2, Msg::Vote { last: (0, 0) });
+        assert_eq!(outcome.sent, [(1, 2, Msg::VoteReply(true))]);
         let (last, attempt, granted) = ((0, 0), 7, true);
-        let outcome = solo.say(9, 2, Said::PreVote { last, attempt });
-        let reply = Said::PreVoteReply { attempt, granted };
+        let outcome = solo.say(9, 2, Msg::PreVote { last, attempt });
+        let reply = Msg::PreVoteReply { attempt, granted };
         assert_eq!(outcome.sent, [(9, 2, reply)]);
     }
 }
@@ -233,14 +233,14 @@ fn learner_counted_as_a_voter() {
     solo.tick(5000);
     assert!(solo.drain().is_silent());
     let mut solo = Past::new(1).members(members).start();
-    let attempt = solo.stand();
+    let attempt = solo.start_pre_vote();
     let granted = true;
-    solo.say(2, 0, Said::PreVoteReply { attempt, granted });
+    solo.say(2, 0, Msg::PreVoteReply { attempt, granted });
     assert_eq!(solo.raft.role(), Role::PreCandidate);
-    solo.say(3, 0, Said::PreVoteReply { attempt, granted });
-    solo.say(2, 1, Said::VoteReply(true));
+    solo.say(3, 0, Msg::PreVoteReply { attempt, granted });
+    solo.say(2, 1, Msg::VoteReply(true));
     assert_eq!(solo.raft.role(), Role::Candidate);
-    solo.say(3, 1, Said::VoteReply(true));
+    solo.say(3, 1, Msg::VoteReply(true));
     assert!(solo.raft.is_leader());
     solo.say(2, 1, ack(1, 1));
     assert_eq!(solo.commit(), 0);
@@ -265,17 +265,17 @@ fn disjoint() -> Past {
 fn votes_counted_in_the_union() {
     for (granting, wins) in [(vec![1, 2], false), (vec![4, 5], false), (vec![1, 4], true)] {
         let mut solo = disjoint().start();
-        let attempt = solo.stand();
+        let attempt = solo.start_pre_vote();
         let granted = true;
         for peer in &granting {
-            solo.say(*peer, 0, Said::PreVoteReply { attempt, granted });
+            solo.say(*peer, 0, Msg::PreVoteReply { attempt, granted });
         }
         let is_candidate = solo.raft.role() == Role::Candidate;
         assert_eq!(is_candidate, wins, "{granting:?}");
         if is_candidate {
             for peer in granting {
                 assert!(!solo.raft.is_leader());
-                solo.say(peer, 1, Said::VoteReply(true));
+                solo.say(peer, 1, Msg::VoteReply(true));
             }
             assert!(solo.raft.is_leader());
         }
@@ -429,7 +429,7 @@ fn member_came_back_with_an_empty_disk() {
     assert!(!world.raft(3).is_voter());
     world.restart(2);
     world.run(Duration::from_millis(1000));
-    let leader = world.leader().expect("two of the old lives");
+    let leader = world.leader().expect("two of the old incarnations");
     assert_ne!(leader, 3);
     // Until it is removed and added again.
     world.raft(leader).reconfigure(&[remove(3)]).unwrap();
@@ -447,7 +447,7 @@ fn member_came_back_with_an_empty_disk() {
 
 /// D-60: an acknowledgement from another incarnation counted for the member.
 #[test]
-fn acknowledgement_of_another_life_counted() {
+fn acknowledgement_of_another_incarnation_counted() {
     let mut solo = Past::new(1).establish();
     solo.raft.propose(b"x").unwrap();
     solo.drain();
@@ -474,7 +474,7 @@ fn configuration_without_voters_accepted() {
     assert_eq!(outcome.dropped(), Some(DropReason::Malformed));
     assert_eq!(solo.last(), (0, 0));
     let configuration = encode_seats(&learners, 100_000);
-    let Said::Chunk {
+    let Msg::Chunk {
         last,
         size,
         offset,
@@ -485,7 +485,7 @@ fn configuration_without_voters_accepted() {
     else {
         unreachable!()
     };
-    let said = Said::Chunk {
+    let msg = Msg::Chunk {
         last,
         size,
         offset,
@@ -493,6 +493,6 @@ fn configuration_without_voters_accepted() {
         data,
         configuration,
     };
-    assert_eq!(solo.say(1, 1, said).dropped(), Some(DropReason::Malformed));
+    assert_eq!(solo.say(1, 1, msg).dropped(), Some(DropReason::Malformed));
     assert_eq!(solo.raft.base().index, LogIndex::ZERO);
 }

@@ -15,7 +15,7 @@ use raft_core::{LogIndex, Role};
 
 use crate::support::World;
 use crate::support::past::{Item, Past, command, commands};
-use crate::support::solo::{Said, Solo, ack, append, chunk, reject};
+use crate::support::solo::{Msg, Solo, ack, append, chunk, reject};
 
 fn matched(solo: &Solo, peer: u64) -> u64 {
     solo.raft.matched(NodeId::new(peer)).unwrap().value()
@@ -63,7 +63,7 @@ fn stale_tail_committed_by_a_heartbeat() {
 
 /// C-28: the commit index in an append never exceeds its last entry.
 #[test]
-fn leader_told_a_commit_beyond_the_message() {
+fn leader_sent_a_commit_beyond_the_message() {
     let mut solo = Past::new(1).log(&[1]).frame(200).establish();
     for number in 0..6_u8 {
         solo.raft.propose(&[number; 40]).unwrap();
@@ -71,13 +71,13 @@ fn leader_told_a_commit_beyond_the_message() {
     solo.drain();
     solo.say(3, 2, ack(8, 1));
     let outcome = solo.say(2, 2, reject(2, 1, 8, (2, 2)));
-    for said in outcome.to(2) {
-        let Said::Append {
+    for msg in outcome.to(2) {
+        let Msg::Append {
             prev,
             commit,
             entries,
             ..
-        } = said
+        } = msg
         else {
             panic!("only appends");
         };
@@ -186,7 +186,7 @@ fn late_refusal_taken_for_a_lost_log() {
 
 /// C-39: lost bytes in flight were never released, so nothing was sent again.
 #[test]
-fn lost_flight_was_never_given_back() {
+fn lost_bytes_in_flight_were_never_released() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     world.run(Duration::from_millis(30));
@@ -215,7 +215,7 @@ fn full_window_stopped_the_leader_for_good() {
     let mut solo = Past::new(1).window(2048).establish();
     while solo.raft.propose(&[1; 50]).is_ok() {}
     solo.drain();
-    let outcome = solo.level();
+    let outcome = solo.catch_up_all();
     assert_eq!(solo.raft.propose(&[1; 50]), Err(ProposeError::Full));
     assert!(outcome.events.is_empty());
     solo.raft.compact(solo.raft.delivered(), 9, 0).unwrap();
@@ -232,7 +232,7 @@ fn slow_follower_after_compaction() {
     for number in 0..5_u8 {
         solo.raft.propose(&[number]).unwrap();
     }
-    assert_eq!(solo.drain().to(2), [], "no room, no news");
+    assert_eq!(solo.drain().to(2), [], "no room, so nothing is sent");
     let outcome = solo.say(3, 1, ack(6, 1));
     assert_eq!(
         outcome.to(2),
@@ -247,7 +247,7 @@ fn slow_follower_after_compaction() {
     assert!(
         matches!(
             outcome.to(2)[..],
-            [Said::Chunk {
+            [Msg::Chunk {
                 last: (6, 1),
                 size: 10,
                 ..
@@ -296,7 +296,7 @@ fn empty_heartbeat_ends_the_probing() {
 fn acknowledgement_ends_the_snapshot() {
     let mut solo = Past::new(1).base(5, 1, b"snapshot").log(&[1]).lead();
     let outcome = solo.say(2, 2, reject(0, 1, 6, (0, 0)));
-    assert!(matches!(outcome.to(2)[..], [Said::Chunk { .. }]));
+    assert!(matches!(outcome.to(2)[..], [Msg::Chunk { .. }]));
     // It has the snapshot and no more, or an entry beyond it.
     let mut exact = solo.clone();
     let outcome = exact.say(2, 2, ack(5, 1));
@@ -387,7 +387,7 @@ fn async_append_aba_race_with_the_same_entry() {
     solo.hear(2, 4, &append((1, 1), 0, 1, &entry));
     assert_eq!(solo.terms(), [1, 2]);
     solo.finish_write(first);
-    assert_eq!(solo.durable(), 1, "the medium may say otherwise by now");
+    assert_eq!(solo.durable(), 1, "storage may differ by now");
     let outcome = solo.drain();
     assert_eq!(
         outcome.sent,

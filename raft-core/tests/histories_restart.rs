@@ -12,11 +12,11 @@ use raft_core::error::RestoreError;
 use raft_core::{DropReason, EntryId, HardState, LogIndex, Recovered, Role, Snapshot, Term};
 
 use crate::support::past::{Item, Past, command, commands, identity, record_header};
-use crate::support::solo::{Said, ack, append, chunk, reject};
+use crate::support::solo::{Msg, ack, append, chunk, reject};
 use crate::support::{self, Machine, World};
 
-fn piece(data: &[u8], offset: u64, size: u64) -> Said {
-    let Said::Chunk {
+fn piece(data: &[u8], offset: u64, size: u64) -> Msg {
+    let Msg::Chunk {
         last,
         round,
         configuration,
@@ -26,7 +26,7 @@ fn piece(data: &[u8], offset: u64, size: u64) -> Said {
         unreachable!()
     };
     let data = data.to_vec();
-    Said::Chunk {
+    Msg::Chunk {
         last,
         size,
         offset,
@@ -44,7 +44,7 @@ fn append_sent_where_the_snapshot_is_needed() {
     let outcome = leader().say(2, 2, reject(0, 1, 6, (4, 1)));
     assert!(matches!(
         outcome.to(2)[..],
-        [Said::Chunk { last: (5, 1), .. }]
+        [Msg::Chunk { last: (5, 1), .. }]
     ));
     // It has exactly the snapshot: the rest of the log follows.
     let outcome = leader().say(2, 2, reject(0, 1, 6, (5, 1)));
@@ -216,16 +216,16 @@ fn follower_crashed_in_the_middle_of_a_snapshot() {
 
 /// E-73: a lost chunk is resent when the next heartbeat is answered, and no sooner.
 #[test]
-fn lost_piece_was_never_sent_again() {
+fn lost_chunk_was_never_sent_again() {
     let mut solo = Past::new(1).base(5, 1, b"snapshot").lead();
     let first = solo.say(2, 2, reject(0, 1, 5, (0, 0))).to(2);
-    assert!(matches!(first[..], [Said::Chunk { offset: 0, .. }]));
+    assert!(matches!(first[..], [Msg::Chunk { offset: 0, .. }]));
     assert_eq!(solo.drain().sent, []);
     solo.tick(20);
     let contact = append((5, 1), 5, 2, &[]);
     assert_eq!(solo.drain().to(2), [contact]);
     let again = solo.say(2, 2, reject(0, 2, 5, (0, 0))).to(2);
-    assert!(matches!(again[..], [Said::Chunk { offset: 0, .. }]));
+    assert!(matches!(again[..], [Msg::Chunk { offset: 0, .. }]));
 }
 
 /// E-74: stale responses kept moving the snapshot offset, so the transfer never finished.
@@ -236,15 +236,15 @@ fn snapshot_moved_back_by_stale_answers() {
     let mut sent = solo.say(2, 2, reject(0, 1, 5, (0, 0))).to(2);
     let (mut stored, mut pieces) = (0_u64, 0);
     while stored < 10_000 {
-        let Some(Said::Chunk { offset, data, .. }) = sent.pop() else {
-            panic!("the next piece: {sent:?}");
+        let Some(Msg::Chunk { offset, data, .. }) = sent.pop() else {
+            panic!("the next chunk: {sent:?}");
         };
         pieces += 1;
         assert!(pieces < 20, "it comes to an end");
         if offset == stored {
             stored += data.len() as u64;
         }
-        let progress = |stored| Said::Ack {
+        let progress = |stored| Msg::Ack {
             verified: 0,
             round: 1,
             reject: None,
@@ -253,7 +253,7 @@ fn snapshot_moved_back_by_stale_answers() {
         // Responses for another snapshot, late rejections and duplicates change nothing.
         let outcome = solo.say(2, 2, reject(0, 1, 5, (0, 0)));
         assert_eq!(outcome.to(2), []);
-        let other = Said::Ack {
+        let other = Msg::Ack {
             verified: 0,
             round: 1,
             reject: None,
@@ -268,9 +268,9 @@ fn snapshot_moved_back_by_stale_answers() {
 
 /// E-74: duplicate, late and reordered chunks are stored once, in order.
 #[test]
-fn pieces_out_of_order_were_stored() {
+fn chunks_out_of_order_were_stored() {
     let mut solo = Past::new(2).term(1).start();
-    let stored = |stored| Said::Ack {
+    let stored = |stored| Msg::Ack {
         verified: 0,
         round: 1,
         reject: None,
@@ -293,15 +293,15 @@ fn pieces_out_of_order_were_stored() {
 
 /// E-74: chunks of a later snapshot, or another leader's, were appended to an earlier one.
 #[test]
-fn pieces_of_another_snapshot_were_added() {
-    let stored = |index, stored| Said::Ack {
+fn chunks_of_another_snapshot_were_added() {
+    let stored = |index, stored| Msg::Ack {
         verified: 0,
         round: 1,
         reject: None,
         chunk: Some((index, stored)),
     };
     let with_last = |last| {
-        let Said::Chunk {
+        let Msg::Chunk {
             round,
             configuration,
             ..
@@ -310,7 +310,7 @@ fn pieces_of_another_snapshot_were_added() {
             unreachable!()
         };
         let (size, offset, data) = (6, 2, b"cd".to_vec());
-        Said::Chunk {
+        Msg::Chunk {
             last,
             size,
             offset,
@@ -324,7 +324,7 @@ fn pieces_of_another_snapshot_were_added() {
     let mut other = solo.clone();
     assert_eq!(solo.say(1, 1, with_last((12, 1))).to(1), [stored(12, 0)]);
     let outcome = other.say(3, 2, piece(b"cd", 2, 6));
-    assert_eq!(outcome.to(3), [stored(9, 0)], "it begins anew");
+    assert_eq!(outcome.to(3), [stored(9, 0)], "it starts over");
 }
 
 /// E-76: a follower lost acknowledged entries with its identity kept, and a heartbeat with a
@@ -367,12 +367,12 @@ fn lone_voter_came_back_with_an_old_commit() {
 fn restarted_node_voted_at_once() {
     let mut solo = Past::new(2).term(3).restart();
     solo.drain();
-    let outcome = solo.say(3, 4, Said::Vote { last: (9, 3) });
+    let outcome = solo.say(3, 4, Msg::Vote { last: (9, 3) });
     assert!(outcome.is_silent());
     assert_eq!(solo.term(), 3);
     solo.pass(100);
-    let outcome = solo.say(3, 4, Said::Vote { last: (9, 3) });
-    assert_eq!(outcome.sent, [(3, 4, Said::VoteReply(true))]);
+    let outcome = solo.say(3, 4, Msg::Vote { last: (9, 3) });
+    assert_eq!(outcome.sent, [(3, 4, Msg::VoteReply(true))]);
 }
 
 /// A snapshot at index zero is invalid.

@@ -7,7 +7,7 @@ use raft_core::{Change, Config, ConfigBuilder, LogIndex};
 
 use crate::support;
 use crate::support::past::Past;
-use crate::support::solo::{Said, Solo, ack, append, reject};
+use crate::support::solo::{Msg, Solo, ack, append, reject};
 
 /// Holds for up to a second, while half of the window is free.
 fn holding(builder: ConfigBuilder) -> ConfigBuilder {
@@ -21,11 +21,11 @@ fn compact(solo: &mut Solo, index: u64) -> Result<(), CompactError> {
     let held = solo.raft.held(index);
     let before = solo.raft.clone();
     let done = solo.raft.compact(index, SIZE, 0);
-    let said = match done {
+    let msg = match done {
         Err(CompactError::Held { member, until }) => Some((member, until)),
         Ok(()) | Err(_) => None,
     };
-    assert_eq!(said, held, "the question has the same answer");
+    assert_eq!(msg, held, "the question has the same answer");
     if done.is_err() {
         assert_eq!(solo.raft, before);
     }
@@ -58,15 +58,15 @@ fn sending(settings: fn(ConfigBuilder) -> ConfigBuilder) -> Solo {
 }
 
 /// The snapshot index and offset of the first chunk in these messages.
-fn piece(said: &[Said]) -> Option<(u64, u64)> {
-    said.iter().find_map(|said| match said {
-        Said::Chunk { last, offset, .. } => Some((last.0, *offset)),
+fn piece(msg: &[Msg]) -> Option<(u64, u64)> {
+    msg.iter().find_map(|msg| match msg {
+        Msg::Chunk { last, offset, .. } => Some((last.0, *offset)),
         _ => None,
     })
 }
 
-fn stored(index: u64, stored: u64) -> Said {
-    Said::Ack {
+fn stored(index: u64, stored: u64) -> Msg {
+    Msg::Ack {
         verified: 0,
         round: 0,
         reject: None,
@@ -78,8 +78,8 @@ fn stored(index: u64, stored: u64) -> Said {
 fn spend(solo: &mut Solo, millis: u64) {
     solo.tick(millis);
     let sent = solo.drain().to(3);
-    let round = sent.iter().find_map(|said| match said {
-        Said::Append { round, .. } => Some(*round),
+    let round = sent.iter().find_map(|msg| match msg {
+        Msg::Append { round, .. } => Some(*round),
         _ => None,
     });
     let (last, term) = (solo.last().0, solo.term());
@@ -167,7 +167,7 @@ fn next_snapshot_is_held_as_long() {
         "nothing was sent of it"
     );
     solo.tick(20);
-    let Some(Said::Append { round, .. }) = solo.drain().to(2).pop() else {
+    let Some(Msg::Append { round, .. }) = solo.drain().to(2).pop() else {
         panic!("a heartbeat");
     };
     let sent = solo.say(2, 2, reject(0, round, 14, (0, 0))).to(2);
@@ -207,7 +207,7 @@ fn hold_ends_when_the_window_fills() {
 
 /// Short entries exhaust the offsets before the bytes.
 #[test]
-fn hold_ends_when_the_places_run_out() {
+fn hold_ends_when_the_offsets_run_out() {
     let mut solo = sending(holding);
     while compact(&mut solo, 16).is_err() {
         solo.raft.propose(&[]).expect("there is room yet");
@@ -247,7 +247,7 @@ fn members_that_get_no_snapshot_hold_nothing() {
 
 /// A hold does not outlast the leader's term.
 #[test]
-fn hold_ends_with_the_office() {
+fn hold_ends_with_the_leadership() {
     let mut solo = sending(holding);
     solo.say(3, 3, append((16, 2), 16, 1, &[]));
     assert_eq!(compact(&mut solo, 14), Ok(()));

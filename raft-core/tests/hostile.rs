@@ -109,7 +109,7 @@ fn append_that_passes_the_base_with_another_term_is_dropped() {
     let mut world = World::group(3);
     world.isolate(1);
     world.run(Duration::from_millis(600));
-    let leader = world.leader().expect("somebody took over");
+    let leader = world.leader().expect("a new leader");
     world.propose(b"of a later term");
     world.settle();
     let other = 5 - leader;
@@ -170,7 +170,7 @@ fn snapshot_is_not_delivered_before_it_is_written() {
     let configuration = configuration(3, false);
     let message = forged(&mut world, 1, 3, snapshot(later, &configuration));
     let piece = world.raft(3).handle_message(now, NodeId::new(1), message);
-    let receipt = piece.expect("alive").expect("a piece").into_receipt();
+    let receipt = piece.expect("alive").expect("a chunk").into_receipt();
     world.raft(3).handle_stored(now, receipt).expect("alive");
     assert_eq!(world.raft(3).base(), later);
     assert_eq!(world.raft(3).poll_committed(), None);
@@ -181,7 +181,7 @@ fn snapshot_is_not_delivered_before_it_is_written() {
 
 /// A torn full record lacks entries that earlier records hold.
 #[test]
-fn torn_record_that_begins_anew_does_not_replace_what_was_stored() {
+fn torn_full_record_does_not_replace_what_was_stored() {
     let mut world = World::group(1);
     for number in 0..8 {
         world.propose(&[number; 16]);
@@ -221,7 +221,7 @@ fn torn_record_that_begins_anew_does_not_replace_what_was_stored() {
 /// A bootstrap node sends no heartbeats while it is alone. It did not start when members joined, so
 /// they replaced it.
 #[test]
-fn founder_makes_contact_once_it_has_members() {
+fn bootstrap_node_sends_heartbeats_once_it_has_members() {
     let mut world = World::group(3);
     world.run(Duration::from_millis(1000));
     assert_eq!(world.leader(), Some(1));

@@ -8,11 +8,11 @@ use raft_core::error::HandleError;
 use raft_core::{Change, LogIndex, Message, Ready, Role, wire};
 
 use crate::support::past::{Item, Past, command, commands, identity};
-use crate::support::solo::{Said, Solo, ack, append};
+use crate::support::solo::{Msg, Solo, ack, append};
 use crate::support::{self, Frame, Machine, World};
 
 /// Nodes in every role and in some awkward states.
-fn zoo() -> Vec<Solo> {
+fn sample_nodes() -> Vec<Solo> {
     let mut leaving = Past::new(1).establish();
     leaving
         .raft
@@ -20,13 +20,13 @@ fn zoo() -> Vec<Solo> {
         .unwrap();
     leaving.drain();
     let mut asking = Past::new(1).log(&[1, 2]).start();
-    asking.stand();
+    asking.start_pre_vote();
     let mut candidate = Past::new(1).log(&[1, 2]).start();
-    candidate.run_for_office();
+    candidate.become_candidate();
     let mut waiting = Past::new(1).log(&[1, 2]).start();
-    let attempt = waiting.stand();
+    let attempt = waiting.start_pre_vote();
     let granted = true;
-    waiting.hear(2, 2, &Said::PreVoteReply { attempt, granted });
+    waiting.hear(2, 2, &Msg::PreVoteReply { attempt, granted });
     let mut follower = Past::new(2).log(&[1, 1, 2]).commit(2).start();
     follower.say(1, 3, append((3, 2), 3, 1, &[(3, Item::NoOp)]));
     let mut behind = Past::new(2).log(&[1]).start();
@@ -75,7 +75,7 @@ fn no_change_on_error() {
             assert_eq!(before.raft, after.raft, "{what}");
         }
     };
-    for solo in zoo() {
+    for solo in sample_nodes() {
         let later = solo.now.saturating_add(Duration::from_millis(7));
         let mut try_it = |what: &str, call: &mut dyn FnMut(&mut Machine) -> bool| {
             let mut copy = solo.clone();
@@ -114,7 +114,7 @@ fn no_change_on_error() {
 
 #[test]
 fn no_spin() {
-    for mut solo in zoo() {
+    for mut solo in sample_nodes() {
         for step in 0..200 {
             if step % 3 == 0 {
                 solo.drain();
@@ -132,7 +132,7 @@ fn no_spin() {
 
 #[test]
 fn early_timeout_is_a_no_op() {
-    for mut solo in zoo() {
+    for mut solo in sample_nodes() {
         solo.drain();
         // Repeating the latest time changes nothing.
         let _ = solo.raft.handle_unreachable(solo.now, NodeId::new(99));
@@ -155,7 +155,7 @@ fn early_timeout_is_a_no_op() {
 #[test]
 fn late_timeout_is_safe() {
     for late in [1, 1_000, 1_000_000, u64::MAX / 2, u64::MAX] {
-        for mut solo in zoo() {
+        for mut solo in sample_nodes() {
             solo.now = Instant::from_micros(solo.now.as_micros().saturating_add(late));
             solo.raft.handle_timeout(solo.now).unwrap();
             let outcome = solo.drain();
@@ -189,7 +189,7 @@ fn time_never_runs_back() {
         copy.now = heard.saturating_add(Duration::from_millis(99));
         copy.tick(0);
         assert_eq!(copy.raft.role(), Role::Follower);
-        let outcome = solo.say(3, 4, Said::Vote { last: (0, 0) });
+        let outcome = solo.say(3, 4, Msg::Vote { last: (0, 0) });
         assert_eq!((outcome.sent, solo.term()), (Vec::new(), 3), "still sticky");
     }
     // Earlier clock readings do not count towards a leader's timeouts.
@@ -236,7 +236,7 @@ fn deterministic() {
     assert!(one == other);
 }
 
-fn any_said() -> impl Strategy<Value = Said> {
+fn any_said() -> impl Strategy<Value = Msg> {
     let id = (0_u64..9, 0_u32..6);
     let entries = prop::collection::vec(
         (0_u32..6, 0_u64..4).prop_map(|(term, kind)| match kind {
@@ -248,22 +248,22 @@ fn any_said() -> impl Strategy<Value = Said> {
         0..5,
     );
     prop_oneof![
-        (id.clone(), 0_u32..3).prop_map(|(last, attempt)| Said::PreVote { last, attempt }),
+        (id.clone(), 0_u32..3).prop_map(|(last, attempt)| Msg::PreVote { last, attempt }),
         (0_u32..3, any::<bool>())
-            .prop_map(|(attempt, granted)| Said::PreVoteReply { attempt, granted }),
-        id.clone().prop_map(|last| Said::Vote { last }),
-        id.clone().prop_map(|last| Said::SuccessorVote { last }),
-        Just(Said::TimeoutNow),
-        (0_u64..4, 0_u64..8).prop_map(|(commit, round)| Said::Quiet { commit, round }),
-        (0_u64..8).prop_map(|round| Said::Agree { round }),
-        (0_u64..8).prop_map(|round| Said::Awake { round }),
-        (0_u64..2, 0_u64..3).prop_map(|(nonce, number)| Said::ReadRequest { nonce, number }),
-        (0_u64..2, 0_u64..3, any::<u64>()).prop_map(|(nonce, number, index)| Said::ReadReply {
+            .prop_map(|(attempt, granted)| Msg::PreVoteReply { attempt, granted }),
+        id.clone().prop_map(|last| Msg::Vote { last }),
+        id.clone().prop_map(|last| Msg::SuccessorVote { last }),
+        Just(Msg::TimeoutNow),
+        (0_u64..4, 0_u64..8).prop_map(|(commit, round)| Msg::Quiet { commit, round }),
+        (0_u64..8).prop_map(|round| Msg::Agree { round }),
+        (0_u64..8).prop_map(|round| Msg::Awake { round }),
+        (0_u64..2, 0_u64..3).prop_map(|(nonce, number)| Msg::ReadRequest { nonce, number }),
+        (0_u64..2, 0_u64..3, any::<u64>()).prop_map(|(nonce, number, index)| Msg::ReadReply {
             nonce,
             number,
             index
         }),
-        any::<bool>().prop_map(Said::VoteReply),
+        any::<bool>().prop_map(Msg::VoteReply),
         (id.clone(), 0_u64..12, 0_u64..5, entries)
             .prop_map(|(prev, commit, round, entries)| append(prev, commit, round, &entries)),
         (
@@ -272,7 +272,7 @@ fn any_said() -> impl Strategy<Value = Said> {
             prop::option::of((0_u64..9, id.clone())),
             prop::option::of((0_u64..9, 0_u64..20)),
         )
-            .prop_map(|(verified, round, reject, chunk)| Said::Ack {
+            .prop_map(|(verified, round, reject, chunk)| Msg::Ack {
                 verified,
                 round,
                 reject,
@@ -280,7 +280,7 @@ fn any_said() -> impl Strategy<Value = Said> {
             }),
         (id, 0_u64..20, 0_u64..20, any::<bool>()).prop_map(|(last, size, offset, is_sound)| {
             let seats = support::past::voters(if is_sound { &[1, 2, 4] } else { &[] });
-            Said::Chunk {
+            Msg::Chunk {
                 last,
                 size,
                 offset,
@@ -294,8 +294,8 @@ fn any_said() -> impl Strategy<Value = Said> {
 
 #[derive(Clone, Debug)]
 enum Step {
-    Say(u64, u32, Said),
-    Damaged(u64, u32, Said, Vec<(prop::sample::Index, u8)>),
+    Say(u64, u32, Msg),
+    Damaged(u64, u32, Msg, Vec<(prop::sample::Index, u8)>),
     Bytes(u64, Vec<u8>),
     Tick(u64),
     TakeWrite,
@@ -335,10 +335,10 @@ fn any_step() -> impl Strategy<Value = Step> {
 
 fn perform(solo: &mut Solo, outstanding: &mut Option<raft_core::Ticket>, step: Step) {
     match step {
-        Step::Say(from, term, said) => solo.hear(from, term, &said),
-        Step::Damaged(from, term, said, damage) => {
+        Step::Say(from, term, msg) => solo.hear(from, term, &msg),
+        Step::Damaged(from, term, msg, damage) => {
             let mut frame = vec![0; 4096];
-            let len = said.with(from, term, 500, |message: Message<'_>| {
+            let len = msg.with(from, term, 500, |message: Message<'_>| {
                 wire::encode(&message, &mut frame).unwrap().len()
             });
             frame.truncate(len);
@@ -416,10 +416,10 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(1_500) })]
     #[test]
     fn no_panic_from_input(
-        animal in 0_usize..12,
+        case in 0_usize..12,
         steps in prop::collection::vec(any_step(), 1..60),
     ) {
-        let mut solo = zoo().swap_remove(animal);
+        let mut solo = sample_nodes().swap_remove(case);
         let mut outstanding = None;
         for step in steps {
             perform(&mut solo, &mut outstanding, step);
@@ -459,15 +459,15 @@ fn progress() {
 #[test]
 fn bounded_work() {
     support::bounds::every_capacity_is_filled();
-    support::bounds::idle_calls_do_nothing(zoo());
+    support::bounds::idle_calls_do_nothing(sample_nodes());
     // However often an input is repeated before a poll, it causes at most one message per node.
     let mut solo = Past::new(1).establish();
     for _ in 0..100 {
         solo.hear(2, 1, &ack(1, 1));
         solo.hear(3, 1, &append((0, 0), 0, 1, &commands(1, &[1])));
-        solo.hear(4, 0, &Said::Vote { last: (0, 0) });
+        solo.hear(4, 0, &Msg::Vote { last: (0, 0) });
         let (last, attempt) = ((9, 1), 1);
-        solo.hear(5, 1, &Said::PreVote { last, attempt });
+        solo.hear(5, 1, &Msg::PreVote { last, attempt });
     }
     assert!(solo.sends().len() <= 4);
     assert_eq!(solo.raft.poll_transmit(solo.now, Ready::All), None);

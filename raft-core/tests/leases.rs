@@ -7,7 +7,7 @@ use raft_core::{Change, Config, LogIndex, ReadOutcome, Role};
 
 use crate::support::World;
 use crate::support::past::{Item, Past, identity, voters};
-use crate::support::solo::{Said, Solo, ack, append};
+use crate::support::solo::{Msg, Solo, ack, append};
 
 /// The expiry of a read that starts now, if it is served by lease.
 fn lease(solo: &Solo) -> Option<Instant> {
@@ -42,14 +42,14 @@ fn contact_of(solo: &mut Solo, peers: &[u64], verified: u64, millis: u64) -> Ins
     solo.tick(20);
     let begin = solo.now;
     let sent = solo.drain().sent;
-    let round = sent.iter().find_map(|(_, _, said)| match said {
-        Said::Append { round, .. } => Some(*round),
+    let round = sent.iter().find_map(|(_, _, msg)| match msg {
+        Msg::Append { round, .. } => Some(*round),
         _ => None,
     });
     solo.pass(millis);
     for peer in peers {
-        let said = ack(verified, round.expect("a heartbeat"));
-        solo.say(*peer, solo.term(), said);
+        let msg = ack(verified, round.expect("a heartbeat"));
+        solo.say(*peer, solo.term(), msg);
     }
     begin
 }
@@ -103,7 +103,7 @@ fn old_leader_answered_by_lease_while_a_new_one_led() {
 
 /// `TimeoutNow` was sent, and may arrive at any time.
 #[test]
-fn lease_survived_the_order_to_stand() {
+fn lease_survived_timeout_now() {
     let mut solo = leader(0);
     for peer in [2, 3] {
         solo.say(peer, solo.term(), ack(2, 1));
@@ -111,7 +111,7 @@ fn lease_survived_the_order_to_stand() {
     assert!(lease(&solo).is_some());
     solo.raft.transfer(solo.now, NodeId::new(2)).unwrap();
     assert!(lease(&solo).is_some(), "nobody was told yet");
-    assert!(solo.drain().to(2).contains(&Said::TimeoutNow));
+    assert!(solo.drain().to(2).contains(&Msg::TimeoutNow));
     assert_eq!(lease(&solo), None);
     for _ in 0..30 {
         contact(&mut solo, &[2, 3], 1);
@@ -137,12 +137,12 @@ fn lease_of_a_slow_clock_outlasts_a_promise_by_a_fast_one() {
         (0..200_u64).any(|millis| {
             voter.now = heard.saturating_add(Duration::from_micros(millis * 1200));
             leader.now = begin.saturating_add(Duration::from_micros(millis * 800));
-            let question = Said::PreVote {
+            let question = Msg::PreVote {
                 last: (9, 9),
                 attempt: 1,
             };
             let answer = voter.clone().say(3, 9, question).to(3);
-            let is_free = answer.contains(&Said::PreVoteReply {
+            let is_free = answer.contains(&Msg::PreVoteReply {
                 attempt: 1,
                 granted: true,
             });
@@ -175,7 +175,7 @@ fn lease_measured_by_a_clock_that_ran_back() {
     assert_eq!(lease(&solo), None);
     solo.now = after(latest, 1);
     solo.tick(0);
-    assert_eq!(lease(&solo), None, "a new contact is needed too");
+    assert_eq!(lease(&solo), None, "a new round is needed too");
     contact(&mut solo, &[3], 1);
     assert!(lease(&solo).is_some());
 }
@@ -210,12 +210,12 @@ fn lease_counted_on_voters_that_never_answered() {
     assert_eq!(lease(&solo), None);
     contact(&mut solo, &[2], 1);
     contact_of(&mut solo, &[4], 0, 1);
-    let what = "who has stored nothing does not know for how long to promise";
+    let what = "an empty node does not know the stickiness period";
     assert_eq!(lease(&solo), None, "{what}");
     // The joint configuration is committed by that, and another one follows it.
     let joint = solo.raft.configuration_index().value();
     contact_of(&mut solo, &[4, 2], joint, 1);
-    assert_eq!(lease(&solo), None, "nobody has said that it knows that one");
+    assert_eq!(lease(&solo), None, "no voter has acknowledged that one");
     let settled = solo.raft.configuration_index().value();
     let begin = contact_of(&mut solo, &[4, 5], settled, 1);
     assert_eq!(lease(&solo), Some(after(begin, 100)));
@@ -229,7 +229,7 @@ fn newcomer_promised_nothing_and_a_lease_counted_on_it() {
     let configuration = Item::Seats(voters(&[1, 2, 3]));
     solo.say(1, 2, append((0, 0), 0, 1, &[(1, configuration)]));
     solo.pass(99);
-    let asked = Said::Vote { last: (1, 1) };
+    let asked = Msg::Vote { last: (1, 1) };
     solo.say(2, 3, asked.clone());
     assert_eq!(
         solo.term(),
@@ -243,12 +243,12 @@ fn newcomer_promised_nothing_and_a_lease_counted_on_it() {
 
 /// For a forwarded read, the clock could not be checked again before the result is used.
 #[test]
-fn question_of_another_node_was_answered_by_lease() {
+fn forwarded_read_was_answered_by_lease() {
     let mut solo = leader(0);
     let (nonce, number) = (5, 0);
-    let outcome = solo.say(2, solo.term(), Said::ReadRequest { nonce, number });
+    let outcome = solo.say(2, solo.term(), Msg::ReadRequest { nonce, number });
     assert!(lease(&solo).is_some());
-    let is_reply = |said: &Said| matches!(said, Said::ReadReply { .. });
+    let is_reply = |msg: &Msg| matches!(msg, Msg::ReadReply { .. });
     assert!(!outcome.to(2).iter().any(is_reply));
 }
 

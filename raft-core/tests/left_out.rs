@@ -8,7 +8,7 @@ use raft_core::error::{ConfigError, ReadError, ReconfigureError, RestoreError};
 use raft_core::{Change, Config, DropReason, Recovered, Role};
 
 use crate::support::past::{Item, Past, identity, seats};
-use crate::support::solo::{Said, append, hollow};
+use crate::support::solo::{Msg, append, hollow};
 use crate::support::witnesses::{V, W};
 
 #[test]
@@ -23,12 +23,12 @@ fn what_is_left_out_is_refused_by_name() {
 }
 
 #[test]
-fn question_for_silence_counts_as_a_heartbeat() {
+fn request_to_quiesce_counts_as_a_heartbeat() {
     let mut solo = Past::new(1).log(&[1]).start();
     solo.say(2, 1, append((1, 1), 1, 1, &[]));
     for round in 2..40 {
         solo.tick(50);
-        let outcome = solo.say(2, 1, Said::Quiet { commit: 1, round });
+        let outcome = solo.say(2, 1, Msg::Quiet { commit: 1, round });
         assert_eq!(solo.raft.role(), Role::Follower);
         assert_eq!(outcome.to(2), [], "it neither agrees nor objects");
     }
@@ -40,7 +40,7 @@ fn question_for_silence_counts_as_a_heartbeat() {
 fn reader_at_another_member_gets_no_answer() {
     let mut solo = Past::new(1).log(&[1]).establish();
     let (term, nonce, number) = (solo.term(), 7, 1);
-    let asked = solo.say(2, term, Said::ReadRequest { nonce, number });
+    let asked = solo.say(2, term, Msg::ReadRequest { nonce, number });
     assert!(asked.is_silent(), "{asked:?}");
 }
 

@@ -5,9 +5,9 @@ use quorum::NodeId;
 use raft_core::error::LendError;
 use raft_core::{Body, Change, ConfigBuilder, EntryId, EntryKind, Fetch, LogIndex, wire};
 
+use crate::support::msg::{entry_id, item};
 use crate::support::past::{Item, Past, commands, encode_entries, encode_entry, voters};
-use crate::support::said::{entry_id, item};
-use crate::support::solo::{Said, Solo, ack, append, reject};
+use crate::support::solo::{Msg, Solo, ack, append, reject};
 use crate::support::{self, FRAME, Frame, World};
 
 fn lending(builder: ConfigBuilder) -> ConfigBuilder {
@@ -50,31 +50,31 @@ fn fetch(solo: &mut Solo) -> Option<Fetch> {
     fetch
 }
 
-fn lend(solo: &mut Solo, fetch: &Fetch, prev: (u64, u32), bytes: &[u8]) -> Result<Said, LendError> {
+fn lend(solo: &mut Solo, fetch: &Fetch, prev: (u64, u32), bytes: &[u8]) -> Result<Msg, LendError> {
     let transmit = solo.raft.lend(solo.now, fetch, entry_id(prev), bytes)?;
     assert_eq!(transmit.to, fetch.to());
-    let said = Said::of(&transmit.message);
+    let msg = Msg::of(&transmit.message);
     solo.check();
-    Ok(said)
+    Ok(msg)
 }
 
 #[test]
-fn member_that_lags_behind_is_lent_what_it_needs() {
+fn lagging_member_is_served_from_storage() {
     let mut solo = behind(Past::new(1).set(lending), 3);
     let wanted = fetch(&mut solo).expect("node 2 lags behind");
     assert_eq!(wanted.to(), NodeId::new(2));
     assert_eq!((wanted.after().value(), wanted.last().value()), (3, 11));
-    let said = lend(&mut solo, &wanted, (3, 1), &stored(3, 6));
+    let msg = lend(&mut solo, &wanted, (3, 1), &stored(3, 6));
     // A batch is committed only by the one that follows it.
-    assert_eq!(said, Ok(append((3, 1), 3, 1, &log()[3..6])));
-    assert_eq!(fetch(&mut solo), None, "one loan at a time");
+    assert_eq!(msg, Ok(append((3, 1), 3, 1, &log()[3..6])));
+    assert_eq!(fetch(&mut solo), None, "one batch at a time");
     assert!(solo.drain().is_silent());
     // Some of it was taken.
     solo.say(2, 2, ack(5, 1));
     let wanted = fetch(&mut solo).expect("it lags behind still");
     assert_eq!(wanted.after().value(), 5);
-    let said = lend(&mut solo, &wanted, (5, 1), &stored(5, 11));
-    assert_eq!(said, Ok(append((5, 1), 11, 1, &log()[5..11])));
+    let msg = lend(&mut solo, &wanted, (5, 1), &stored(5, 11));
+    assert_eq!(msg, Ok(append((5, 1), 11, 1, &log()[5..11])));
     // From here on it is a member like others.
     solo.say(2, 2, ack(11, 1));
     assert_eq!(fetch(&mut solo), None);
@@ -88,7 +88,7 @@ fn member_that_lags_behind_is_lent_what_it_needs() {
 fn nothing_is_asked_of_a_driver_that_does_not_lend() {
     let mut solo = leader(Past::new(1));
     let outcome = solo.say(2, 2, reject(0, 1, 10, (3, 1)));
-    assert!(matches!(outcome.to(2)[..], [Said::Chunk { .. }]));
+    assert!(matches!(outcome.to(2)[..], [Msg::Chunk { .. }]));
     assert_eq!(fetch(&mut solo), None);
 }
 
@@ -98,8 +98,8 @@ fn driver_that_declines_sends_the_snapshot() {
     let wanted = fetch(&mut solo).unwrap();
     solo.raft.decline(&wanted);
     let outcome = solo.drain();
-    assert!(matches!(outcome.to(2)[..], [Said::Chunk { .. }]));
-    // Nobody asks again while it is under way, and an old answer comes too late.
+    assert!(matches!(outcome.to(2)[..], [Msg::Chunk { .. }]));
+    // Nothing is fetched during the snapshot transfer, and a late batch is refused.
     solo.tick(20);
     solo.drain();
     assert_eq!(fetch(&mut solo), None);
@@ -109,7 +109,7 @@ fn driver_that_declines_sends_the_snapshot() {
 
 /// The driver dropped the fetch, or the append was lost.
 #[test]
-fn unanswered_need_is_offered_with_the_next_heartbeat() {
+fn unanswered_fetch_is_repeated_with_the_next_heartbeat() {
     let mut solo = behind(Past::new(1).set(lending), 3);
     let first = fetch(&mut solo).unwrap();
     let answer = |solo: &mut Solo, round| {
@@ -140,7 +140,7 @@ fn heartbeats_reach_a_member_that_waits() {
 
 /// Rejections from a waiting member count for check-quorum.
 #[test]
-fn leader_of_members_that_wait_stays_in_office() {
+fn waiting_members_count_for_check_quorum() {
     let mut solo = behind(Past::new(1).set(lending), 3);
     for round in 2..40 {
         solo.tick(20);
@@ -152,7 +152,7 @@ fn leader_of_members_that_wait_stays_in_office() {
 
 /// The member's entry conflicts, so probing continues in the driver's storage.
 #[test]
-fn member_that_differs_before_the_window_is_lent_earlier_entries() {
+fn member_that_conflicts_before_the_window_is_served_earlier_entries() {
     let mut solo = behind(Past::new(1).set(lending), 6);
     let wanted = fetch(&mut solo).unwrap();
     lend(&mut solo, &wanted, (6, 1), &stored(6, 8)).unwrap();
@@ -175,9 +175,9 @@ fn member_without_room_was_never_told_what_it_can_compact() {
     solo.room = 0;
     solo.say(2, 2, reject(0, 1, 10, (3, 1)));
     for round in 1..=2 {
-        let wanted = fetch(&mut solo).expect("a word about the commit");
-        let said = lend(&mut solo, &wanted, (3, 1), &stored(3, 4));
-        assert_eq!(said, Ok(append((3, 1), 3, round, &log()[3..4])));
+        let wanted = fetch(&mut solo).expect("a fetch, to pass on the commit index");
+        let msg = lend(&mut solo, &wanted, (3, 1), &stored(3, 4));
+        assert_eq!(msg, Ok(append((3, 1), 3, round, &log()[3..4])));
         assert_eq!(fetch(&mut solo), None, "once in a heartbeat");
         solo.tick(20);
         solo.drain();
@@ -209,7 +209,7 @@ fn one_entry_longer_than_the_room_is_tried() {
 
 /// A batch is limited by the frame size and the in-flight limit.
 #[test]
-fn loans_keep_to_the_window_in_flight() {
+fn batches_respect_the_in_flight_limit() {
     type Setting = fn(ConfigBuilder) -> ConfigBuilder;
     let cases: [(Setting, usize); 2] = [
         (lending, FRAME - wire::APPEND_HEADER_BYTES),
@@ -226,17 +226,17 @@ fn loans_keep_to_the_window_in_flight() {
 
 /// A batch may overlap the window, even if the base has moved since the fetch.
 #[test]
-fn loan_may_reach_into_the_window() {
+fn batch_may_reach_into_the_window() {
     let mut solo = behind(Past::new(1).set(lending), 3);
     solo.raft.propose(b"x").unwrap();
     solo.raft.propose(b"y").unwrap();
     let wanted = fetch(&mut solo).unwrap();
     let x = encode_entry(2, &Item::Command(b"x".to_vec()));
     let y = encode_entry(2, &Item::Command(b"y".to_vec()));
-    let loan = [stored(3, 11), x, y].concat();
-    let Ok(Said::Append {
+    let batch = [stored(3, 11), x, y].concat();
+    let Ok(Msg::Append {
         commit, entries, ..
-    }) = lend(&mut solo, &wanted, (3, 1), &loan)
+    }) = lend(&mut solo, &wanted, (3, 1), &batch)
     else {
         panic!("refused");
     };
@@ -244,11 +244,11 @@ fn loan_may_reach_into_the_window() {
     solo.drain();
     solo.say(3, 2, ack(13, 1));
     solo.raft.compact(LogIndex::new(13), 5, 0).unwrap();
-    assert!(lend(&mut solo, &wanted, (3, 1), &loan).is_ok());
+    assert!(lend(&mut solo, &wanted, (3, 1), &batch).is_ok());
 }
 
 #[test]
-fn wrong_loan_is_refused_and_changes_nothing() {
+fn invalid_batch_is_refused_and_changes_nothing() {
     let mut solo = behind(Past::new(1).set(lending), 3);
     let wanted = fetch(&mut solo).unwrap();
     let entry = |term, bytes: &[u8]| encode_entry(term, &Item::Command(bytes.to_vec()));
@@ -300,8 +300,8 @@ fn wrong_loan_is_refused_and_changes_nothing() {
     ];
     for (place, (prev, bytes, expected)) in cases.into_iter().enumerate() {
         let before = solo.raft.clone();
-        let said = lend(&mut solo, &wanted, prev, &bytes);
-        assert_eq!(said, Err(expected), "case {place}");
+        let msg = lend(&mut solo, &wanted, prev, &bytes);
+        assert_eq!(msg, Err(expected), "case {place}");
         assert_eq!(solo.raft, before, "case {place}");
     }
     assert!(lend(&mut solo, &wanted, (3, 1), &stored(3, 6)).is_ok());
@@ -320,7 +320,7 @@ fn first_of_all_entries_follows_nothing() {
 
 /// An answer to an obsolete fetch.
 #[test]
-fn late_loan_is_not_wanted() {
+fn late_batch_is_not_wanted() {
     let cases: [fn(&mut Solo); 4] = [
         // The member has caught up further.
         |solo| drop(solo.say(2, 2, ack(7, 1))),
@@ -403,7 +403,7 @@ impl Archive {
 /// A new member gets the whole log, starting with the bootstrap configuration, and no snapshot. The
 /// links lose a third of the frames.
 #[test]
-fn new_member_is_brought_up_by_loans() {
+fn new_member_catches_up_from_storage() {
     let mut world = World::founded();
     let past = Past::new(1).set(lending);
     world.host(1).config = past.config();

@@ -4,9 +4,9 @@ use quorum::NodeId;
 use raft_core::{Fetch, LogIndex, Ready, Snapshot, wire};
 
 use crate::support::FRAME;
+use crate::support::msg::entry_id;
 use crate::support::past::{Past, commands, encode_entries, encode_seats, voters};
-use crate::support::said::entry_id;
-use crate::support::solo::{Said, Solo, ack, reject};
+use crate::support::solo::{Msg, Solo, ack, reject};
 
 const MEMBER: NodeId = NodeId::new(2);
 const DATA: &[u8] = b"the state at entry 6";
@@ -39,29 +39,29 @@ fn blank() -> Solo {
     Past::new(2).members(Vec::new()).start()
 }
 
-fn chunk(leader: &mut Solo, of: Snapshot, offset: usize, len: usize) -> Option<Said> {
+fn chunk(leader: &mut Solo, of: Snapshot, offset: usize, len: usize) -> Option<Msg> {
     let (members, data, buffer) = (configuration(), &DATA[offset..][..len], &mut [0; FRAME]);
     let frame = (leader.raft).lend_chunk(MEMBER, of, &members, offset as u64, data, buffer)?;
     leader.check();
-    Some(Said::of(&wire::decode(frame).unwrap()))
+    Some(Msg::of(&wire::decode(frame).unwrap()))
 }
 
-fn lend(leader: &mut Solo, fetch: &Fetch, count: usize) -> Said {
+fn lend(leader: &mut Solo, fetch: &Fetch, count: usize) -> Msg {
     let after = fetch.after().value();
     let entries = encode_entries(&commands(after + 1, &vec![1; count]));
     let lent = (leader.raft).lend(leader.now, fetch, entry_id((after, 1)), &entries);
-    Said::of(&lent.unwrap().message)
+    Msg::of(&lent.unwrap().message)
 }
 
 /// Delivers messages to the follower, and all that follows from them. The leader sends no chunk.
-fn exchange(leader: &mut Solo, follower: &mut Solo, mut messages: Vec<Said>) {
+fn exchange(leader: &mut Solo, follower: &mut Solo, mut messages: Vec<Msg>) {
     while !messages.is_empty() {
-        messages.iter().for_each(|said| follower.hear(1, 2, said));
+        messages.iter().for_each(|msg| follower.hear(1, 2, msg));
         let answers = follower.drain().to(1).into_iter();
         messages = answers
             .flat_map(|answer| leader.say(2, 2, answer).to(2))
             .collect();
-        let is_append = |said: &Said| matches!(said, Said::Append { .. });
+        let is_append = |msg: &Msg| matches!(msg, Msg::Append { .. });
         assert!(messages.iter().all(is_append), "{messages:?}");
     }
 }
@@ -70,12 +70,12 @@ fn heartbeat(leader: &mut Solo, follower: &mut Solo) {
     leader.tick(20);
     follower.tick(20);
     let sent = leader.drain().to(2);
-    assert!(matches!(sent[..], [Said::Append { .. }]), "{sent:?}");
+    assert!(matches!(sent[..], [Msg::Append { .. }]), "{sent:?}");
     exchange(leader, follower, sent);
 }
 
 #[test]
-fn member_gets_an_old_snapshot_then_loans_then_the_window() {
+fn member_gets_an_old_snapshot_then_stored_entries_then_the_window() {
     let (mut leader, mut follower) = (leader(), blank());
     assert_eq!(leader.raft.poll_fetch().unwrap().after().value(), 0);
     // All chunks leave before any answer, and are taken back to back.
@@ -86,8 +86,8 @@ fn member_gets_an_old_snapshot_then_loans_then_the_window() {
     for (after, count, commit) in [(6, 1, 6), (7, 2, 7), (9, 1, 11)] {
         let fetch = leader.raft.poll_fetch().unwrap();
         assert_eq!((fetch.after().value(), fetch.last().value()), (after, 10));
-        let loan = lend(&mut leader, &fetch, count);
-        exchange(&mut leader, &mut follower, vec![loan]);
+        let batch = lend(&mut leader, &fetch, count);
+        exchange(&mut leader, &mut follower, vec![batch]);
         assert_eq!(follower.commit(), commit);
     }
     assert_eq!(follower.last(), leader.last());
@@ -101,8 +101,8 @@ fn heartbeats_contact_and_commit_go_on_during_a_long_transfer() {
     // Node 3 is silent for twice the election timeout, so only node 2 satisfies check-quorum.
     for offset in 0..DATA.len() - 1 {
         let _unanswered = leader.raft.poll_fetch();
-        let said = chunk(&mut leader, snapshot(6), offset, 1).unwrap();
-        exchange(&mut leader, &mut follower, vec![said]);
+        let msg = chunk(&mut leader, snapshot(6), offset, 1).unwrap();
+        exchange(&mut leader, &mut follower, vec![msg]);
         heartbeat(&mut leader, &mut follower);
         assert_eq!(leader.raft.progress(MEMBER).unwrap().contact, leader.now);
         assert_eq!(follower.raft.leader(), Some(NodeId::new(1)));
@@ -113,8 +113,8 @@ fn heartbeats_contact_and_commit_go_on_during_a_long_transfer() {
     leader.say(3, 2, ack(index.value(), 1));
     assert_eq!(leader.raft.commit(), index);
     leader.raft.compact(index, u64::MAX, 0).unwrap();
-    let said = chunk(&mut leader, snapshot(6), DATA.len() - 1, 1).unwrap();
-    exchange(&mut leader, &mut follower, vec![said]);
+    let msg = chunk(&mut leader, snapshot(6), DATA.len() - 1, 1).unwrap();
+    exchange(&mut leader, &mut follower, vec![msg]);
     let fetch = leader.raft.poll_fetch().unwrap();
     assert_eq!((fetch.after().value(), fetch.last()), (6, index));
 }
@@ -124,17 +124,17 @@ fn chunk_that_is_lost_does_not_take_the_heartbeat_with_it() {
     let mut leader = leader();
     leader.tick(20);
     chunk(&mut leader, snapshot(6), 0, 5).unwrap();
-    assert!(matches!(leader.drain().to(2)[..], [Said::Append { .. }]));
+    assert!(matches!(leader.drain().to(2)[..], [Msg::Append { .. }]));
 }
 
 #[test]
 fn chunk_after_a_gap_is_answered_with_what_is_stored() {
     let (mut leader, mut follower) = (leader(), blank());
     for (offset, len, stored) in [(0, 5, 5), (10, 10, 5), (5, 5, 10), (10, 10, 20)] {
-        let said = chunk(&mut leader, snapshot(6), offset, len).unwrap();
-        let answers = follower.say(1, 2, said).to(1);
+        let msg = chunk(&mut leader, snapshot(6), offset, len).unwrap();
+        let answers = follower.say(1, 2, msg).to(1);
         let is_told =
-            |said: &Said| matches!(said, Said::Ack { chunk, .. } if *chunk == Some((6, stored)));
+            |msg: &Msg| matches!(msg, Msg::Ack { chunk, .. } if *chunk == Some((6, stored)));
         assert!(answers.iter().any(is_told), "{answers:?}");
     }
     assert_eq!(follower.raft.snapshot(), snapshot(6));
@@ -159,24 +159,24 @@ fn lent_chunk_is_the_frame_that_the_leader_would_send_itself() {
 }
 
 #[test]
-fn member_that_contradicts_a_loan_is_lent_to_again_after_a_chunk() {
+fn member_that_rejects_a_batch_is_served_again_after_a_chunk() {
     let mut leader = leader();
     leader.say(2, 2, ack(5, 1));
     let fetch = leader.raft.poll_fetch().unwrap();
     lend(&mut leader, &fetch, 1);
     // The leader offers the window's snapshot, which this driver does not have.
     let sent = leader.say(2, 2, reject(5, 1, 5, (4, 1))).to(2);
-    assert!(matches!(sent[..], [Said::Chunk { size: u64::MAX, .. }]));
+    assert!(matches!(sent[..], [Msg::Chunk { size: u64::MAX, .. }]));
     assert_eq!(chunk(&mut leader, snapshot(4), 0, 20), None);
-    let said = chunk(&mut leader, snapshot(6), 0, 20).unwrap();
-    exchange(&mut leader, &mut blank(), vec![said]);
+    let msg = chunk(&mut leader, snapshot(6), 0, 20).unwrap();
+    exchange(&mut leader, &mut blank(), vec![msg]);
     assert_eq!(leader.raft.poll_fetch().unwrap().after().value(), 6);
 }
 
 /// A heartbeat's `prev` is the base, and a batch ends there. If the follower answers both at once,
 /// it rejects and acknowledges the same index.
 #[test]
-fn refused_heartbeat_was_taken_for_a_contradicted_loan() {
+fn rejected_heartbeat_was_taken_for_a_rejected_batch() {
     let mut leader = leader();
     let mut follower = Past::new(2).log(&[1; 8]).commit(8).start();
     leader.say(2, 2, ack(8, 1));
@@ -185,7 +185,7 @@ fn refused_heartbeat_was_taken_for_a_contradicted_loan() {
     let fetch = leader.raft.poll_fetch().unwrap();
     messages.push(lend(&mut leader, &fetch, 2));
     leader.raft.compact(LogIndex::new(11), u64::MAX, 0).unwrap();
-    messages.iter().for_each(|said| follower.hear(1, 2, said));
+    messages.iter().for_each(|msg| follower.hear(1, 2, msg));
     follower.store();
     let answer = reject(10, 2, 10, (8, 1));
     assert_eq!(follower.drain().to(1), std::slice::from_ref(&answer));
@@ -214,7 +214,7 @@ fn chunk_that_cannot_be_sent_changes_nothing() {
         assert_eq!(frame, None, "case {case}");
         assert!(leader.raft == before, "case {case}");
     }
-    leader.say(3, 3, Said::VoteReply(false));
+    leader.say(3, 3, Msg::VoteReply(false));
     assert_eq!(chunk(&mut leader, good, 0, 5), None, "it has stepped down");
 
     let mut plain = Past::new(1).base(6, 1, DATA).lead();

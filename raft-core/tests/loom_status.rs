@@ -80,7 +80,7 @@ fn a_reader_never_sees_an_earlier_moment_after_a_later_one() {
 
 /// A single publication never makes a reader fail. That is the worst case for an interrupt handler.
 #[test]
-fn a_single_publication_disturbs_nobody_for_long() {
+fn a_single_publication_never_fails_a_reader() {
     explore(|| {
         let (mut writer, reader) = split();
         let publishing = thread::spawn(move || writer.publish(&numbered(1)));

@@ -14,7 +14,7 @@ use crate::support::cases::check;
 use crate::support::past::{
     Item, Past, STICKINESS_MICROS, command, encode_seats, identity, seats, voters,
 };
-use crate::support::solo::{Said, Solo, ack, append};
+use crate::support::solo::{Msg, Solo, ack, append};
 
 fn members(solo: &Solo) -> Vec<(u64, Standing)> {
     let seats = solo.raft.members();
@@ -129,7 +129,7 @@ fn change() -> impl Strategy<Value = Change> {
 }
 
 /// Acknowledges the whole log from all peers, until joint consensus has ended.
-fn level(solo: &mut Solo) {
+fn catch_up_all(solo: &mut Solo) {
     for _ in 0..3 {
         for peer in solo.peers() {
             if solo.raft.is_leader() {
@@ -153,15 +153,15 @@ fn come_back(solo: &mut Solo) {
 }
 
 #[test]
-fn changes_do_what_maps_do() {
+fn membership_changes_match_the_model() {
     let saw = RefCell::new(BTreeMap::<_, u32>::new());
-    let wishes =
+    let requests =
         prop::collection::vec((prop::collection::vec(change(), 0..5), any::<bool>()), 1..8);
-    check(800, wishes, |wishes| {
+    check(800, requests, |requests| {
         let mut group: Group = [(1, true), (2, true), (3, true)].into();
         let mut solo = Past::new(1).establish();
         let note = |what: &'static str| *saw.borrow_mut().entry(what).or_default() += 1;
-        for (changes, crashes) in wishes {
+        for (changes, crashes) in requests {
             let before = solo.raft.clone();
             let outcome = solo.raft.reconfigure(&changes);
             let new = match (outcome, changed(&group, &changes)) {
@@ -190,7 +190,7 @@ fn changes_do_what_maps_do() {
                 assert_eq!(members(&solo), between, "after a crash");
                 note("crashed");
             }
-            level(&mut solo);
+            catch_up_all(&mut solo);
             group = new;
             assert_eq!(members(&solo), settled(&group));
             assert!(!solo.raft.is_joint());
@@ -282,7 +282,7 @@ impl Naive {
 
     /// A voter in the latest configuration or, while that is uncommitted, in the previous one
     /// (D-53).
-    fn may_stand(&self) -> bool {
+    fn may_campaign(&self) -> bool {
         let votes = |seats: &[Seat]| {
             let mine = seats.iter().find(|seat| seat.identity == identity(3));
             mine.is_some_and(|seat| seat.standing != Standing::Learner)
@@ -339,8 +339,8 @@ fn configuration_in_force_is_the_latest_of_snapshot_and_log() {
                 Step::Commit { part } => {
                     naive.commit = last.min(naive.commit + part);
                     let prev = (last as u64, naive.log.last().map_or(0, |entry| entry.0));
-                    let said = append(prev, naive.commit as u64, round, &[]);
-                    solo.hear(u64::from(term % 2 + 1), term, &said);
+                    let msg = append(prev, naive.commit as u64, round, &[]);
+                    solo.hear(u64::from(term % 2 + 1), term, &msg);
                 }
                 Step::Compact => {
                     if solo.raft.compact(solo.raft.delivered(), 0, 0).is_ok() {
@@ -353,7 +353,7 @@ fn configuration_in_force_is_the_latest_of_snapshot_and_log() {
                     naive.log = vec![(0, None); last + beyond - 1];
                     naive.log.push((term, Some(number)));
                     naive.commit = naive.log.len();
-                    let piece = Said::Chunk {
+                    let piece = Msg::Chunk {
                         last: (naive.commit as u64, term),
                         size: 4,
                         offset: 0,
@@ -396,7 +396,7 @@ fn configuration_in_force_is_the_latest_of_snapshot_and_log() {
             let stands = other.raft.role() != Role::Follower;
             assert_eq!(
                 stands,
-                naive.may_stand(),
+                naive.may_campaign(),
                 "{:?}",
                 naive.latest(naive.log.len())
             );

@@ -8,7 +8,7 @@ use raft_core::{Role, Standing};
 
 use crate::support::cases::check;
 use crate::support::past::{Past, seats};
-use crate::support::solo::{Said, Solo, ack};
+use crate::support::solo::{Msg, Solo, ack};
 
 type Nodes = BTreeSet<u64>;
 
@@ -73,13 +73,13 @@ fn lead(past: Past) -> Solo {
         let (attempt, granted) = (solo.attempt(), true);
         let term = solo.term();
         for peer in solo.peers() {
-            solo.say(peer, term, Said::PreVoteReply { attempt, granted });
+            solo.say(peer, term, Msg::PreVoteReply { attempt, granted });
         }
     }
     let term = solo.term();
     for peer in solo.peers() {
         if solo.raft.role() == Role::Candidate {
-            solo.say(peer, term, Said::VoteReply(true));
+            solo.say(peer, term, Msg::VoteReply(true));
         }
     }
     assert!(solo.raft.is_leader());
@@ -91,7 +91,7 @@ fn lead(past: Past) -> Solo {
 /// The log has three old entries, the leader's first at index 4, and six commands that the leader
 /// stores one by one.
 #[test]
-fn commit_is_what_counting_says() {
+fn commit_index_matches_the_model() {
     let saw = RefCell::new(BTreeMap::<_, u32>::new());
     // An acknowledgement from node 1 represents the leader's own write.
     let acks = prop::collection::vec((1..=5_u64, 1..=10_u64), 0..40);
@@ -142,7 +142,7 @@ fn commit_is_what_counting_says() {
 
 /// D-55: pre-votes and votes of any members in any order.
 #[test]
-fn elections_are_won_by_what_counting_says() {
+fn elections_match_the_model() {
     let saw = RefCell::new(BTreeMap::<_, u32>::new());
     let replies = || prop::collection::vec((2..=5_u64, prop::bool::weighted(0.7)), 0..8);
     check(
@@ -168,7 +168,7 @@ fn elections_are_won_by_what_counting_says() {
                         solo.say(
                             from,
                             0,
-                            Said::PreVoteReply {
+                            Msg::PreVoteReply {
                                 attempt,
                                 granted: granted_now,
                             },
@@ -195,7 +195,7 @@ fn elections_are_won_by_what_counting_says() {
                 }
                 assert_eq!(solo.raft.role(), Role::Candidate, "{naive:?} {granted:?}");
                 if members.contains(&from) {
-                    solo.say(from, 1, Said::VoteReply(is_granted));
+                    solo.say(from, 1, Msg::VoteReply(is_granted));
                     is_granted.then(|| granted.insert(from));
                 }
             }
@@ -214,7 +214,7 @@ fn elections_are_won_by_what_counting_says() {
 
 /// D-55: a leader continues exactly as long as a quorum responds.
 #[test]
-fn authority_lasts_while_counting_says_so() {
+fn check_quorum_matches_the_model() {
     let saw = RefCell::new(BTreeMap::<_, u32>::new());
     check(300, (configuration(), any::<u8>()), |(naive, answering)| {
         let mut solo = lead(naive.past());

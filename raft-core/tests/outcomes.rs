@@ -19,7 +19,7 @@ fn is_told(events: &[Event], id: EntryId) -> bool {
 }
 
 #[test]
-fn proposals_were_lost_under_a_snapshot_without_a_word() {
+fn proposals_were_lost_under_a_snapshot_without_an_event() {
     for is_compacted in [false, true] {
         let mut world = World::group(3);
         world.isolate(1);
@@ -44,7 +44,7 @@ fn proposals_were_lost_under_a_snapshot_without_a_word() {
 
 /// The others decide on entries that it accepted after its removal committed, and do not tell it.
 #[test]
-fn leader_that_left_kept_its_last_proposals_to_itself() {
+fn removed_leader_did_not_report_its_last_proposals() {
     let mut solo = Past::new(1).establish();
     let (term, remove) = (solo.term(), [Change::Remove(NodeId::new(1))]);
     solo.raft.reconfigure(&remove).expect("it leads");

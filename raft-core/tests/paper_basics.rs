@@ -5,7 +5,7 @@ use raft_core::error::ProposeError;
 use raft_core::{Event, Role, Term};
 
 use crate::support::past::{Past, command};
-use crate::support::solo::{Said, ack, append};
+use crate::support::solo::{Msg, ack, append};
 use crate::support::{self, World};
 
 /// 5.1: in normal operation one server leads and all others follow.
@@ -38,7 +38,7 @@ fn follower_is_passive() {
 
 /// 5.1: a follower responds to requests, and only to their sender.
 #[test]
-fn follower_responds_to_who_asked() {
+fn follower_responds_to_the_sender() {
     let mut solo = Past::new(2).term(3).start();
     let outcome = solo.say(1, 3, append((0, 0), 0, 7, &[]));
     assert_eq!(outcome.sent, [(1, 3, ack(0, 7))]);
@@ -65,7 +65,7 @@ fn follower_names_the_leader_to_a_client() {
 #[test]
 fn election_begins_the_next_term() {
     let mut solo = Past::new(1).term(4).start();
-    solo.run_for_office();
+    solo.become_candidate();
     assert_eq!(solo.term(), 5);
 }
 
@@ -89,9 +89,9 @@ fn winner_leads_for_the_rest_of_the_term() {
 #[test]
 fn split_vote_ends_the_term_without_a_leader() {
     let mut solo = Past::new(1).term(4).start();
-    solo.run_for_office();
-    solo.say(2, 5, Said::VoteReply(false));
-    solo.say(3, 5, Said::VoteReply(false));
+    solo.become_candidate();
+    solo.say(2, 5, Msg::VoteReply(false));
+    solo.say(3, 5, Msg::VoteReply(false));
     assert_eq!((solo.raft.role(), solo.term()), (Role::Candidate, 5));
     solo.win();
     assert_eq!(solo.term(), 6);
@@ -135,8 +135,8 @@ fn term_never_falls() {
     let mut solo = Past::new(2).term(9).start();
     for term in [1, 8, 3] {
         solo.say(1, term, append((0, 0), 0, 1, &[]));
-        solo.say(3, term, Said::Vote { last: (0, 0) });
-        solo.say(3, term, Said::VoteReply(true));
+        solo.say(3, term, Msg::Vote { last: (0, 0) });
+        solo.say(3, term, Msg::VoteReply(true));
         solo.say(1, term, ack(0, 1));
         assert_eq!(solo.term(), 9);
     }
@@ -148,28 +148,28 @@ fn smaller_term_gives_way_to_larger() {
     let bodies = [
         append((0, 0), 0, 1, &[]),
         ack(0, 0),
-        Said::Vote { last: (0, 0) },
-        Said::VoteReply(false),
-        Said::PreVoteReply {
+        Msg::Vote { last: (0, 0) },
+        Msg::VoteReply(false),
+        Msg::PreVoteReply {
             attempt: 0,
             granted: false,
         },
     ];
-    for said in bodies {
+    for msg in bodies {
         let mut solo = Past::new(2).term(4).start();
-        solo.say(1, 7, said.clone());
-        assert_eq!(solo.term(), 7, "{said:?}");
+        solo.say(1, 7, msg.clone());
+        assert_eq!(solo.term(), 7, "{msg:?}");
     }
 }
 
 /// 5.1: a sender with a smaller term is told the larger one.
 #[test]
 fn sender_with_smaller_term_is_told_the_larger() {
-    let requests = [append((0, 0), 0, 1, &[]), Said::Vote { last: (0, 0) }];
-    for said in requests {
+    let requests = [append((0, 0), 0, 1, &[]), Msg::Vote { last: (0, 0) }];
+    for msg in requests {
         let mut solo = Past::new(2).term(9).start();
-        let outcome = solo.say(1, 4, said);
-        assert_eq!(outcome.sent, [(1, 9, Said::VoteReply(false))]);
+        let outcome = solo.say(1, 4, msg);
+        assert_eq!(outcome.sent, [(1, 9, Msg::VoteReply(false))]);
     }
 }
 
@@ -177,8 +177,8 @@ fn sender_with_smaller_term_is_told_the_larger() {
 #[test]
 fn outdated_candidate_becomes_follower() {
     let mut solo = Past::new(1).term(4).start();
-    solo.run_for_office();
-    solo.say(2, 8, Said::VoteReply(false));
+    solo.become_candidate();
+    solo.say(2, 8, Msg::VoteReply(false));
     assert_eq!((solo.raft.role(), solo.term()), (Role::Follower, 8));
 }
 
@@ -196,11 +196,11 @@ fn outdated_leader_becomes_follower() {
 fn stale_request_is_refused() {
     let mut solo = Past::new(2).log(&[1, 5]).start();
     let outcome = solo.say(1, 4, append((2, 5), 2, 1, &[(4, command(3, 4))]));
-    assert_eq!(outcome.sent, [(1, 5, Said::VoteReply(false))]);
+    assert_eq!(outcome.sent, [(1, 5, Msg::VoteReply(false))]);
     assert_eq!((solo.last(), solo.commit()), ((2, 5), 0));
     assert_eq!(solo.raft.leader(), None);
-    let outcome = solo.say(3, 4, Said::Vote { last: (9, 4) });
-    assert_eq!(outcome.sent, [(3, 5, Said::VoteReply(false))]);
+    let outcome = solo.say(3, 4, Msg::Vote { last: (9, 4) });
+    assert_eq!(outcome.sent, [(3, 5, Msg::VoteReply(false))]);
     assert_eq!(solo.vote(), None);
 }
 
@@ -227,15 +227,15 @@ fn leader_repeats_what_is_not_answered() {
 fn candidate_repeats_what_is_not_answered() {
     let members = [1, 2, 3, 4, 5];
     let mut solo = Past::new(1).voters(&members).log(&[1]).start();
-    solo.run_for_office();
-    solo.say(2, 2, Said::VoteReply(true));
-    solo.say(3, 2, Said::VoteReply(false));
+    solo.become_candidate();
+    solo.say(2, 2, Msg::VoteReply(true));
+    solo.say(3, 2, Msg::VoteReply(false));
     solo.tick(20);
-    let vote = Said::Vote { last: (1, 1) };
+    let vote = Msg::Vote { last: (1, 1) };
     assert_eq!(
         solo.drain().sent,
         [(4, 2, vote.clone()), (5, 2, vote)],
-        "nobody is asked twice who answered"
+        "voters that answered are not asked again"
     );
 }
 
@@ -244,7 +244,7 @@ fn candidate_repeats_what_is_not_answered() {
 fn requests_leave_in_parallel() {
     let members = [1, 2, 3, 4, 5];
     let mut solo = Past::new(1).voters(&members).log(&[1]).start();
-    let outcome = solo.run_for_office();
+    let outcome = solo.become_candidate();
     assert_eq!(outcome.sent.len(), 4, "all are asked at once");
     let mut solo = Past::new(1).voters(&members).log(&[1]).establish();
     solo.raft.propose(b"x").unwrap();
@@ -258,7 +258,7 @@ fn requests_leave_in_parallel() {
 #[test]
 fn term_and_vote_survive_a_restart() {
     let mut solo = Past::new(2).term(3).start();
-    solo.say(1, 4, Said::Vote { last: (0, 0) });
+    solo.say(1, 4, Msg::Vote { last: (0, 0) });
     solo.crash();
     assert_eq!((solo.raft.term(), solo.vote()), (Term::new(4), Some(1)));
 }

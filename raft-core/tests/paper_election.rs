@@ -5,7 +5,7 @@ use raft_core::{Event, Role};
 
 use crate::support::World;
 use crate::support::past::{Item, Past, command};
-use crate::support::solo::{Said, ack, append};
+use crate::support::solo::{Msg, ack, append};
 
 /// 5.2: servers begin as followers.
 #[test]
@@ -36,7 +36,7 @@ fn follower_stays_while_it_hears_a_leader() {
 #[test]
 fn granting_a_vote_restarts_the_timeout() {
     let mut solo = Past::new(2).term(3).start();
-    solo.say(1, 4, Said::Vote { last: (0, 0) });
+    solo.say(1, 4, Msg::Vote { last: (0, 0) });
     let granted_at = solo.now;
     let timeout = solo.raft.poll_timeout().unwrap();
     assert!(timeout >= granted_at.saturating_add(Duration::from_millis(100)));
@@ -47,7 +47,7 @@ fn granting_a_vote_restarts_the_timeout() {
 fn refusing_a_vote_does_not_restart_the_timeout() {
     let mut solo = Past::new(2).log(&[3]).start();
     let before = solo.raft.poll_timeout();
-    solo.say(1, 4, Said::Vote { last: (0, 0) });
+    solo.say(1, 4, Msg::Vote { last: (0, 0) });
     assert_eq!(solo.raft.poll_timeout(), before);
 }
 
@@ -72,7 +72,7 @@ fn silence_begins_an_election() {
     solo.drain();
     solo.wake();
     let outcome = solo.drain();
-    let asked = Said::PreVote {
+    let asked = Msg::PreVote {
         last: (2, 3),
         attempt: solo.attempt(),
     };
@@ -89,8 +89,8 @@ fn silence_begins_an_election() {
 #[test]
 fn candidate_votes_for_itself_and_asks_the_others() {
     let mut solo = Past::new(2).term(3).log(&[1, 3]).start();
-    let outcome = solo.run_for_office();
-    let asked = Said::Vote { last: (2, 3) };
+    let outcome = solo.become_candidate();
+    let asked = Msg::Vote { last: (2, 3) };
     assert_eq!(outcome.sent, [(1, 4, asked.clone()), (3, 4, asked)]);
     assert_eq!((solo.term(), solo.vote()), (4, Some(2)));
     assert_eq!(outcome.writes, 1);
@@ -101,12 +101,12 @@ fn candidate_votes_for_itself_and_asks_the_others() {
 fn majority_of_all_members_wins() {
     let members = [1, 2, 3, 4, 5];
     let mut solo = Past::new(1).voters(&members).start();
-    solo.run_for_office();
-    solo.say(2, 1, Said::VoteReply(true));
+    solo.become_candidate();
+    solo.say(2, 1, Msg::VoteReply(true));
     assert_eq!(solo.raft.role(), Role::Candidate, "two of five");
-    solo.say(2, 1, Said::VoteReply(true));
+    solo.say(2, 1, Msg::VoteReply(true));
     assert_eq!(solo.raft.role(), Role::Candidate, "nobody counts twice");
-    solo.say(3, 1, Said::VoteReply(true));
+    solo.say(3, 1, Msg::VoteReply(true));
     assert_eq!(solo.raft.role(), Role::Leader, "three of five");
 }
 
@@ -114,16 +114,16 @@ fn majority_of_all_members_wins() {
 #[test]
 fn votes_of_another_term_do_not_count() {
     let mut solo = Past::new(1).start();
-    solo.run_for_office();
+    solo.become_candidate();
     solo.pass(400);
     solo.tick(0);
     let attempt = solo.attempt();
     let granted = true;
-    solo.say(2, 1, Said::PreVoteReply { attempt, granted });
+    solo.say(2, 1, Msg::PreVoteReply { attempt, granted });
     assert_eq!((solo.raft.role(), solo.term()), (Role::Candidate, 2));
-    solo.say(3, 1, Said::VoteReply(true));
+    solo.say(3, 1, Msg::VoteReply(true));
     assert_eq!(solo.raft.role(), Role::Candidate);
-    solo.say(3, 2, Said::VoteReply(true));
+    solo.say(3, 2, Msg::VoteReply(true));
     assert_eq!(solo.raft.role(), Role::Leader);
 }
 
@@ -131,18 +131,18 @@ fn votes_of_another_term_do_not_count() {
 #[test]
 fn first_candidate_of_a_term_gets_the_only_vote() {
     let mut solo = Past::new(2).term(3).start();
-    let vote = Said::Vote { last: (0, 0) };
+    let vote = Msg::Vote { last: (0, 0) };
     assert_eq!(
         solo.say(3, 4, vote.clone()).sent,
-        [(3, 4, Said::VoteReply(true))]
+        [(3, 4, Msg::VoteReply(true))]
     );
     assert_eq!(
         solo.say(1, 4, vote.clone()).sent,
-        [(1, 4, Said::VoteReply(false))]
+        [(1, 4, Msg::VoteReply(false))]
     );
     assert_eq!(
         solo.say(3, 4, vote).sent,
-        [(3, 4, Said::VoteReply(true))],
+        [(3, 4, Msg::VoteReply(true))],
         "the same candidate may ask again"
     );
     assert_eq!(solo.vote(), Some(3));
@@ -152,9 +152,9 @@ fn first_candidate_of_a_term_gets_the_only_vote() {
 #[test]
 fn candidate_keeps_its_own_vote() {
     let mut solo = Past::new(1).start();
-    solo.run_for_office();
-    let outcome = solo.say(2, 1, Said::Vote { last: (5, 0) });
-    assert_eq!(outcome.sent, [(2, 1, Said::VoteReply(false))]);
+    solo.become_candidate();
+    let outcome = solo.say(2, 1, Msg::Vote { last: (5, 0) });
+    assert_eq!(outcome.sent, [(2, 1, Msg::VoteReply(false))]);
     assert_eq!(solo.vote(), Some(1));
 }
 
@@ -173,7 +173,7 @@ fn winner_makes_itself_known_at_once() {
 #[test]
 fn candidate_recognises_a_leader_of_its_term() {
     let mut solo = Past::new(1).start();
-    solo.run_for_office();
+    solo.become_candidate();
     let outcome = solo.say(2, 1, append((0, 0), 0, 1, &[(1, Item::NoOp)]));
     assert_eq!(solo.raft.role(), Role::Follower);
     assert_eq!(solo.raft.leader(), Some(quorum::NodeId::new(2)));
@@ -185,7 +185,7 @@ fn candidate_recognises_a_leader_of_its_term() {
 #[test]
 fn candidate_recognises_a_leader_of_a_later_term() {
     let mut solo = Past::new(1).start();
-    solo.run_for_office();
+    solo.become_candidate();
     solo.say(2, 6, append((0, 0), 0, 1, &[]));
     assert_eq!((solo.raft.role(), solo.term()), (Role::Follower, 6));
     assert_eq!(solo.raft.leader(), Some(quorum::NodeId::new(2)));
@@ -195,9 +195,9 @@ fn candidate_recognises_a_leader_of_a_later_term() {
 #[test]
 fn candidate_refuses_a_leader_of_an_earlier_term() {
     let mut solo = Past::new(1).term(4).start();
-    solo.run_for_office();
+    solo.become_candidate();
     let outcome = solo.say(2, 4, append((0, 0), 0, 1, &[(4, command(1, 4))]));
-    assert_eq!(outcome.sent, [(2, 5, Said::VoteReply(false))]);
+    assert_eq!(outcome.sent, [(2, 5, Msg::VoteReply(false))]);
     assert_eq!((solo.raft.role(), solo.last()), (Role::Candidate, (0, 0)));
 }
 
@@ -205,17 +205,17 @@ fn candidate_refuses_a_leader_of_an_earlier_term() {
 #[test]
 fn candidate_without_a_majority_tries_the_next_term() {
     let mut solo = Past::new(1).start();
-    solo.run_for_office();
-    solo.say(2, 1, Said::VoteReply(false));
+    solo.become_candidate();
+    solo.say(2, 1, Msg::VoteReply(false));
     while solo.raft.role() == Role::Candidate {
         solo.wake();
         solo.drain();
     }
     let attempt = solo.attempt();
     let granted = true;
-    let outcome = solo.say(3, 1, Said::PreVoteReply { attempt, granted });
+    let outcome = solo.say(3, 1, Msg::PreVoteReply { attempt, granted });
     assert_eq!((solo.raft.role(), solo.term()), (Role::Candidate, 2));
-    assert_eq!(outcome.to(2), [Said::Vote { last: (0, 0) }]);
+    assert_eq!(outcome.to(2), [Msg::Vote { last: (0, 0) }]);
 }
 
 /// 5.2: election timeouts are drawn from a fixed interval, and differ.
@@ -238,7 +238,7 @@ fn timeouts_are_drawn_evenly_from_the_interval() {
 
 /// 5.2: a new timeout is chosen for each election.
 #[test]
-fn timeout_is_drawn_anew_each_time() {
+fn timeout_is_chosen_again_each_time() {
     let mut solo = Past::new(1).restart();
     solo.drain();
     let (mut waits, mut before) = (Vec::new(), solo.now);
@@ -260,7 +260,7 @@ fn timeout_is_drawn_anew_each_time() {
 #[test]
 fn candidate_waits_out_its_timeout() {
     let mut solo = Past::new(1).start();
-    solo.run_for_office();
+    solo.become_candidate();
     let end = solo.now.saturating_add(Duration::from_millis(99));
     while solo.raft.poll_timeout().unwrap() < end {
         solo.wake();

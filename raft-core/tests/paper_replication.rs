@@ -5,7 +5,7 @@ use raft_core::{Event, LogIndex};
 
 use crate::support::World;
 use crate::support::past::{Item, Past, command, commands};
-use crate::support::solo::{Said, ack, append, reject};
+use crate::support::solo::{Msg, ack, append, reject};
 
 fn bytes(text: &str) -> Item {
     Item::Command(text.as_bytes().to_vec())
@@ -130,7 +130,7 @@ fn entries_of_a_leader_stay_in_their_place() {
         assert!(!ids.contains(&id));
         ids.push(id);
         solo.drain();
-        solo.level();
+        solo.catch_up_all();
     }
     for (number, id) in (0..20_u8).zip(ids) {
         let entry = solo.raft.entry(id.index).unwrap();
@@ -230,7 +230,7 @@ fn conflicting_entries_are_overwritten() {
     };
     assert!(outcome.events.contains(&lost));
     solo.crash();
-    assert_eq!(solo.terms(), [1, 1, 3], "on the medium too");
+    assert_eq!(solo.terms(), [1, 1, 3], "in storage too");
 }
 
 /// 5.3: a new leader starts each follower just after its own last entry.
@@ -280,7 +280,7 @@ fn one_refusal_passes_over_a_whole_term() {
     );
     let mut leader = Past::new(1).log(&[1, 1, 4, 4, 4, 4]).lead();
     let outcome = leader.say(2, 5, reject(0, 1, 6, (5, 2)));
-    let Some(Said::Append { prev, .. }) = outcome.to(2).pop() else {
+    let Some(Msg::Append { prev, .. }) = outcome.to(2).pop() else {
         panic!("it tries again");
     };
     assert_eq!(prev, (2, 1), "terms above 2 are passed over");
@@ -291,14 +291,14 @@ fn one_refusal_passes_over_a_whole_term() {
 fn leader_only_appends() {
     let mut solo = Past::new(1).log(&[1, 1]).lead();
     let before = solo.terms();
-    for said in [
+    for msg in [
         append((0, 0), 3, 9, &commands(1, &[2, 2, 2])),
         reject(0, 1, 2, (0, 0)),
         ack(99, 1),
-        Said::VoteReply(false),
-        Said::Vote { last: (99, 2) },
+        Msg::VoteReply(false),
+        Msg::Vote { last: (99, 2) },
     ] {
-        solo.say(2, 2, said);
+        solo.say(2, 2, msg);
         assert_eq!(solo.terms(), before);
     }
 }
@@ -324,7 +324,7 @@ fn one_round_trip_commits() {
 
 /// 5.3: one slow follower does not slow the group down.
 #[test]
-fn slow_follower_slows_nobody() {
+fn slow_follower_does_not_slow_the_group() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(1);
     world.isolate(3);

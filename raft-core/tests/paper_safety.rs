@@ -4,14 +4,14 @@ use clocks::Duration;
 use raft_core::{LogIndex, Role};
 
 use crate::support::past::{Item, Past, commands};
-use crate::support::solo::{Said, ack, append};
+use crate::support::solo::{Msg, ack, append};
 use crate::support::{self, World};
 
 fn answer(own: &[u32], candidate: (u64, u32)) -> bool {
     let mut solo = Past::new(2).log(own).term(8).start();
-    let outcome = solo.say(1, 9, Said::Vote { last: candidate });
+    let outcome = solo.say(1, 9, Msg::Vote { last: candidate });
     match outcome.sent[..] {
-        [(1, 9, Said::VoteReply(granted))] => granted,
+        [(1, 9, Msg::VoteReply(granted))] => granted,
         ref other => panic!("one answer: {other:?}"),
     }
 }
@@ -49,10 +49,10 @@ fn pre_vote_compares_logs_like_the_vote() {
     ] {
         let mut solo = Past::new(2).log(&[1, 2]).term(8).start();
         let attempt = 4;
-        let outcome = solo.say(1, 8, Said::PreVote { last, attempt });
+        let outcome = solo.say(1, 8, Msg::PreVote { last, attempt });
         assert_eq!(
             outcome.sent,
-            [(1, 8, Said::PreVoteReply { attempt, granted })],
+            [(1, 8, Msg::PreVoteReply { attempt, granted })],
             "{last:?}"
         );
         assert_eq!(outcome.writes, 0, "asking promises nothing");
@@ -145,8 +145,8 @@ fn figure_8() {
     );
     // (d): n5 may still win with its entry of term 3, and overwrite it.
     let mut voter = past(2).log(&[1, 2]).term(4).start();
-    let outcome = voter.say(5, 5, Said::Vote { last: (2, 3) });
-    assert_eq!(outcome.sent, [(5, 5, Said::VoteReply(true))]);
+    let outcome = voter.say(5, 5, Msg::Vote { last: (2, 3) });
+    assert_eq!(outcome.sent, [(5, 5, Msg::VoteReply(true))]);
     let overwrite = append((1, 1), 0, 1, &commands(2, &[3]));
     voter.say(5, 5, overwrite);
     assert_eq!(voter.terms(), [1, 3]);
@@ -155,8 +155,8 @@ fn figure_8() {
     leader.say(3, 4, ack(3, 1));
     assert_eq!(leader.commit(), 3);
     let mut voter = past(2).log(&[1, 2, 4]).start();
-    let outcome = voter.say(5, 5, Said::Vote { last: (2, 3) });
-    assert_eq!(outcome.sent, [(5, 5, Said::VoteReply(false))]);
+    let outcome = voter.say(5, 5, Msg::Vote { last: (2, 3) });
+    assert_eq!(outcome.sent, [(5, 5, Msg::VoteReply(false))]);
 }
 
 /// 5.4.2: entries keep the term in which they were made when a later leader spreads them.

@@ -7,7 +7,7 @@ use raft_core::{Config, Role};
 
 use crate::support::World;
 use crate::support::past::{Past, commands};
-use crate::support::solo::{Said, ack, append};
+use crate::support::solo::{Msg, ack, append};
 
 /// 5.5: while a follower is down the leader goes on asking, and is answered when it is back.
 #[test]
@@ -43,15 +43,15 @@ fn candidate_asks_a_crashed_voter_until_it_is_back() {
 #[test]
 fn vote_request_may_be_repeated_after_a_crash() {
     let mut solo = Past::new(2).term(3).start();
-    solo.hear(1, 4, &Said::Vote { last: (0, 0) });
+    solo.hear(1, 4, &Msg::Vote { last: (0, 0) });
     assert!(solo.store());
     solo.crash();
     solo.drain();
     solo.pass(100);
-    let outcome = solo.say(1, 4, Said::Vote { last: (0, 0) });
-    assert_eq!(outcome.sent, [(1, 4, Said::VoteReply(true))]);
-    let outcome = solo.say(3, 4, Said::Vote { last: (0, 0) });
-    assert_eq!(outcome.sent, [(3, 4, Said::VoteReply(false))]);
+    let outcome = solo.say(1, 4, Msg::Vote { last: (0, 0) });
+    assert_eq!(outcome.sent, [(1, 4, Msg::VoteReply(true))]);
+    let outcome = solo.say(3, 4, Msg::Vote { last: (0, 0) });
+    assert_eq!(outcome.sent, [(3, 4, Msg::VoteReply(false))]);
 }
 
 /// 5.5: the same for appends: entries that are there already are passed over.

@@ -57,7 +57,7 @@ fn highest_priority_leads_first_and_the_next_when_it_is_gone() {
 
 /// A higher priority does not depose a leader. Only a transfer does.
 #[test]
-fn leader_of_low_priority_stays_until_it_hands_over() {
+fn leader_of_low_priority_stays_until_it_transfers() {
     let mut world = group([0, 3, 0]);
     world.crash(2);
     run(&mut world, 1500);
@@ -91,7 +91,7 @@ fn shorter_log_of_the_highest_priority_does_not_lead() {
 
 /// Check-quorum takes the same time at every priority.
 #[test]
-fn priority_does_not_prolong_an_office() {
+fn priority_does_not_delay_check_quorum() {
     for priority in [0, 3] {
         let mut world = group([3, priority, priority]);
         world.elect(1);

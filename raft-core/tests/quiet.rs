@@ -51,7 +51,7 @@ fn wake(world: &mut World, id: u64) {
 }
 
 #[test]
-fn idle_group_falls_silent_and_asks_to_be_called_never() {
+fn idle_group_quiesces_and_sets_no_timer() {
     let mut world = asleep();
     let term = world.raft(1).term();
     for id in 1..=3 {
@@ -98,11 +98,7 @@ fn proposal_wakes_everyone_and_they_sleep_again() {
     for node in 1..=3 {
         assert_eq!(world.raft(node).delivered(), id.index);
     }
-    assert_eq!(
-        world.leader(),
-        Some(1),
-        "its time to hear from a quorum began anew"
-    );
+    assert_eq!(world.leader(), Some(1), "check-quorum restarted");
     run(&mut world, 1000);
     assert_eq!(quiet(&mut world), [1, 2, 3]);
 }
@@ -149,7 +145,7 @@ fn reads_wake_wherever_they_are_asked() {
 
 /// A woken follower notifies the leader before it campaigns.
 #[test]
-fn woken_group_keeps_the_leader_that_lives() {
+fn woken_group_keeps_a_live_leader() {
     for id in 1..=3 {
         let mut world = asleep();
         let term = world.raft(1).term();
@@ -203,7 +199,7 @@ fn leader_that_was_replaced_in_its_sleep_serves_no_read() {
 }
 
 #[test]
-fn follower_cut_off_while_quiet_is_level_after_the_next_news() {
+fn follower_cut_off_while_quiet_catches_up_at_the_next_activity() {
     let mut world = asleep();
     world.isolate(3);
     world.propose(b"a");
@@ -217,7 +213,7 @@ fn follower_cut_off_while_quiet_is_level_after_the_next_news() {
 
 /// The others form a quorum and quiesce without the member that is down. It wakes them on restart.
 #[test]
-fn restarted_member_wakes_the_leader_and_is_brought_level() {
+fn restarted_member_wakes_the_leader_and_catches_up() {
     let mut world = group();
     world.crash(3);
     let id = world.propose(b"missed");
@@ -238,7 +234,7 @@ fn restarted_member_wakes_the_leader_and_is_brought_level() {
 
 /// A learner has no election timer to wake the group with.
 #[test]
-fn restarted_learner_is_brought_level() {
+fn restarted_learner_catches_up() {
     let seats = |id| {
         let mut seats = voters(&[1, 2, 3]);
         seats.push(raft_core::Seat {
@@ -318,7 +314,7 @@ fn joiner_that_was_never_heard_keeps_the_group_awake() {
 }
 
 #[test]
-fn compaction_wakes_nobody() {
+fn compaction_does_not_wake_the_group() {
     let mut world = asleep();
     world.propose(b"x");
     run(&mut world, 1_500);

@@ -5,9 +5,9 @@ use quorum::NodeId;
 use raft_core::error::ConfigError;
 use raft_core::{Config, Event, Role};
 
+use crate::support::msg::chunk;
 use crate::support::past::{Past, commands};
-use crate::support::said::chunk;
-use crate::support::solo::{Said, Solo, ack, append};
+use crate::support::solo::{Msg, Solo, ack, append};
 
 /// Idle time after which these nodes go quiet, in milliseconds.
 const IDLE: u64 = 300;
@@ -17,12 +17,12 @@ fn asking() -> (Solo, u64) {
     let mut solo = Past::new(1).log(&[1]).quiet(IDLE).lease(0).establish();
     for _ in 0..100 {
         solo.tick(20);
-        for (to, term, said) in solo.drain().sent {
-            match said {
-                Said::Append { round, .. } => {
+        for (to, term, msg) in solo.drain().sent {
+            match msg {
+                Msg::Append { round, .. } => {
                     solo.say(to, term, ack(2, round));
                 }
-                Said::Quiet { commit: 2, round } => return (solo, round),
+                Msg::Quiet { commit: 2, round } => return (solo, round),
                 other => panic!("{other:?}"),
             }
         }
@@ -36,58 +36,58 @@ fn quiet_leader() -> Solo {
     let term = solo.term();
     for peer in [2, 3] {
         assert!(!solo.raft.is_quiet());
-        solo.say(peer, term, Said::Agree { round });
+        solo.say(peer, term, Msg::Agree { round });
     }
     assert!(solo.raft.is_quiet());
     solo
 }
 
-fn appends(sent: &[(u64, u32, Said)]) -> Vec<u64> {
+fn appends(sent: &[(u64, u32, Msg)]) -> Vec<u64> {
     let appends = sent
         .iter()
-        .filter(|(_, _, said)| matches!(said, Said::Append { .. }));
+        .filter(|(_, _, msg)| matches!(msg, Msg::Append { .. }));
     appends.map(|(to, _, _)| *to).collect()
 }
 
 #[test]
 fn answer_that_is_lost_costs_a_delay() {
     let (mut solo, round) = asking();
-    solo.say(2, solo.term(), Said::Agree { round });
+    solo.say(2, solo.term(), Msg::Agree { round });
     solo.tick(20);
     let sent = solo.drain().sent;
     assert_eq!(
         appends(&sent),
         [2, 3],
-        "an ordinary heartbeat, which wakes who agreed"
+        "an ordinary heartbeat, which wakes the follower that agreed"
     );
     assert!(!solo.raft.is_quiet());
     // It comes late, when the attempt is over.
-    solo.say(3, solo.term(), Said::Agree { round });
-    solo.say(2, solo.term(), Said::Agree { round });
+    solo.say(3, solo.term(), Msg::Agree { round });
+    solo.say(2, solo.term(), Msg::Agree { round });
     assert!(!solo.raft.is_quiet());
 }
 
 #[test]
 fn refusal_ends_the_attempt() {
     let (mut solo, round) = asking();
-    solo.say(2, solo.term(), Said::Awake { round });
-    solo.say(2, solo.term(), Said::Agree { round });
-    solo.say(3, solo.term(), Said::Agree { round });
+    solo.say(2, solo.term(), Msg::Awake { round });
+    solo.say(2, solo.term(), Msg::Agree { round });
+    solo.say(3, solo.term(), Msg::Agree { round });
     assert!(!solo.raft.is_quiet());
 }
 
 #[test]
-fn stranger_does_not_agree() {
+fn agreement_of_a_non_member_does_not_count() {
     let (mut solo, round) = asking();
-    solo.say(2, solo.term(), Said::Agree { round });
-    let outcome = solo.say(9, solo.term(), Said::Agree { round });
+    solo.say(2, solo.term(), Msg::Agree { round });
+    let outcome = solo.say(9, solo.term(), Msg::Agree { round });
     assert_eq!(outcome.dropped(), Some(raft_core::DropReason::Stranger));
     assert!(!solo.raft.is_quiet());
 }
 
 /// An entry was proposed and committed between the request and the last agreement.
 #[test]
-fn agreement_from_before_the_news_does_not_count() {
+fn agreement_from_before_a_proposal_does_not_count() {
     let (mut solo, round) = asking();
     let term = solo.term();
     solo.raft.propose(b"x").expect("it leads");
@@ -98,7 +98,7 @@ fn agreement_from_before_the_news_does_not_count() {
     }
     assert_eq!(solo.commit(), 3);
     for peer in [2, 3] {
-        solo.say(peer, term, Said::Agree { round });
+        solo.say(peer, term, Msg::Agree { round });
     }
     assert!(!solo.raft.is_quiet());
 }
@@ -113,7 +113,7 @@ fn agreement_is_no_acknowledgement() {
     let later = solo.raft.read(solo.now).expect("it leads");
     solo.drain();
     for peer in [2, 3] {
-        solo.say(peer, solo.term(), Said::Agree { round });
+        solo.say(peer, solo.term(), Msg::Agree { round });
     }
     assert!(solo.ended().is_empty(), "{ticket:?} {later:?}");
     let mut solo = quiet_leader();
@@ -124,7 +124,7 @@ fn agreement_is_no_acknowledgement() {
 }
 
 #[test]
-fn quorum_has_to_answer_anew_from_the_wake_on() {
+fn check_quorum_restarts_on_waking() {
     let mut solo = quiet_leader();
     solo.pass(1_000_000);
     solo.raft.propose(b"x").expect("it leads");
@@ -137,44 +137,44 @@ fn quorum_has_to_answer_anew_from_the_wake_on() {
 }
 
 #[test]
-fn quiet_leader_hears_who_is_awake() {
+fn awake_member_wakes_a_quiescent_leader() {
     let (last, attempt, granted) = ((2, 2), 7, false);
     let term = quiet_leader().term();
     let words = [
-        (2, term, Said::Awake { round: 0 }),
-        (2, term - 1, Said::Awake { round: 0 }),
-        (2, term, Said::PreVote { last, attempt }),
+        (2, term, Msg::Awake { round: 0 }),
+        (2, term - 1, Msg::Awake { round: 0 }),
+        (2, term, Msg::PreVote { last, attempt }),
         (
             2,
             term,
-            Said::PreVote {
+            Msg::PreVote {
                 last: (1, 1),
                 attempt,
             },
         ),
-        (2, term + 1, Said::Vote { last }),
+        (2, term + 1, Msg::Vote { last }),
         (
             2,
             term,
-            Said::ReadRequest {
+            Msg::ReadRequest {
                 nonce: 1,
                 number: 2,
             },
         ),
-        (9, term, Said::PreVote { last, attempt }),
+        (9, term, Msg::PreVote { last, attempt }),
     ];
-    for (from, term, said) in words {
+    for (from, term, msg) in words {
         let mut solo = quiet_leader();
         solo.pass(1_000_000);
-        let sent = solo.say(from, term, said.clone()).sent;
-        assert!(!solo.raft.is_quiet(), "{said:?}");
-        assert_eq!(appends(&sent), [2, 3], "{said:?}");
+        let sent = solo.say(from, term, msg.clone()).sent;
+        assert!(!solo.raft.is_quiet(), "{msg:?}");
+        assert_eq!(appends(&sent), [2, 3], "{msg:?}");
         assert!(solo.raft.is_leader());
         let reply = sent
             .iter()
-            .find(|(_, _, said)| matches!(said, Said::PreVoteReply { .. }));
+            .find(|(_, _, msg)| matches!(msg, Msg::PreVoteReply { .. }));
         if let Some((_, _, reply)) = reply {
-            assert_eq!(*reply, Said::PreVoteReply { attempt, granted });
+            assert_eq!(*reply, Msg::PreVoteReply { attempt, granted });
         }
     }
     // A node that was removed long ago keeps requesting pre-votes.
@@ -183,7 +183,7 @@ fn quiet_leader_hears_who_is_awake() {
     solo.say(
         9,
         term,
-        Said::PreVote {
+        Msg::PreVote {
             last: (1, 1),
             attempt,
         },
@@ -199,62 +199,62 @@ fn follower() -> Solo {
     solo
 }
 
-fn ask(solo: &mut Solo, commit: u64, round: u64) -> Vec<Said> {
-    solo.say(1, 2, Said::Quiet { commit, round }).to(1)
+fn ask(solo: &mut Solo, commit: u64, round: u64) -> Vec<Msg> {
+    solo.say(1, 2, Msg::Quiet { commit, round }).to(1)
 }
 
 fn quiet_follower() -> Solo {
     let mut solo = follower();
-    assert_eq!(ask(&mut solo, 2, 5), [Said::Agree { round: 5 }]);
+    assert_eq!(ask(&mut solo, 2, 5), [Msg::Agree { round: 5 }]);
     assert!(solo.raft.is_quiet());
     assert_eq!(solo.raft.poll_timeout(), None);
     solo
 }
 
 #[test]
-fn follower_that_is_not_level_or_has_work_refuses() {
+fn lagging_or_busy_follower_refuses() {
     let mut solo = follower();
-    assert_eq!(ask(&mut solo, 3, 5), [Said::Awake { round: 5 }]);
-    assert_eq!(ask(&mut solo, 1, 6), [Said::Awake { round: 6 }]);
+    assert_eq!(ask(&mut solo, 3, 5), [Msg::Awake { round: 5 }]);
+    assert_eq!(ask(&mut solo, 1, 6), [Msg::Awake { round: 6 }]);
     let mut solo = Past::new(2).log(&[1, 2]).quiet(IDLE).start();
     solo.say(1, 2, append((2, 2), 1, 4, &[]));
     assert_eq!(
         ask(&mut solo, 2, 5),
-        [Said::Awake { round: 5 }],
+        [Msg::Awake { round: 5 }],
         "not committed here"
     );
     let mut solo = follower();
     let _ = solo.raft.read(solo.now).expect("it has a leader");
-    assert!(ask(&mut solo, 2, 5).contains(&Said::Awake { round: 5 }));
+    assert!(ask(&mut solo, 2, 5).contains(&Msg::Awake { round: 5 }));
     let mut solo = follower();
     solo.hear(1, 2, &append((2, 2), 3, 5, &commands(3, &[2])));
     solo.hear(
         1,
         2,
-        &Said::Quiet {
+        &Msg::Quiet {
             commit: 3,
             round: 6,
         },
     );
-    assert!(!solo.raft.is_quiet(), "not on the medium");
+    assert!(!solo.raft.is_quiet(), "not durable");
     let mut solo = Past::new(2).log(&[1, 2]).start();
     solo.say(1, 2, append((2, 2), 2, 4, &[]));
     assert_eq!(
         ask(&mut solo, 2, 5),
-        [Said::Awake { round: 5 }],
-        "not its own wish"
+        [Msg::Awake { round: 5 }],
+        "its settings do not allow it"
     );
 }
 
 /// A request that was overtaken, duplicated, or sent before a restart.
 #[test]
-fn late_question_puts_nobody_to_sleep() {
+fn late_request_to_quiesce_is_ignored() {
     let mut solo = follower();
     assert_eq!(ask(&mut solo, 2, 4), []);
     assert!(!solo.raft.is_quiet());
     let mut solo = quiet_follower();
     solo.raft.wake(solo.now).expect("alive");
-    assert_eq!(solo.drain().to(1), [Said::Awake { round: 5 }]);
+    assert_eq!(solo.drain().to(1), [Msg::Awake { round: 5 }]);
     assert_eq!(ask(&mut solo, 2, 5), []);
     assert!(!solo.raft.is_quiet(), "the same question again");
     assert!(solo.raft.poll_timeout().is_some());
@@ -263,17 +263,17 @@ fn late_question_puts_nobody_to_sleep() {
     assert_eq!(ask(&mut solo, 2, 9), []);
     assert!(
         !solo.raft.is_quiet(),
-        "it has not heard the leader in this life"
+        "it has not heard the leader since its restart"
     );
 }
 
 #[test]
-fn only_the_leader_puts_to_sleep() {
+fn only_the_leader_can_request_quiescence() {
     let mut solo = follower();
     solo.say(
         3,
         2,
-        Said::Quiet {
+        Msg::Quiet {
             commit: 2,
             round: 5,
         },
@@ -283,7 +283,7 @@ fn only_the_leader_puts_to_sleep() {
         .say(
             3,
             1,
-            Said::Quiet {
+            Msg::Quiet {
                 commit: 2,
                 round: 5,
             },
@@ -293,7 +293,7 @@ fn only_the_leader_puts_to_sleep() {
     solo.say(
         3,
         3,
-        Said::Quiet {
+        Msg::Quiet {
             commit: 2,
             round: 5,
         },
@@ -303,7 +303,7 @@ fn only_the_leader_puts_to_sleep() {
 }
 
 #[test]
-fn news_of_the_leader_wake_a_follower() {
+fn append_wakes_a_follower() {
     let mut solo = quiet_follower();
     solo.pass(1_000_000);
     let round = 6;
@@ -326,7 +326,7 @@ fn promise_of_a_quiet_follower_runs_out_as_before() {
     solo.pass(60);
     ask(&mut solo, 2, 5);
     assert!(solo.raft.is_quiet());
-    let vote = Said::Vote { last: (2, 2) };
+    let vote = Msg::Vote { last: (2, 2) };
     let mut early = solo.clone();
     early.pass(39);
     assert!(early.say(3, 3, vote.clone()).sent.is_empty() || early.term() == 2);
@@ -342,13 +342,13 @@ fn pre_vote_is_granted_only_after_the_own_timer() {
     let mut solo = quiet_follower();
     solo.pass(1_000_000);
     let (last, attempt) = ((2, 2), 3);
-    let request = Said::PreVote { last, attempt };
-    let reply = |granted| Said::PreVoteReply { attempt, granted };
+    let request = Msg::PreVote { last, attempt };
+    let reply = |granted| Msg::PreVoteReply { attempt, granted };
     let outcome = solo.say(3, 2, request.clone());
     assert_eq!(outcome.to(3), [reply(false)]);
     assert_eq!(
         outcome.to(1),
-        [Said::Awake { round: 5 }],
+        [Msg::Awake { round: 5 }],
         "the leader is asked"
     );
     let timeout = solo.raft.poll_timeout().expect("it watches again");
@@ -378,7 +378,7 @@ fn settings_that_would_sleep_too_soon_or_too_late_are_refused() {
 
 /// A wiped node is a non-member, though the table may list its earlier incarnation.
 #[test]
-fn stranger_says_to_nobody_that_it_is_awake() {
+fn non_member_sends_no_wake_notice() {
     let mut solo = Past::new(4).log(&[1]).quiet(IDLE).restart();
     solo.raft.wake(solo.now).expect("alive");
     assert_eq!(solo.drain().sent, []);
@@ -387,7 +387,7 @@ fn stranger_says_to_nobody_that_it_is_awake() {
 /// The nodes that it notifies of being awake. Nothing is persisted meanwhile.
 fn told(solo: &mut Solo) -> Vec<u64> {
     let mut sent = solo.sends();
-    sent.retain(|(_, _, said)| matches!(said, Said::Awake { .. }));
+    sent.retain(|(_, _, msg)| matches!(msg, Msg::Awake { .. }));
     sent.iter().map(|(to, _, _)| *to).collect()
 }
 
@@ -407,13 +407,13 @@ fn full_follower() -> Solo {
     solo.say(1, 2, append((0, 0), 0, 4, &many));
     let last = solo.last();
     solo.say(1, 2, append(last, last.0, 5, &[]));
-    assert_eq!(ask(&mut solo, last.0, 6), [Said::Agree { round: 6 }]);
+    assert_eq!(ask(&mut solo, last.0, 6), [Msg::Agree { round: 6 }]);
     assert!(solo.raft.is_quiet());
     solo
 }
 
 #[test]
-fn stalled_follower_does_not_watch_for_the_others() {
+fn stalled_follower_wakes_all_voters() {
     let mut solo = follower();
     let entry = commands(3, &[2]);
     solo.hear(1, 2, &append((2, 2), 2, 5, &entry));
@@ -424,11 +424,11 @@ fn stalled_follower_does_not_watch_for_the_others() {
     assert_eq!(told(&mut solo), [1, 3], "it could not replace the leader");
     solo.drain();
     solo.raft.wake(solo.now).expect("alive");
-    assert_eq!(told(&mut solo), [1], "its medium works again");
+    assert_eq!(told(&mut solo), [1], "its disk works again");
 }
 
 #[test]
-fn follower_that_stalled_in_its_sleep_does_not_watch_for_the_others() {
+fn follower_that_stalled_while_quiescent_wakes_all_voters() {
     let mut solo = quiet_follower();
     solo.raft.compact(solo.raft.delivered(), 0, 0).unwrap();
     solo.tick(0);
@@ -439,14 +439,14 @@ fn follower_that_stalled_in_its_sleep_does_not_watch_for_the_others() {
 }
 
 #[test]
-fn follower_without_room_for_office_does_not_watch_for_the_others() {
+fn follower_without_room_to_lead_wakes_all_voters() {
     let mut solo = full_follower();
     solo.raft.wake(solo.now).expect("alive");
     assert_eq!(told(&mut solo), [1, 3]);
 }
 
 #[test]
-fn campaign_without_room_for_office_wakes_all_the_same() {
+fn campaign_without_room_to_lead_still_wakes() {
     let mut solo = full_follower();
     solo.pass(1_000_000);
     solo.raft.campaign(solo.now).expect("alive");
@@ -459,18 +459,18 @@ fn campaign_without_room_for_office_wakes_all_the_same() {
 
 /// The entries arrive after all, and the rest of the snapshot never does.
 #[test]
-fn snapshot_that_entries_overtook_keeps_nobody_awake() {
+fn overtaken_snapshot_does_not_prevent_quiescence() {
     let mut solo = follower();
     let mut piece = chunk((5, 2), b"half", 5);
-    if let Said::Chunk { size, .. } = &mut piece {
+    if let Msg::Chunk { size, .. } = &mut piece {
         *size = 8;
     }
     solo.say(1, 2, piece);
-    assert_eq!(ask(&mut solo, 2, 6), [Said::Awake { round: 6 }]);
+    assert_eq!(ask(&mut solo, 2, 6), [Msg::Awake { round: 6 }]);
     let entries = commands(3, &[2, 2, 2]);
     solo.say(1, 2, append((2, 2), 5, 7, &entries));
     assert_eq!(solo.commit(), 5);
-    assert_eq!(ask(&mut solo, 5, 8), [Said::Agree { round: 8 }]);
+    assert_eq!(ask(&mut solo, 5, 8), [Msg::Agree { round: 8 }]);
 }
 
 #[test]

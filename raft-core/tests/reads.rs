@@ -10,16 +10,16 @@ use raft_core::{Body, Change, ReadFailure, ReadOutcome, Ready, Role};
 
 use crate::support::past::{Past, identity};
 use crate::support::readers::{failed, read, ready, replies, round};
-use crate::support::solo::{Said, ack, append};
+use crate::support::solo::{Msg, ack, append};
 use crate::support::{self, World, config};
 
 #[test]
-fn read_is_answered_after_a_quorum_acknowledged_a_later_contact() {
+fn read_is_answered_after_a_quorum_acknowledged_a_later_round() {
     let mut solo = Past::new(1).log(&[1]).establish();
     let ticket = read(&mut solo);
     assert_eq!(solo.ended(), []);
     let sent = solo.drain().sent;
-    assert_eq!(sent.len(), 2, "one contact each");
+    assert_eq!(sent.len(), 2, "one heartbeat each");
     let (round, term) = (round(&sent), solo.term());
     solo.say(2, term, ack(2, round - 1));
     assert_eq!(solo.ended(), [], "that was before it");
@@ -30,7 +30,7 @@ fn read_is_answered_after_a_quorum_acknowledged_a_later_contact() {
 
 /// A round that was sent before the read arrived cannot confirm it.
 #[test]
-fn contact_from_before_the_read_does_not_count() {
+fn round_from_before_the_read_does_not_count() {
     let mut solo = Past::new(1).log(&[1]).establish();
     solo.tick(20);
     let earlier = round(&solo.drain().sent);
@@ -48,7 +48,7 @@ fn contact_from_before_the_read_does_not_count() {
 
 /// Reads share a round that has not been sent yet.
 #[test]
-fn reads_that_come_together_make_one_contact() {
+fn concurrent_reads_share_one_round() {
     let mut solo = Past::new(1).log(&[1]).establish();
     let tickets: Vec<_> = (0..10_000).map(|_| read(&mut solo)).collect();
     let sent = solo.drain().sent;
@@ -62,13 +62,13 @@ fn reads_that_come_together_make_one_contact() {
 
 /// However slow the followers are, few rounds are in flight, and no read is refused.
 #[test]
-fn reads_gather_while_contacts_are_under_way() {
+fn reads_are_batched_while_rounds_are_in_flight() {
     let mut solo = Past::new(1).log(&[1]).establish();
     let mut rounds = std::collections::BTreeSet::new();
     for _ in 0..100 {
         let _ = read(&mut solo);
-        for (_, _, said) in solo.drain().sent {
-            if let Said::Append { round, .. } = said {
+        for (_, _, msg) in solo.drain().sent {
+            if let Msg::Append { round, .. } = msg {
                 rounds.insert(round);
             }
         }
@@ -97,11 +97,11 @@ fn new_leader_answered_before_its_first_commit() {
     assert_eq!((solo.commit(), solo.ended()), (0, vec![]));
     let outcome = solo.say(2, term, ack(3, round));
     assert_eq!(solo.ended(), [], "only now a round can be opened for it");
-    let last = outcome.sent.iter().find_map(|(_, _, said)| match said {
-        Said::Append { round, .. } => Some(*round),
+    let last = outcome.sent.iter().find_map(|(_, _, msg)| match msg {
+        Msg::Append { round, .. } => Some(*round),
         _ => None,
     });
-    solo.say(3, term, ack(3, last.expect("another contact")));
+    solo.say(3, term, ack(3, last.expect("another round")));
     assert_eq!(solo.ended(), [ready(ticket, 3)]);
 }
 
@@ -140,10 +140,10 @@ fn read_was_ready_before_its_entries_were_delivered() {
 
 /// a read context was reused, and a late response to its first use released another read.
 #[test]
-fn question_that_comes_again_released_another_read() {
+fn repeated_request_released_another_read() {
     let mut solo = Past::new(1).log(&[1]).establish();
     let term = solo.term();
-    let question = Said::ReadRequest {
+    let question = Msg::ReadRequest {
         nonce: 5,
         number: 0,
     };
@@ -159,7 +159,7 @@ fn question_that_comes_again_released_another_read() {
     let sent = solo.say(2, term, ack(2, first)).sent;
     assert_eq!((replies(&sent), solo.ended()), (vec![], vec![]));
     let sent = solo.say(3, term, ack(2, second)).sent;
-    assert_eq!(replies(&sent), [], "it waits for a contact of its own");
+    assert_eq!(replies(&sent), [], "it waits for a round of its own");
     assert_eq!(solo.ended(), [ready(ticket, 2)]);
 }
 
@@ -233,29 +233,29 @@ fn follower_asks_once_for_many() {
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
     let first = [(); 5].map(|()| read(&mut solo));
     let sent = solo.drain().sent;
-    let [(1, 1, Said::ReadRequest { nonce, number })] = sent[..] else {
+    let [(1, 1, Msg::ReadRequest { nonce, number })] = sent[..] else {
         panic!("{sent:?}")
     };
     let second = [(); 5].map(|()| read(&mut solo));
     assert_eq!(solo.drain().sent, []);
-    let reply = |nonce, number, index| Said::ReadReply {
+    let reply = |nonce, number, index| Msg::ReadReply {
         nonce,
         number,
         index,
     };
     // A wrong nonce, a wrong number, and a wrong sender.
-    for (from, said) in [
+    for (from, msg) in [
         (1, reply(nonce ^ 1, number, 1)),
         (1, reply(nonce, number + 5, 1)),
         (3, reply(nonce, number, 1)),
     ] {
-        assert_eq!(solo.say(from, 1, said).sent, []);
+        assert_eq!(solo.say(from, 1, msg).sent, []);
         assert_eq!(solo.ended(), []);
     }
     let sent = solo.say(1, 1, reply(nonce, number, 1)).sent;
     assert_eq!(solo.ended(), first.map(|ticket| ready(ticket, 1)));
     let number = number + 5;
-    assert_eq!(sent, [(1, 1, Said::ReadRequest { nonce, number })]);
+    assert_eq!(sent, [(1, 1, Msg::ReadRequest { nonce, number })]);
     assert_eq!(solo.say(1, 1, reply(nonce, number - 5, 1)).sent, []);
     assert_eq!(solo.ended(), []);
     solo.say(1, 1, reply(nonce, number, 1));
@@ -263,7 +263,7 @@ fn follower_asks_once_for_many() {
 }
 
 #[test]
-fn lost_question_stayed_lost() {
+fn lost_request_was_never_resent() {
     let mut world = World::group(3);
     let commit = world.raft(1).commit().value();
     world.cut.push((2, 1));
@@ -288,7 +288,7 @@ fn read_without_an_answer_ends_in_time() {
         let sent = solo.drain().sent;
         questions += sent
             .iter()
-            .filter(|(_, _, said)| matches!(said, Said::ReadRequest { .. }))
+            .filter(|(_, _, msg)| matches!(msg, Msg::ReadRequest { .. }))
             .count();
         assert_eq!(solo.ended(), []);
     }
@@ -304,11 +304,11 @@ fn read_that_waits_for_entries_ends_in_time() {
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
     let ticket = read(&mut solo);
     let sent = solo.drain().sent;
-    let [(_, _, Said::ReadRequest { nonce, number })] = sent[..] else {
+    let [(_, _, Msg::ReadRequest { nonce, number })] = sent[..] else {
         panic!("{sent:?}")
     };
     let index = u64::MAX;
-    let reply = Said::ReadReply {
+    let reply = Msg::ReadReply {
         nonce,
         number,
         index,
@@ -320,16 +320,16 @@ fn read_that_waits_for_entries_ends_in_time() {
 }
 
 #[test]
-fn question_went_in_circles() {
+fn request_was_forwarded_in_a_loop() {
     let mut solo = Past::new(2).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
     let (nonce, number) = (1, 1);
-    let outcome = solo.say(3, 1, Said::ReadRequest { nonce, number });
+    let outcome = solo.say(3, 1, Msg::ReadRequest { nonce, number });
     assert!(outcome.is_silent(), "{outcome:?}");
     // A leader does not answer a non-member either.
     let mut solo = Past::new(1).log(&[1]).establish();
     let term = solo.term();
-    let outcome = solo.say(9, term, Said::ReadRequest { nonce, number });
+    let outcome = solo.say(9, term, Msg::ReadRequest { nonce, number });
     assert_eq!(outcome.sent, []);
     assert!(outcome.dropped().is_some());
 }
@@ -350,12 +350,12 @@ fn reads_of_a_node_that_changes_its_leader_fail() {
 
 /// A request from an earlier term is not answered when the same node leads again.
 #[test]
-fn question_to_an_earlier_office_was_answered() {
+fn request_from_an_earlier_term_was_answered() {
     let mut solo = Past::new(1).log(&[1]).establish();
     let (nonce, number) = (5, 0);
     let term = solo.term();
-    solo.say(2, term, Said::ReadRequest { nonce, number });
-    solo.say(2, term + 1, Said::VoteReply(false));
+    solo.say(2, term, Msg::ReadRequest { nonce, number });
+    solo.say(2, term + 1, Msg::VoteReply(false));
     solo.pass(100);
     solo.win();
     let last = solo.last().0;
@@ -369,19 +369,19 @@ fn question_to_an_earlier_office_was_answered() {
 
 /// Found by hostile input: a reply was still pending when the leader stepped down.
 #[test]
-fn leader_that_gave_way_answered_a_question() {
+fn leader_that_stepped_down_answered_a_request() {
     let mut solo = Past::new(1).log(&[1]).establish();
     let (nonce, number, term) = (5, 0, solo.term());
-    let sent = solo.say(2, term, Said::ReadRequest { nonce, number }).sent;
+    let sent = solo.say(2, term, Msg::ReadRequest { nonce, number }).sent;
     solo.hear(3, term, &ack(2, round(&sent)));
-    solo.hear(2, term + 1, &Said::VoteReply(false));
+    solo.hear(2, term + 1, &Msg::VoteReply(false));
     assert_eq!(solo.raft.role(), Role::Follower);
-    let sent = solo.say(2, term + 1, Said::Vote { last: (2, 2) }).sent;
+    let sent = solo.say(2, term + 1, Msg::Vote { last: (2, 2) }).sent;
     assert_eq!(replies(&sent), []);
 }
 
 #[test]
-fn outcomes_that_nobody_fetches_are_refused_more_reads() {
+fn unfetched_outcomes_block_new_reads() {
     let mut solo = Past::new(2).log(&[1]).start();
     let mut tickets = Vec::new();
     for term in 1..=3 {
@@ -392,9 +392,9 @@ fn outcomes_that_nobody_fetches_are_refused_more_reads() {
             Err(error) => panic!("{term}: {error}"),
         }
         let sent = solo.drain().sent;
-        if let (1, [(_, _, Said::ReadRequest { nonce, number })]) = (term % 2, &sent[..]) {
+        if let (1, [(_, _, Msg::ReadRequest { nonce, number })]) = (term % 2, &sent[..]) {
             let (nonce, number, index) = (*nonce, *number, 1);
-            let reply = Said::ReadReply {
+            let reply = Msg::ReadReply {
                 nonce,
                 number,
                 index,
@@ -414,11 +414,11 @@ fn outcomes_that_nobody_fetches_are_refused_more_reads() {
 /// A snapshot chunk carries a round like an append does, so its acknowledgement may predate the
 /// read.
 #[test]
-fn read_joined_a_round_that_left_with_a_piece_of_a_snapshot() {
+fn read_joined_a_round_that_was_sent_with_a_chunk() {
     let mut solo = Past::new(1).base(3, 1, b"snapshot").log(&[1]).lead();
     let (term, last) = (solo.term(), solo.last().0);
     solo.say(3, term, ack(last, 1));
-    let nothing = Said::Ack {
+    let nothing = Msg::Ack {
         verified: 0,
         round: 1,
         reject: Some((last - 1, (0, 0))),
@@ -429,7 +429,7 @@ fn read_joined_a_round_that_left_with_a_piece_of_a_snapshot() {
     solo.tick(20);
     let (node, only) = (NodeId::new(2), [NodeId::new(2)]);
     let sent = solo.raft.poll_transmit(solo.now, Ready::Only(&only));
-    let sent = sent.expect("the first piece");
+    let sent = sent.expect("the first chunk");
     let Body::Chunk(piece) = sent.message.body else {
         panic!("{sent:?}");
     };
@@ -440,7 +440,7 @@ fn read_joined_a_round_that_left_with_a_piece_of_a_snapshot() {
     );
     assert_eq!(to, node);
     let ticket = read(&mut solo);
-    let stored = |round| Said::Ack {
+    let stored = |round| Msg::Ack {
         verified: 0,
         round,
         reject: None,

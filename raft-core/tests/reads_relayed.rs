@@ -3,14 +3,14 @@
 
 use crate::support::past::Past;
 use crate::support::readers::{replies, round};
-use crate::support::solo::{Said, Solo, ack};
+use crate::support::solo::{Msg, Solo, ack};
 
 fn leader() -> Solo {
     Past::new(1).voters(&[1, 2, 3, 4, 5]).establish()
 }
 
-fn question(number: u64) -> Said {
-    Said::ReadRequest { nonce: 7, number }
+fn question(number: u64) -> Msg {
+    Msg::ReadRequest { nonce: 7, number }
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn relayed_read_was_answered_when_one_other_had_acknowledged() {
 }
 
 #[test]
-fn relayed_read_was_answered_by_a_contact_that_began_before_it() {
+fn relayed_read_was_answered_by_a_round_that_began_before_it() {
     let mut solo = leader();
     let (term, (last, _)) = (solo.term(), solo.last());
     solo.tick(20);
@@ -57,7 +57,7 @@ fn relayed_read_was_answered_by_a_contact_that_began_before_it() {
 }
 
 #[test]
-fn each_of_several_askers_waits_for_a_quorum_of_its_own_contact() {
+fn each_request_waits_for_a_quorum_of_its_own_round() {
     let mut solo = leader();
     let (term, (last, _)) = (solo.term(), solo.last());
     let first = round(&solo.say(2, term, question(0)).sent);

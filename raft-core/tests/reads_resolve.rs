@@ -181,7 +181,7 @@ fn group() -> World {
     world.elect(1);
     world.join(4, config(4), support::WINDOW);
     let learner = world.identity(4);
-    let leader = world.leader().expect("somebody leads");
+    let leader = world.leader().expect("a leader");
     let change = [Change::AddLearner(learner)];
     world.raft(leader).reconfigure(&change).expect("added");
     world.settle();

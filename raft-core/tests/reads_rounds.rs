@@ -2,7 +2,7 @@
 
 use crate::support::past::{Past, commands};
 use crate::support::readers::{read, ready, replies, round};
-use crate::support::solo::{Said, ack, append};
+use crate::support::solo::{Msg, ack, append};
 
 /// Reads start extra rounds. A follower that responds late must still count for check-quorum.
 #[test]
@@ -14,8 +14,8 @@ fn reads_made_a_slow_follower_look_dead() {
         solo.tick(1);
         let _ = solo.raft.read(solo.now);
         let rounds = solo.drain().sent;
-        let rounds = rounds.iter().filter_map(|(_, _, said)| match said {
-            Said::Append { round, .. } => Some(*round),
+        let rounds = rounds.iter().filter_map(|(_, _, msg)| match msg {
+            Msg::Append { round, .. } => Some(*round),
             _ => None,
         });
         sent.push_back(rounds.max());
@@ -35,15 +35,15 @@ fn reads_made_a_slow_follower_look_dead() {
 
 /// Requests from many members do not each start a round.
 #[test]
-fn questions_of_many_members_share_rounds() {
+fn requests_of_many_members_share_rounds() {
     let mut solo = Past::new(1).voters(&[1, 2, 3, 4, 5]).log(&[1]).establish();
     let term = solo.term();
     let mut rounds = std::collections::BTreeSet::new();
     for peer in [2, 3, 4, 5] {
         let (nonce, number) = (peer, 0);
-        let outcome = solo.say(peer, term, Said::ReadRequest { nonce, number });
-        rounds.extend(outcome.sent.iter().filter_map(|(_, _, said)| match said {
-            Said::Append { round, .. } => Some(*round),
+        let outcome = solo.say(peer, term, Msg::ReadRequest { nonce, number });
+        rounds.extend(outcome.sent.iter().filter_map(|(_, _, msg)| match msg {
+            Msg::Append { round, .. } => Some(*round),
             _ => None,
         }));
     }
@@ -52,14 +52,14 @@ fn questions_of_many_members_share_rounds() {
 
 /// Batched reads can also use the next heartbeat's round.
 #[test]
-fn heartbeat_serves_what_gathered() {
+fn heartbeat_round_serves_batched_reads() {
     let mut solo = Past::new(1).log(&[1]).establish();
     for _ in 0..2 {
         let _ = read(&mut solo);
         solo.drain();
     }
     let (nonce, number, term) = (5, 0, solo.term());
-    solo.say(3, term, Said::ReadRequest { nonce, number });
+    solo.say(3, term, Msg::ReadRequest { nonce, number });
     solo.tick(20);
     let round = round(&solo.drain().sent);
     let sent = solo.say(2, term, ack(2, round)).sent;
@@ -81,7 +81,7 @@ fn one_answer_of_two_released_a_read() {
 
 /// All batch slots are taken. The last batch proceeds as soon as an outcome is fetched.
 #[test]
-fn fetched_outcome_makes_room_for_what_gathered() {
+fn fetched_outcome_unblocks_the_last_batch() {
     let mut solo = Past::new(1).log(&[1]).establish();
     solo.raft.propose(b"x").unwrap();
     solo.store();
@@ -101,20 +101,20 @@ fn fetched_outcome_makes_room_for_what_gathered() {
 
 /// The same on a follower, which then asks its leader without waiting for a timer.
 #[test]
-fn fetched_outcome_lets_a_follower_ask_for_what_gathered() {
+fn fetched_outcome_lets_a_follower_send_the_next_request() {
     let mut solo = Past::new(2).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
     // Each reply names an entry that has not arrived, so its batch stays in use.
     loop {
         let _ = read(&mut solo);
-        let [Said::ReadRequest { nonce, number }] = solo.drain().to(1)[..] else {
+        let [Msg::ReadRequest { nonce, number }] = solo.drain().to(1)[..] else {
             break;
         };
         let index = 2;
         solo.say(
             1,
             1,
-            Said::ReadReply {
+            Msg::ReadReply {
                 nonce,
                 number,
                 index,
@@ -123,5 +123,5 @@ fn fetched_outcome_lets_a_follower_ask_for_what_gathered() {
     }
     solo.say(1, 1, append((1, 1), 2, 1, &commands(2, &[1])));
     assert!(solo.raft.poll_read().is_some());
-    assert!(matches!(solo.drain().to(1)[..], [Said::ReadRequest { .. }]));
+    assert!(matches!(solo.drain().to(1)[..], [Msg::ReadRequest { .. }]));
 }

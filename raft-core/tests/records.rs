@@ -3,8 +3,8 @@
 use raft_core::error::RestoreError;
 use raft_core::{LogIndex, RECORD_HEADER_BYTES_MAX, Record, Recovered, Snapshot};
 
+use crate::support::msg::entry_id;
 use crate::support::past::Past;
-use crate::support::said::entry_id;
 use crate::support::{MEMBERS, WINDOW};
 
 fn renamed(record: &[u8], snapshot: Option<Snapshot>) -> Vec<u8> {

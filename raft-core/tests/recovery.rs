@@ -43,7 +43,7 @@ fn applied(world: &mut World, id: u64) -> Vec<String> {
     applied.iter().map(text).collect()
 }
 
-fn let_in(world: &mut World, id: u64) {
+fn add_member(world: &mut World, id: u64) {
     world.join(id, config(id), WINDOW);
     let identity = world.identity(id);
     let add = [Change::AddVoter(identity)];
@@ -52,7 +52,7 @@ fn let_in(world: &mut World, id: u64) {
 }
 
 #[test]
-fn survivor_goes_on_and_others_join_anew() {
+fn survivor_continues_and_others_rejoin() {
     let mut world = World::group(3);
     world.propose(b"a");
     world.settle();
@@ -67,8 +67,8 @@ fn survivor_goes_on_and_others_join_anew() {
     assert!(world.raft(1).is_leader());
     assert_eq!(world.raft(1).members().count(), 1);
     assert_eq!(world.raft(1).commit(), world.raft(1).last().index);
-    let_in(&mut world, 4);
-    let_in(&mut world, 5);
+    add_member(&mut world, 4);
+    add_member(&mut world, 5);
     world.propose(b"b");
     world.run(Duration::from_millis(200));
     for id in [1, 4, 5] {
@@ -93,13 +93,13 @@ fn survivor_with_a_snapshot_goes_on_from_it() {
     }
     recover(&mut world, 1);
     assert_eq!(applied(&mut world, 1), ["a", "b"]);
-    let_in(&mut world, 4);
+    add_member(&mut world, 4);
     assert_eq!(applied(&mut world, 4), ["a", "b"]);
 }
 
 /// The majority was only switched off. It continues as the old group, isolated from the new one.
 #[test]
-fn majority_that_comes_back_is_a_stranger() {
+fn returning_majority_is_ignored() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));
     world.elect(2);
     world.propose(b"of all");

@@ -3,7 +3,7 @@
 use clocks::Duration;
 
 use crate::support::past::Past;
-use crate::support::solo::{Said, append};
+use crate::support::solo::{Msg, append};
 use crate::support::{Machine, World};
 
 fn refusals(raft: &Machine) -> Vec<u64> {
@@ -13,12 +13,12 @@ fn refusals(raft: &Machine) -> Vec<u64> {
 #[test]
 fn candidate_lists_the_voters_that_refused_until_it_has_a_leader() {
     let mut solo = Past::new(1).voters(&[1, 2, 3, 4, 5]).log(&[1]).start();
-    solo.run_for_office();
+    solo.become_candidate();
     let term = solo.term();
     assert_eq!(refusals(&solo.raft), []);
-    solo.say(4, term, Said::VoteReply(false));
-    solo.say(3, term, Said::VoteReply(true));
-    solo.say(2, term, Said::VoteReply(false));
+    solo.say(4, term, Msg::VoteReply(false));
+    solo.say(3, term, Msg::VoteReply(true));
+    solo.say(2, term, Msg::VoteReply(false));
     assert_eq!(refusals(&solo.raft), [2, 4]);
     solo.say(2, term, append((1, 1), 0, 1, &[]));
     assert_eq!(refusals(&solo.raft), []);

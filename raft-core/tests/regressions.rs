@@ -11,7 +11,7 @@ use raft_core::{
 use crate::support::past::{
     Item, Past, command, commands, encode_entries, encode_seats, identity, record_header, voters,
 };
-use crate::support::solo::{Said, append, reject};
+use crate::support::solo::{Msg, append, reject};
 
 /// At `Instant::MAX` every timer was due as soon as it was set, so the call never returned.
 #[test]
@@ -33,7 +33,7 @@ fn votes_changed_hands_when_a_candidate_installed_a_snapshot() {
     // {1, 2, 3}; node 3 stores the last snapshot chunk while it campaigns.
     let mut solo = Past::new(3).start();
     let seats = voters(&[3, 4, 5, 6]);
-    let said = Said::Chunk {
+    let msg = Msg::Chunk {
         last: (9, 1),
         size: 4,
         offset: 0,
@@ -42,19 +42,19 @@ fn votes_changed_hands_when_a_candidate_installed_a_snapshot() {
         configuration: encode_seats(&seats, 100_000),
     };
     let (now, mut receipt) = (solo.now, None);
-    said.with(1, 1, 0, |message| {
+    msg.with(1, 1, 0, |message| {
         let piece = solo.raft.handle_message(now, NodeId::new(1), message);
         receipt = piece.unwrap().map(|piece| piece.into_receipt());
     });
     solo.drain();
     solo.pass(300);
-    solo.run_for_office();
+    solo.become_candidate();
     solo.raft.handle_stored(solo.now, receipt.unwrap()).unwrap();
     solo.drain();
     assert_eq!(solo.raft.role(), Role::Follower);
     assert_eq!(solo.raft.base().index, LogIndex::new(9));
     for peer in [1, 2, 4, 5] {
-        solo.say(peer, 2, Said::VoteReply(true));
+        solo.say(peer, 2, Msg::VoteReply(true));
     }
     assert!(!solo.raft.is_leader(), "the old votes are void");
 }
@@ -62,7 +62,7 @@ fn votes_changed_hands_when_a_candidate_installed_a_snapshot() {
 /// The reply to a member's new incarnation was computed for the old one, so a granted vote was
 /// reported as refused.
 #[test]
-fn vote_for_a_new_life_was_denied_to_it() {
+fn vote_for_a_new_incarnation_was_reported_as_refused() {
     let mut solo = Past::new(2).term(3).start();
     let incarnation = Incarnation::new(99);
     let (now, body) = (
@@ -81,7 +81,7 @@ fn vote_for_a_new_life_was_denied_to_it() {
     solo.take(now, 3, message);
     let vote = solo.raft.hard_state().vote.unwrap();
     assert_eq!(vote, Identity::new(NodeId::new(3), incarnation));
-    assert_eq!(solo.drain().sent, [(3, 4, Said::VoteReply(true))]);
+    assert_eq!(solo.drain().sent, [(3, 4, Msg::VoteReply(true))]);
 }
 
 /// A follower that had learned the new term elsewhere voted in it although it had just heard
@@ -90,19 +90,19 @@ fn vote_for_a_new_life_was_denied_to_it() {
 fn stickiness_held_only_for_higher_terms() {
     let mut solo = Past::new(2).term(3).start();
     solo.say(1, 3, append((0, 0), 0, 1, &[]));
-    solo.say(3, 4, Said::VoteReply(false));
+    solo.say(3, 4, Msg::VoteReply(false));
     assert_eq!(solo.term(), 4);
-    let outcome = solo.say(3, 4, Said::Vote { last: (9, 3) });
-    assert_eq!(outcome.sent, [(3, 4, Said::VoteReply(false))]);
+    let outcome = solo.say(3, 4, Msg::Vote { last: (9, 3) });
+    assert_eq!(outcome.sent, [(3, 4, Msg::VoteReply(false))]);
     assert_eq!(solo.vote(), None);
     solo.pass(100);
-    let outcome = solo.say(3, 4, Said::Vote { last: (9, 3) });
-    assert_eq!(outcome.sent, [(3, 4, Said::VoteReply(true))]);
+    let outcome = solo.say(3, 4, Msg::Vote { last: (9, 3) });
+    assert_eq!(outcome.sent, [(3, 4, Msg::VoteReply(true))]);
 }
 
 /// A torn full record replaced the whole log, including acknowledged entries of older records.
 #[test]
-fn torn_new_beginning_dropped_acknowledged_entries() {
+fn torn_full_record_dropped_acknowledged_entries() {
     let old = Past::new(2).log(&[1, 1, 1, 1]).record();
     let snapshot = Snapshot {
         last: EntryId::new(LogIndex::new(2), Term::new(1)),
@@ -155,7 +155,7 @@ fn damaged_record_cut_the_log_before_it_was_refused() {
 /// A write that completed late, with more pending, stopped the write timeout. The next write could
 /// then hang forever.
 #[test]
-fn medium_that_hung_twice_was_noticed_once() {
+fn disk_that_hung_twice_was_noticed_once() {
     let mut solo = Past::new(1).log(&[1]).start();
     solo.hear(2, 1, &append((1, 1), 0, 1, &commands(2, &[1])));
     let write = solo.take_write().unwrap();
@@ -195,32 +195,32 @@ fn lost_proposal_was_taken_for_one_that_is_never_committed() {
 fn log_from_the_future_won_votes() {
     let mut solo = Past::new(3).start();
     let attempt = 5;
-    let said = solo.say(
+    let msg = solo.say(
         1,
         3,
-        Said::PreVote {
+        Msg::PreVote {
             last: (9, 4),
             attempt,
         },
     );
-    let refused = Said::PreVoteReply {
+    let refused = Msg::PreVoteReply {
         attempt,
         granted: false,
     };
-    assert_eq!(said.to(1), [refused]);
-    let said = solo.say(1, 4, Said::Vote { last: (9, 5) });
-    assert_eq!(said.dropped(), Some(DropReason::Malformed));
+    assert_eq!(msg.to(1), [refused]);
+    let msg = solo.say(1, 4, Msg::Vote { last: (9, 5) });
+    assert_eq!(msg.dropped(), Some(DropReason::Malformed));
     assert_eq!(solo.vote(), None);
-    let said = solo.say(1, 4, Said::Vote { last: (9, 4) });
-    assert_eq!(said.to(1), [Said::VoteReply(true)]);
+    let msg = solo.say(1, 4, Msg::Vote { last: (9, 4) });
+    assert_eq!(msg.to(1), [Msg::VoteReply(true)]);
 }
 
 /// A leader that compacted faster than the follower stored kept restarting the transfer, because
 /// each new snapshot replaced the one being stored.
 #[test]
-fn snapshot_being_stored_gave_way_to_a_later_one() {
+fn snapshot_being_stored_was_replaced_by_a_later_one() {
     let mut solo = Past::new(3).start();
-    let piece = |last| Said::Chunk {
+    let piece = |last| Msg::Chunk {
         last,
         size: 8,
         offset: 0,
@@ -236,7 +236,7 @@ fn snapshot_being_stored_gave_way_to_a_later_one() {
         })
     };
     let receipt = offer((9, 1)).expect("the first snapshot begins");
-    assert!(offer((12, 1)).is_none(), "a piece of it is being stored");
+    assert!(offer((12, 1)).is_none(), "a chunk of it is being stored");
     solo.raft.handle_stored(now, receipt).unwrap();
     let again = piece((12, 1)).with(1, 1, 0, |message| {
         let piece = solo.raft.handle_message(now, NodeId::new(1), message);
@@ -268,7 +268,7 @@ fn record_that_begins_at_the_end_of_all_indexes_is_damaged() {
 /// A follower that had lost acknowledged entries rejected an append and was sent it again at once,
 /// in an endless loop. Each heartbeat added another such loop.
 #[test]
-fn refusal_of_what_was_acknowledged_called_forth_the_same_append_at_once() {
+fn rejection_of_acknowledged_entries_caused_a_resend_loop() {
     let mut solo = Past::new(1).establish();
     let (term, matched) = (solo.term(), solo.last().0);
     solo.raft.propose(b"one more").unwrap();
@@ -279,7 +279,7 @@ fn refusal_of_what_was_acknowledged_called_forth_the_same_append_at_once() {
     let refuse = |prev| reject(matched - 1, 2, prev, (matched - 1, term));
     let asked = solo.say(2, term, refuse(matched + 1)).to(2);
     assert!(
-        matches!(asked[..], [Said::Append { prev: (index, _), .. }] if index == matched),
+        matches!(asked[..], [Msg::Append { prev: (index, _), .. }] if index == matched),
         "it goes back to what was acknowledged: {asked:?}"
     );
     for _ in 0..3 {

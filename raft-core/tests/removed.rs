@@ -6,7 +6,7 @@ use raft_core::{Change, Event, Role};
 
 use crate::support::World;
 use crate::support::past::{Item, Past, voters};
-use crate::support::solo::{Said, Solo, append};
+use crate::support::solo::{Msg, Solo, append};
 
 fn remove(id: u64) -> Change {
     Change::Remove(NodeId::new(id))
@@ -45,7 +45,7 @@ fn removed_node_asked_for_ever() {
 /// Node 4, with entry 2 of term 2 as its last, as a pre-candidate. Also returns its attempt.
 fn asker() -> (Solo, u32) {
     let mut solo = Past::new(4).voters(&[1, 2, 4]).log(&[1, 2]).start();
-    let attempt = solo.stand();
+    let attempt = solo.start_pre_vote();
     (solo, attempt)
 }
 
@@ -59,7 +59,7 @@ fn only_what_lies_beyond_the_own_log_counts() {
         ((1, 3), true),
     ] {
         let (mut solo, attempt) = asker();
-        solo.say(1, 2, Said::Removed { attempt, at });
+        solo.say(1, 2, Msg::Removed { attempt, at });
         let is_asking = solo.raft.role() == Role::PreCandidate;
         assert_eq!(is_asking, !is_removed, "{at:?}");
         solo.tick(1000);
@@ -76,39 +76,39 @@ fn only_the_answer_of_a_member_to_this_attempt_counts() {
     solo.say(
         1,
         2,
-        Said::Removed {
+        Msg::Removed {
             attempt: before,
             at,
         },
     );
-    solo.say(9, 2, Said::Removed { attempt, at });
+    solo.say(9, 2, Msg::Removed { attempt, at });
     assert_eq!(solo.raft.role(), Role::PreCandidate);
     solo.say(1, 2, append((2, 2), 2, 1, &[]));
-    solo.say(2, 2, Said::Removed { attempt, at });
+    solo.say(2, 2, Msg::Removed { attempt, at });
     solo.tick(1000);
-    assert!(!solo.drain().sent.is_empty(), "it stands again");
+    assert!(!solo.drain().sent.is_empty(), "it campaigns again");
 }
 
 /// An uncommitted removal may be reverted, so no notice is sent.
 #[test]
-fn nobody_is_told_before_the_removal_is_committed() {
+fn no_notice_before_the_removal_is_committed() {
     let log = [
         (1, Item::NoOp),
         (1, Item::Seats(voters(&[1, 2, 3]))),
         (1, Item::NoOp),
     ];
     let (last, attempt, granted) = ((1, 1), 7, false);
-    let asked = Said::PreVote { last, attempt };
-    let refused = Said::PreVoteReply { attempt, granted };
+    let asked = Msg::PreVote { last, attempt };
+    let refused = Msg::PreVoteReply { attempt, granted };
     let past = Past::new(1).voters(&[1, 2, 3, 4]).items(&log);
     let mut solo = past.clone().commit(1).start();
     assert_eq!(solo.say(4, 1, asked.clone()).sent, [(4, 1, refused)]);
     let mut solo = past.commit(2).start();
     let at = (2, 1);
-    let told = Said::Removed { attempt, at };
+    let told = Msg::Removed { attempt, at };
     assert_eq!(solo.say(4, 1, asked.clone()).sent, [(4, 1, told)]);
     // A member gets a plain refusal.
-    let refused = Said::PreVoteReply { attempt, granted };
+    let refused = Msg::PreVoteReply { attempt, granted };
     assert_eq!(solo.say(3, 1, asked).sent, [(3, 1, refused)]);
 }
 
@@ -117,11 +117,11 @@ fn nobody_is_told_before_the_removal_is_committed() {
 fn silent_node_still_votes_and_follows() {
     let (mut solo, attempt) = asker();
     let at = (3, 2);
-    solo.say(1, 2, Said::Removed { attempt, at });
-    let outcome = solo.say(2, 3, Said::Vote { last: (3, 2) });
-    assert_eq!(outcome.sent, [(2, 3, Said::VoteReply(true))]);
+    solo.say(1, 2, Msg::Removed { attempt, at });
+    let outcome = solo.say(2, 3, Msg::Vote { last: (3, 2) });
+    assert_eq!(outcome.sent, [(2, 3, Msg::VoteReply(true))]);
     let members = Item::Seats(voters(&[1, 2, 4]));
     solo.say(2, 3, append((2, 2), 2, 1, &[(2, Item::NoOp), (3, members)]));
     solo.pass(1000);
-    solo.stand();
+    solo.start_pre_vote();
 }

@@ -10,11 +10,11 @@ use raft_core::error::ReconfigureError;
 use raft_core::{Change, DropReason, Event, GroupId, Incarnation, LogIndex, Role, Standing};
 
 use crate::support::past::{Item, Past, STICKINESS_MICROS, identity, voters};
-use crate::support::solo::{Said, ack, append};
+use crate::support::solo::{Msg, ack, append};
 use crate::support::{self, Machine, World, config};
 
 #[test]
-fn election_asks_before_it_disturbs() {
+fn election_begins_with_a_pre_vote() {
     let mut solo = Past::new(1).log(&[1]).start();
     solo.wake();
     let outcome = solo.drain();
@@ -22,7 +22,7 @@ fn election_asks_before_it_disturbs() {
         outcome
             .sent
             .iter()
-            .all(|(_, term, said)| *term == 1 && matches!(said, Said::PreVote { .. }))
+            .all(|(_, term, msg)| *term == 1 && matches!(msg, Msg::PreVote { .. }))
     );
     assert_eq!(outcome.sent.len(), 2);
     assert_eq!((solo.term(), solo.vote()), (1, None));
@@ -43,8 +43,8 @@ fn leader_without_a_quorum_steps_down_and_is_silent() {
             solo.wake();
             solo.drain()
         };
-        for said in outcome.to(2) {
-            if let Said::Append { round, .. } = said {
+        for msg in outcome.to(2) {
+            if let Msg::Append { round, .. } = msg {
                 solo.say(2, 1, ack(1, round));
             }
         }
@@ -83,20 +83,20 @@ fn stickiness_is_a_constant_of_the_group() {
     solo.pass(400);
     solo.say(1, 3, append((0, 0), 0, 1, &[]));
     solo.pass(399);
-    assert!(solo.say(3, 4, Said::Vote { last: (0, 0) }).is_silent());
+    assert!(solo.say(3, 4, Msg::Vote { last: (0, 0) }).is_silent());
     solo.tick(0);
     assert_eq!(
         solo.raft.role(),
         Role::Follower,
-        "nor does it stand itself earlier"
+        "nor does it campaign earlier"
     );
     solo.pass(1);
-    let outcome = solo.say(3, 4, Said::Vote { last: (0, 0) });
-    assert_eq!(outcome.sent, [(3, 4, Said::VoteReply(true))]);
+    let outcome = solo.say(3, 4, Msg::Vote { last: (0, 0) });
+    assert_eq!(outcome.sent, [(3, 4, Msg::VoteReply(true))]);
 }
 
 #[test]
-fn stickiness_of_the_founder_travels_in_the_configuration() {
+fn stickiness_of_the_bootstrap_node_is_replicated() {
     let mut world = World::group(2);
     world.crash(1);
     let now = world.now;
@@ -106,7 +106,7 @@ fn stickiness_of_the_founder_travels_in_the_configuration() {
     // Within it the second node refuses a pre-vote, after it it would grant.
     let mut solo = Past::new(2).term(1).start();
     solo.say(1, 1, append((0, 0), 0, 1, &[]));
-    let ask = |attempt| Said::PreVote {
+    let ask = |attempt| Msg::PreVote {
         last: (0, 0),
         attempt,
     };
@@ -114,30 +114,30 @@ fn stickiness_of_the_founder_travels_in_the_configuration() {
     let outcome = solo.say(3, 1, ask(1));
     assert_eq!(
         outcome.sent,
-        [(3, 1, Said::PreVoteReply { attempt, granted })]
+        [(3, 1, Msg::PreVoteReply { attempt, granted })]
     );
     solo.pass(100);
     let (attempt, granted) = (2, true);
     let outcome = solo.say(3, 1, ask(2));
     assert_eq!(
         outcome.sent,
-        [(3, 1, Said::PreVoteReply { attempt, granted })]
+        [(3, 1, Msg::PreVoteReply { attempt, granted })]
     );
 }
 
 #[test]
-fn leader_helps_nobody_to_replace_it() {
+fn leader_refuses_pre_votes() {
     let mut solo = Past::new(1).establish();
     let (last, attempt, granted) = ((9, 1), 1, false);
-    let outcome = solo.say(2, 1, Said::PreVote { last, attempt });
+    let outcome = solo.say(2, 1, Msg::PreVote { last, attempt });
     assert_eq!(
         outcome.sent,
-        [(2, 1, Said::PreVoteReply { attempt, granted })]
+        [(2, 1, Msg::PreVoteReply { attempt, granted })]
     );
-    let outcome = solo.say(2, 5, Said::PreVote { last, attempt });
+    let outcome = solo.say(2, 5, Msg::PreVote { last, attempt });
     assert_eq!(
         outcome.sent,
-        [(2, 1, Said::PreVoteReply { attempt, granted })]
+        [(2, 1, Msg::PreVoteReply { attempt, granted })]
     );
     assert!(solo.raft.is_leader());
 }
@@ -147,14 +147,14 @@ fn restored_node_behaves_as_if_a_leader_had_just_been_heard() {
     let mut solo = Past::new(2).term(3).restart();
     solo.drain();
     let (last, attempt, granted) = ((0, 0), 1, false);
-    let outcome = solo.say(3, 3, Said::PreVote { last, attempt });
+    let outcome = solo.say(3, 3, Msg::PreVote { last, attempt });
     assert_eq!(
         outcome.sent,
-        [(3, 3, Said::PreVoteReply { attempt, granted })]
+        [(3, 3, Msg::PreVoteReply { attempt, granted })]
     );
-    let outcome = solo.say(3, 3, Said::Vote { last });
-    assert_eq!(outcome.sent, [(3, 3, Said::VoteReply(false))]);
-    assert!(solo.say(3, 4, Said::Vote { last }).is_silent());
+    let outcome = solo.say(3, 3, Msg::Vote { last });
+    assert_eq!(outcome.sent, [(3, 3, Msg::VoteReply(false))]);
+    assert!(solo.say(3, 4, Msg::Vote { last }).is_silent());
     solo.tick(99);
     assert_eq!(solo.raft.role(), Role::Follower);
 }
@@ -199,14 +199,14 @@ fn change_of_voters_passes_through_a_joint_configuration() {
         .unwrap();
     assert!(!solo.raft.is_joint(), "a learner does not vote");
     solo.drain();
-    solo.level();
+    solo.catch_up_all();
     solo.raft
         .reconfigure(&[Change::Promote(NodeId::new(4))])
         .unwrap();
     assert!(solo.raft.is_joint());
     solo.drain();
-    solo.level();
-    solo.level();
+    solo.catch_up_all();
+    solo.catch_up_all();
     assert!(!solo.raft.is_joint(), "and the leader ends it");
     let standings: Vec<_> = solo.raft.members().map(|seat| seat.standing).collect();
     assert_eq!(standings, [Standing::Voter; 4]);
@@ -250,7 +250,7 @@ fn old_and_new_members_together_are_bounded() {
 }
 
 #[test]
-fn group_has_a_name_of_its_own_and_one_founder() {
+fn bootstrap_creates_a_unique_group_of_one() {
     let found = |seed| Machine::found(config(1), vec![0; 4096], seed, Instant::ZERO).unwrap();
     let (one, other) = (found(1), found(2));
     assert_ne!(one.group(), other.group());
@@ -261,7 +261,7 @@ fn group_has_a_name_of_its_own_and_one_founder() {
 }
 
 #[test]
-fn joiner_has_no_vote_until_a_configuration_names_its_life() {
+fn joiner_has_no_vote_until_a_configuration_lists_its_incarnation() {
     let now = Instant::from_micros(5);
     let mut raft = Machine::join(config(2), GroupId::new(77), vec![0; 4096], 3, now).unwrap();
     assert!(!raft.is_voter());
@@ -303,35 +303,35 @@ fn frames_of_another_group_or_in_the_own_name_are_dropped() {
 }
 
 #[test]
-fn answer_of_a_stranger_does_not_count() {
+fn reply_of_a_non_member_does_not_count() {
     let mut solo = Past::new(1).start();
-    let attempt = solo.stand();
+    let attempt = solo.start_pre_vote();
     let granted = true;
-    let outcome = solo.say(9, 0, Said::PreVoteReply { attempt, granted });
+    let outcome = solo.say(9, 0, Msg::PreVoteReply { attempt, granted });
     assert_eq!(outcome.dropped(), Some(DropReason::Stranger));
     assert_eq!(solo.raft.role(), Role::PreCandidate);
-    solo.say(2, 0, Said::PreVoteReply { attempt, granted });
-    let outcome = solo.say(9, 1, Said::VoteReply(true));
+    solo.say(2, 0, Msg::PreVoteReply { attempt, granted });
+    let outcome = solo.say(9, 1, Msg::VoteReply(true));
     assert_eq!(outcome.dropped(), Some(DropReason::Stranger));
     assert_eq!(solo.raft.role(), Role::Candidate);
 }
 
 /// Only the incarnation in the configuration has a vote. Another one does not know its promises.
 #[test]
-fn vote_of_another_life_does_not_count() {
+fn vote_of_another_incarnation_does_not_count() {
     let mut solo = Past::new(1).start();
-    let attempt = solo.stand();
+    let attempt = solo.start_pre_vote();
     let granted = true;
-    solo.say(2, 0, Said::PreVoteReply { attempt, granted });
+    solo.say(2, 0, Msg::PreVoteReply { attempt, granted });
     assert_eq!(solo.raft.role(), Role::Candidate);
     let now = solo.now;
-    Said::VoteReply(true).with(2, 1, 9, |mut message| {
+    Msg::VoteReply(true).with(2, 1, 9, |mut message| {
         message.incarnation = Incarnation::new(99);
         solo.take(now, 2, message);
     });
     assert_eq!(solo.drain().dropped(), Some(DropReason::Stranger));
     assert_eq!(solo.raft.role(), Role::Candidate);
-    solo.say(2, 1, Said::VoteReply(true));
+    solo.say(2, 1, Msg::VoteReply(true));
     assert_eq!(solo.raft.role(), Role::Leader);
 }
 

@@ -19,11 +19,11 @@ use raft_core::{
 };
 
 use crate::support::past::{Past, command, commands, identity};
-use crate::support::solo::{Said, Solo, ack, append, chunk, reject};
+use crate::support::solo::{Msg, Solo, ack, append, chunk, reject};
 use crate::support::{self, config};
 
-fn piece_of(last: (u64, u32), data: &[u8], offset: u64, size: u64) -> Said {
-    let Said::Chunk {
+fn piece_of(last: (u64, u32), data: &[u8], offset: u64, size: u64) -> Msg {
+    let Msg::Chunk {
         round,
         configuration,
         ..
@@ -32,7 +32,7 @@ fn piece_of(last: (u64, u32), data: &[u8], offset: u64, size: u64) -> Said {
         unreachable!()
     };
     let data = data.to_vec();
-    Said::Chunk {
+    Msg::Chunk {
         last,
         size,
         offset,
@@ -42,8 +42,8 @@ fn piece_of(last: (u64, u32), data: &[u8], offset: u64, size: u64) -> Said {
     }
 }
 
-fn stored(index: u64, stored: u64) -> Said {
-    Said::Ack {
+fn stored(index: u64, stored: u64) -> Msg {
+    Msg::Ack {
         verified: 0,
         round: 1,
         reject: None,
@@ -52,10 +52,10 @@ fn stored(index: u64, stored: u64) -> Said {
 }
 
 /// Delivers a message, and checks that it is dropped for this reason with no other effect.
-fn is_dropped(solo: &mut Solo, from: u64, term: u32, said: Said, reason: DropReason) {
+fn is_dropped(solo: &mut Solo, from: u64, term: u32, msg: Msg, reason: DropReason) {
     let (last, commit, own) = (solo.last(), solo.commit(), solo.term());
-    let outcome = solo.say(from, term, said.clone());
-    assert_eq!(outcome.dropped(), Some(reason), "{said:?}");
+    let outcome = solo.say(from, term, msg.clone());
+    assert_eq!(outcome.dropped(), Some(reason), "{msg:?}");
     assert_eq!(
         (solo.last(), solo.commit(), solo.term()),
         (last, commit, own)
@@ -70,14 +70,14 @@ fn snapshot_bytes_are_supplied_by_the_driver() {
     solo.hear(2, 2, &reject(0, 1, 5, (0, 0)));
     let transmit = solo.raft.poll_transmit(solo.now, Ready::All).unwrap();
     let Body::Chunk(chunk) = transmit.message.body else {
-        panic!("a piece");
+        panic!("a chunk");
     };
     assert_eq!((chunk.offset, chunk.data), (0, ChunkData::Wanted(100)));
     assert_eq!(chunk.snapshot, solo.raft.snapshot());
 }
 
 #[test]
-fn piece_is_acknowledged_when_it_is_stored() {
+fn chunk_is_acknowledged_when_it_is_stored() {
     let mut solo = Past::new(2).term(1).start();
     let (now, mut receipt) = (solo.now, None);
     piece_of((9, 1), b"ab", 0, 4).with(1, 1, 0, |message| {
@@ -145,10 +145,10 @@ fn terms_near_the_top_are_dropped() {
         let mut solo = Past::new(2).term(3).start();
         let reason = DropReason::TermTooHigh;
         is_dropped(&mut solo, 1, term, append((0, 0), 0, 1, &[]), reason);
-        is_dropped(&mut solo, 1, term, Said::VoteReply(false), reason);
+        is_dropped(&mut solo, 1, term, Msg::VoteReply(false), reason);
     }
     let mut solo = Past::new(2).term(3).start();
-    solo.say(1, 3 + (1 << 24), Said::VoteReply(false));
+    solo.say(1, 3 + (1 << 24), Msg::VoteReply(false));
     assert_eq!(solo.term(), 3 + (1 << 24));
 }
 
@@ -163,9 +163,9 @@ fn last_term_has_no_election() {
 
 #[test]
 fn acknowledgements_of_what_does_not_exist_are_dropped() {
-    for said in [ack(2, 1), ack(u64::MAX, 1), ack(1, 99)] {
+    for msg in [ack(2, 1), ack(u64::MAX, 1), ack(1, 99)] {
         let mut solo = Past::new(1).lead();
-        is_dropped(&mut solo, 2, 1, said, DropReason::BeyondLog);
+        is_dropped(&mut solo, 2, 1, msg, DropReason::BeyondLog);
         assert_eq!(solo.raft.matched(NodeId::new(2)), Some(LogIndex::ZERO));
     }
 }
@@ -192,9 +192,9 @@ fn appends_that_contradict_themselves_are_dropped() {
         append((2, 1), 0, 1, &[(9, command(3, 9))]),
         append((2, 1), 0, 1, &[(0, command(3, 0))]),
     ];
-    for said in cases {
+    for msg in cases {
         let mut solo = Past::new(2).log(&[1, 1]).term(2).start();
-        is_dropped(&mut solo, 1, 2, said, DropReason::Malformed);
+        is_dropped(&mut solo, 1, 2, msg, DropReason::Malformed);
     }
     // Whole entries before the contradiction count.
     let mut solo = Past::new(2).log(&[1, 1]).term(2).start();
@@ -226,11 +226,11 @@ fn bytes_that_are_no_entries_are_dropped() {
 }
 
 #[test]
-fn pieces_that_do_not_fit_their_snapshot_are_dropped() {
+fn chunks_that_do_not_fit_their_snapshot_are_dropped() {
     for (offset, size) in [(2, 3), (u64::MAX, u64::MAX), (5, 4)] {
         let mut solo = Past::new(2).term(1).start();
-        let said = piece_of((9, 1), b"ab", offset, size);
-        is_dropped(&mut solo, 1, 1, said, DropReason::Malformed);
+        let msg = piece_of((9, 1), b"ab", offset, size);
+        is_dropped(&mut solo, 1, 1, msg, DropReason::Malformed);
     }
 }
 
@@ -238,8 +238,8 @@ fn pieces_that_do_not_fit_their_snapshot_are_dropped() {
 fn second_leader_of_a_term_is_dropped() {
     let mut solo = Past::new(2).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 0, 1, &[]));
-    let said = append((0, 0), 1, 1, &[(1, command(1, 9))]);
-    is_dropped(&mut solo, 3, 1, said.clone(), DropReason::SecondLeader);
+    let msg = append((0, 0), 1, 1, &[(1, command(1, 9))]);
+    is_dropped(&mut solo, 3, 1, msg.clone(), DropReason::SecondLeader);
     is_dropped(
         &mut solo,
         3,
@@ -249,7 +249,7 @@ fn second_leader_of_a_term_is_dropped() {
     );
     assert_eq!(solo.raft.leader(), Some(NodeId::new(1)));
     let mut leader = Past::new(1).establish();
-    is_dropped(&mut leader, 3, 1, said, DropReason::SecondLeader);
+    is_dropped(&mut leader, 3, 1, msg, DropReason::SecondLeader);
     is_dropped(
         &mut leader,
         3,
@@ -270,7 +270,7 @@ fn conflict_below_the_commit_is_dropped() {
     let reason = DropReason::ConflictBelowCommit;
     let overwrite = append((1, 1), 0, 1, &[(2, command(2, 2))]);
     let mut solo = committed();
-    solo.say(3, 2, Said::VoteReply(false));
+    solo.say(3, 2, Msg::VoteReply(false));
     is_dropped(&mut solo, 3, 2, overwrite, reason);
     is_dropped(&mut solo, 3, 2, append((2, 2), 0, 1, &[]), reason);
     // Above it another entry may come.

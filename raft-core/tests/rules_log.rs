@@ -7,7 +7,7 @@ use raft_core::error::{CompactError, ProposeError, RestoreError};
 use raft_core::{Committed, Event, LogIndex, Recovered, Role};
 
 use crate::support::past::{Item, Past, command, commands, voters};
-use crate::support::solo::{Said, Solo, ack, append, reject};
+use crate::support::solo::{Msg, Solo, ack, append, reject};
 
 /// Fills a leader's window with proposals of these lengths, one after the other.
 fn fill(solo: &mut Solo, lengths: &[usize]) -> u64 {
@@ -56,7 +56,7 @@ fn nothing_is_compacted_that_was_not_delivered() {
 }
 
 #[test]
-fn entries_stay_whole_as_the_ring_goes_round() {
+fn entries_stay_whole_as_the_ring_wraps() {
     let mut solo = Past::new(1).window(4096).establish();
     let (mut sent, mut turns) = (0_u64, 0);
     for number in 0..600_u32 {
@@ -65,7 +65,7 @@ fn entries_stay_whole_as_the_ring_goes_round() {
             match solo.raft.propose(&payload) {
                 Ok(id) => break id,
                 Err(ProposeError::Full) => {
-                    solo.level();
+                    solo.catch_up_all();
                     let delivered = solo.raft.delivered();
                     // Keep some entries, so that the ring is not reset each time.
                     solo.raft
@@ -83,8 +83,8 @@ fn entries_stay_whole_as_the_ring_goes_round() {
             Some((id, &payload[..]))
         );
         drop(write);
-        for said in solo.drain().to(2) {
-            if let Said::Append { prev, entries, .. } = said {
+        for msg in solo.drain().to(2) {
+            if let Msg::Append { prev, entries, .. } = msg {
                 sent = sent.max(prev.0 + entries.len() as u64);
             }
         }
@@ -118,7 +118,7 @@ fn proposals_leave_room_for_sixteen_elections_and_two_configurations() {
 }
 
 #[test]
-fn node_without_room_for_office_does_not_campaign_and_says_so() {
+fn node_without_room_to_lead_does_not_campaign_and_reports_it() {
     let mut solo = Past::new(1).window(2048).establish();
     let mut last = (fill(&mut solo, &[10, 0]), 1);
     // A later leader takes the reserve too.
@@ -145,7 +145,7 @@ fn node_without_room_for_office_does_not_campaign_and_says_so() {
     solo.say(2, 2, append(last, last.0, round + 1, &[]));
     solo.raft.compact(solo.raft.delivered(), 0, 0).unwrap();
     solo.drain();
-    solo.stand();
+    solo.start_pre_vote();
 }
 
 #[test]
@@ -248,8 +248,8 @@ fn leader_sends_what_fits_a_frame() {
     let counts: Vec<usize> = outcome
         .to(2)
         .iter()
-        .map(|said| match said {
-            Said::Append { entries, .. } => entries.len(),
+        .map(|msg| match msg {
+            Msg::Append { entries, .. } => entries.len(),
             _ => 0,
         })
         .collect();

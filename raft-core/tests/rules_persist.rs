@@ -8,7 +8,7 @@ use raft_core::error::{HandleError, RestoreError};
 use raft_core::{Event, LogIndex, Recovered, Role};
 
 use crate::support::past::{Item, Past, commands, encode_entries, identity, record_header, voters};
-use crate::support::solo::{Said, Solo, ack, append};
+use crate::support::solo::{Msg, Solo, ack, append};
 use crate::support::{self, Machine};
 
 /// A follower with three durable entries and two that are not.
@@ -26,7 +26,7 @@ fn pre_vote_may_precede_the_write() {
     solo.tick(0);
     let sent = solo.sends();
     assert_eq!(sent.len(), 2);
-    assert!(matches!(sent[0].2, Said::PreVote { last: (5, 1), .. }));
+    assert!(matches!(sent[0].2, Msg::PreVote { last: (5, 1), .. }));
     assert_eq!(solo.durable(), 3);
 }
 
@@ -38,7 +38,7 @@ fn vote_request_waits_for_term_vote_and_the_claimed_tail() {
     solo.tick(0);
     solo.sends();
     let (attempt, granted) = (solo.attempt(), true);
-    solo.hear(3, 1, &Said::PreVoteReply { attempt, granted });
+    solo.hear(3, 1, &Msg::PreVoteReply { attempt, granted });
     assert_eq!(solo.raft.role(), Role::Candidate);
     assert_eq!(solo.sends(), []);
     solo.finish_write(early);
@@ -47,19 +47,19 @@ fn vote_request_waits_for_term_vote_and_the_claimed_tail() {
     let write = solo.take_write().unwrap();
     assert_eq!(solo.sends(), []);
     solo.finish_write(write);
-    let asked = Said::Vote { last: (5, 1) };
+    let asked = Msg::Vote { last: (5, 1) };
     assert_eq!(solo.sends(), [(2, 2, asked.clone()), (3, 2, asked)]);
 }
 
 #[test]
-fn nobody_leads_before_term_vote_and_tail_are_durable() {
+fn no_leader_before_term_vote_and_tail_are_durable() {
     let mut solo = with_a_volatile_tail();
     solo.tick(0);
     solo.sends();
     let (attempt, granted) = (solo.attempt(), true);
-    solo.hear(3, 1, &Said::PreVoteReply { attempt, granted });
+    solo.hear(3, 1, &Msg::PreVoteReply { attempt, granted });
     for peer in [2, 3] {
-        solo.hear(peer, 2, &Said::VoteReply(true));
+        solo.hear(peer, 2, &Msg::VoteReply(true));
     }
     assert_eq!(solo.raft.role(), Role::Candidate);
     assert!(solo.store());
@@ -67,20 +67,20 @@ fn nobody_leads_before_term_vote_and_tail_are_durable() {
 }
 
 #[test]
-fn nothing_is_said_of_a_term_that_is_not_durable() {
-    for said in [
+fn nothing_is_sent_in_a_term_that_is_not_durable() {
+    for msg in [
         append((3, 1), 0, 1, &[]),
         append((9, 1), 0, 1, &[]),
-        Said::Vote { last: (9, 9) },
-        Said::VoteReply(false),
+        Msg::Vote { last: (9, 9) },
+        Msg::VoteReply(false),
     ] {
         let mut solo = Past::new(2).log(&[1, 1, 1]).start();
-        solo.hear(1, 4, &said);
+        solo.hear(1, 4, &msg);
         let (last, attempt) = ((9, 9), 1);
-        solo.hear(3, 4, &Said::PreVote { last, attempt });
-        assert_eq!(solo.sends(), [], "{said:?}");
+        solo.hear(3, 4, &Msg::PreVote { last, attempt });
+        assert_eq!(solo.sends(), [], "{msg:?}");
         assert!(solo.store());
-        assert!(!solo.sends().is_empty(), "{said:?}");
+        assert!(!solo.sends().is_empty(), "{msg:?}");
     }
 }
 
@@ -93,7 +93,7 @@ fn append_of_a_durable_term_may_precede_its_write() {
 }
 
 #[test]
-fn one_write_at_a_time_and_what_gathers_is_the_next() {
+fn changes_during_a_write_go_into_the_next() {
     let mut solo = Past::new(1).establish();
     for number in 0..3_u8 {
         solo.raft.propose(&[number]).unwrap();
@@ -120,7 +120,7 @@ fn dropped_write_is_offered_again() {
 }
 
 #[test]
-fn tickets_of_others_and_of_an_earlier_life_are_refused() {
+fn tickets_of_others_and_from_before_a_restart_are_refused() {
     // Each ticket is for a first write, so only the nonce, node or group tells them apart.
     let mut solo = Past::new(1).restart();
     let (old, _) = solo.take_write().unwrap();
@@ -194,7 +194,7 @@ fn write_says_what_stays_and_what_goes() {
 }
 
 #[test]
-fn first_write_and_the_one_after_a_compaction_begin_anew() {
+fn first_write_and_the_one_after_a_compaction_are_full_records() {
     let mut raft =
         Machine::found(support::config(1), vec![0; 4096], 9, clocks::Instant::ZERO).unwrap();
     assert!(raft.poll_persist().unwrap().begins_anew());
@@ -204,7 +204,11 @@ fn first_write_and_the_one_after_a_compaction_begin_anew() {
     assert!(write.begins_anew());
     assert_eq!(write.snapshot().map(|snapshot| snapshot.size), Some(5));
     assert_eq!((write.after().value(), write.last().value()), (2, 3));
-    assert_eq!(write.entries().count(), 1, "it stands for all before it");
+    assert_eq!(
+        write.entries().count(),
+        1,
+        "it replaces all earlier records"
+    );
 }
 
 #[test]
@@ -249,7 +253,7 @@ fn commit_rides_along_and_never_causes_a_write() {
 }
 
 #[test]
-fn any_prefix_of_a_batch_is_a_sound_past() {
+fn any_prefix_of_a_record_restores() {
     let past = Past::new(2).log(&[1, 1]).commit(1);
     let members = (3, Item::Seats(voters(&[1, 2, 4])));
     let entries = encode_entries(&[commands(3, &[2, 3]), vec![members]].concat());

@@ -31,7 +31,7 @@ fn entry_id() -> EntryId {
 }
 
 #[test]
-fn numbers_and_facts_return() {
+fn basic_types_round_trip() {
     assert_returns(GroupId::new(u64::MAX));
     assert_returns(Round::MAX);
     assert_returns(entry_id());
@@ -63,7 +63,7 @@ fn numbers_and_facts_return() {
 }
 
 #[test]
-fn messages_return() {
+fn messages_round_trip() {
     let (round, index) = (Round::new(1 << 40), LogIndex::new(12));
     assert_returns(PreVote {
         last: entry_id(),
@@ -107,7 +107,7 @@ fn messages_return() {
 }
 
 #[test]
-fn memberships_return() {
+fn memberships_round_trip() {
     use Standing::{Demoted, Incoming, Learner, Outgoing, Voter};
     for standing in [Learner, Voter, Incoming, Outgoing, Demoted] {
         assert_returns(Seat {
@@ -122,7 +122,7 @@ fn memberships_return() {
 }
 
 #[test]
-fn events_return() {
+fn events_round_trip() {
     let (from, term, index) = (NodeId::new(3), Term::new(4), LogIndex::new(5));
     assert_returns(Event::RoleChanged {
         role: Role::Leader,
@@ -153,7 +153,7 @@ fn a_configuration_can_be_shown() {
 }
 
 #[test]
-fn sessions_return() {
+fn sessions_round_trip() {
     use raft_core::session::{AnswerTooLong, BufferTooSmall, DecodeError, OutOfOrder};
     use raft_core::session::{Registered, Request, SessionId};
     let session = SessionId::new(u64::MAX);

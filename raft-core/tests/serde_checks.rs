@@ -34,7 +34,7 @@ fn edited<T: Serialize>(builder: ConfigBuilder, from: T, to: T) -> Option<Config
 }
 
 #[test]
-fn config_returns_with_every_setting() {
+fn config_round_trips_with_every_setting() {
     let ms = Duration::from_millis;
     let full = builder()
         .election_timeout(ms(300), ms(700))
@@ -87,7 +87,7 @@ fn quiescence_before_the_election_timeout_is_not_read() {
 }
 
 #[test]
-fn messages_with_entries_return() {
+fn messages_with_entries_round_trip() {
     // One command of term 2, with a payload of three bytes.
     let entries = Entries::from_bytes(&[2, 0, 0, 0, 3, 0, 0, 0, b'a', b'b', b'c']);
     let (commit, term, round) = (LogIndex::new(4), Term::new(2), Round::new(3));

@@ -306,7 +306,7 @@ fn a_registration_committed_twice_gives_one_session() {
 }
 
 #[test]
-fn entries_out_of_order_register_nobody() {
+fn registration_out_of_order_is_refused() {
     let mut machine = Machine::default();
     let session = machine.session(7);
     let before = machine.table.clone();
@@ -337,7 +337,7 @@ fn a_registration_applied_again_is_caught_if_its_session_was_evicted() {
 }
 
 #[test]
-fn a_client_that_leaves_gives_its_place_back() {
+fn closing_a_session_frees_its_slot() {
     let mut machine = Machine::default();
     let [one, two, three] = [1, 2, 3].map(|nonce| machine.session(nonce));
     assert!(machine.table.unregister(two, 2));

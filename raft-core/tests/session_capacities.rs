@@ -87,7 +87,7 @@ fn members_that_enlarge_at_one_index_stay_alike() {
 
 /// Why [`Sessions::restore`] refuses other capacities.
 #[test]
-fn members_that_enlarge_at_different_indexes_part() {
+fn members_that_enlarge_at_different_indexes_diverge() {
     let (early, mut late) = (small(1), small(1));
     let mut early = enlarged(&encoded(&early)).expect("larger in all");
     for (index, nonce) in [(5, 8), (6, 9)] {
@@ -100,7 +100,7 @@ fn members_that_enlarge_at_different_indexes_part() {
 }
 
 #[test]
-fn only_the_word_for_it_enlarges_and_nothing_makes_smaller() {
+fn only_restore_enlarged_enlarges_and_nothing_shrinks() {
     let (small, other) = (encoded(&small(1)), Err(DecodeError::OtherCapacities));
     assert_eq!(Large::new().restore(&small), other);
     let large = enlarged(&small).expect("larger in all");
@@ -114,7 +114,7 @@ fn only_the_word_for_it_enlarges_and_nothing_makes_smaller() {
 }
 
 #[test]
-fn smaller_tables_that_cannot_be_are_refused_with_the_reason() {
+fn invalid_smaller_tables_are_refused_with_the_reason() {
     let bytes = encoded(&small(1));
     let with = |place: usize, byte: u8| {
         let mut bytes = bytes.clone();

@@ -254,7 +254,7 @@ fn runner(cases: u32) -> TestRunner {
 }
 
 #[test]
-fn the_table_does_what_maps_do() {
+fn session_table_matches_the_model() {
     let saw = RefCell::new(BTreeSet::new());
     let steps = prop::collection::vec(step(), 0..80);
     let result = runner(2_000).run(&steps, |steps| {
@@ -360,7 +360,7 @@ fn any_bytes_are_refused_or_taken() {
 }
 
 #[test]
-fn tables_that_cannot_be_are_refused_with_the_reason() {
+fn invalid_tables_are_refused_with_the_reason() {
     let mut table = Table::new();
     for (index, nonce) in [(5, 1), (9, 2)] {
         table

@@ -8,21 +8,21 @@ use quorum::NodeId;
 use raft_core::{ConfigBuilder, LogIndex};
 
 use crate::support::past::{Item, Past};
-use crate::support::solo::{Said, Solo, ack, append, reject};
+use crate::support::solo::{Msg, Solo, ack, append, reject};
 use crate::support::{Frame, World};
 
 /// Whether a message carries entries or a snapshot chunk.
-fn is_loaded(said: &Said) -> bool {
-    match said {
-        Said::Append { entries, .. } => !entries.is_empty(),
-        Said::Hollow { runs, .. } => !runs.is_empty(),
-        Said::Chunk { .. } => true,
+fn is_loaded(msg: &Msg) -> bool {
+    match msg {
+        Msg::Append { entries, .. } => !entries.is_empty(),
+        Msg::Hollow { runs, .. } => !runs.is_empty(),
+        Msg::Chunk { .. } => true,
         _ => false,
     }
 }
 
 /// A heartbeat that node 2 answers and node 3 does not. Returns what node 3 is sent.
-fn beat(solo: &mut Solo) -> Vec<Said> {
+fn beat(solo: &mut Solo) -> Vec<Msg> {
     solo.tick(20);
     let outcome = solo.drain();
     let round = rounds(&outcome.to(2)).expect("a heartbeat");
@@ -34,9 +34,9 @@ fn beat(solo: &mut Solo) -> Vec<Said> {
     .concat()
 }
 
-fn rounds(said: &[Said]) -> Option<u64> {
-    let rounds = said.iter().filter_map(|said| match said {
-        Said::Append { round, .. } | Said::Hollow { round, .. } => Some(*round),
+fn rounds(msg: &[Msg]) -> Option<u64> {
+    let rounds = msg.iter().filter_map(|msg| match msg {
+        Msg::Append { round, .. } | Msg::Hollow { round, .. } => Some(*round),
         _ => None,
     });
     rounds.max()
@@ -44,7 +44,7 @@ fn rounds(said: &[Said]) -> Option<u64> {
 
 /// Proposes a command every 10 ms, while node 2 responds and node 3 is silent. Returns what node 3
 /// is sent.
-fn silence(solo: &mut Solo, millis: u64) -> Vec<Said> {
+fn silence(solo: &mut Solo, millis: u64) -> Vec<Msg> {
     let mut sent = Vec::new();
     for _ in 0..millis / 10 {
         solo.tick(10);
@@ -68,13 +68,13 @@ fn payloads_were_sent_for_ever_to_a_member_that_is_gone() {
     let before = silence(&mut solo, 130);
     assert!(before.iter().any(is_loaded));
     let after = silence(&mut solo, 5000);
-    let loaded = after.iter().filter(|said| is_loaded(said)).count();
+    let loaded = after.iter().filter(|msg| is_loaded(msg)).count();
     assert_eq!(loaded, 0, "of {} frames", after.len());
-    assert!(after.len() >= 250, "a contact with each heartbeat");
+    assert!(after.len() >= 250, "an empty append with each heartbeat");
     // Its answer brings what it lacks, the snapshot in this case.
-    let round = rounds(&after).expect("contacts");
+    let round = rounds(&after).expect("heartbeats");
     let sent = solo.say(3, solo.term(), reject(1, round, 2, (1, 1))).to(3);
-    assert_eq!(sent.iter().filter(|said| is_loaded(said)).count(), 1);
+    assert_eq!(sent.iter().filter(|msg| is_loaded(msg)).count(), 1);
 }
 
 /// A new leader does not know which members are up.
@@ -92,15 +92,12 @@ fn first_entries_were_repeated_with_each_heartbeat() {
     // A member that responds gets the entries at once.
     let term = solo.term();
     let outcome = solo.say(2, term, ack(20, 10));
-    assert_eq!(
-        outcome.to(2).iter().filter(|said| is_loaded(said)).count(),
-        1
-    );
+    assert_eq!(outcome.to(2).iter().filter(|msg| is_loaded(msg)).count(), 1);
     assert_eq!(outcome.to(3), []);
 }
 
 /// Node 1 leads, and has sent the first snapshot chunk to node 3.
-fn sending() -> (Solo, Vec<Said>) {
+fn sending() -> (Solo, Vec<Msg>) {
     let mut solo = Past::new(1).base(8, 1, &[7; 9000]).lead();
     let term = solo.term();
     let sent = solo.say(3, term, reject(0, 1, 8, (0, 0))).to(3);
@@ -108,10 +105,10 @@ fn sending() -> (Solo, Vec<Said>) {
 }
 
 #[test]
-fn piece_of_a_snapshot_was_repeated_to_a_member_that_is_gone() {
+fn chunk_was_repeated_to_a_member_that_is_gone() {
     let (mut solo, first) = sending();
     assert!(
-        matches!(first[..], [Said::Chunk { offset: 0, .. }]),
+        matches!(first[..], [Msg::Chunk { offset: 0, .. }]),
         "{first:?}"
     );
     for _ in 0..50 {
@@ -122,17 +119,17 @@ fn piece_of_a_snapshot_was_repeated_to_a_member_that_is_gone() {
     let term = solo.term();
     let sent = solo.say(3, term, reject(0, 51, 8, (0, 0))).to(3);
     assert!(
-        matches!(sent[..], [Said::Chunk { offset: 0, .. }]),
+        matches!(sent[..], [Msg::Chunk { offset: 0, .. }]),
         "{sent:?}"
     );
 }
 
 /// Responses to heartbeats that were sent before a chunk say nothing about it.
 #[test]
-fn piece_was_repeated_because_an_older_contact_was_answered() {
+fn chunk_was_repeated_because_an_older_heartbeat_was_answered() {
     let (mut solo, _) = sending();
     let term = solo.term();
-    let stored = |stored, round| Said::Ack {
+    let stored = |stored, round| Msg::Ack {
         verified: 0,
         round,
         reject: None,
@@ -144,7 +141,7 @@ fn piece_was_repeated_because_an_older_contact_was_answered() {
     }
     // The first chunk arrives after three heartbeats, followed by those heartbeats.
     let sent = solo.say(3, term, stored(4000, 1)).to(3);
-    assert!(matches!(sent[..], [Said::Chunk { offset: 4000, .. }]));
+    assert!(matches!(sent[..], [Msg::Chunk { offset: 4000, .. }]));
     for round in 2..=4 {
         assert_eq!(solo.say(3, term, reject(0, round, 8, (0, 0))).to(3), []);
     }
@@ -153,13 +150,13 @@ fn piece_was_repeated_because_an_older_contact_was_answered() {
     // This heartbeat was sent after the second chunk, which is lost.
     let sent = solo.say(3, term, reject(0, 5, 8, (0, 0))).to(3);
     assert!(
-        matches!(sent[..], [Said::Chunk { offset: 4000, .. }]),
+        matches!(sent[..], [Msg::Chunk { offset: 4000, .. }]),
         "{sent:?}"
     );
 }
 
 #[test]
-fn driver_was_asked_for_loans_to_a_member_that_is_gone() {
+fn entries_were_fetched_for_a_member_that_is_gone() {
     let lending: fn(ConfigBuilder) -> ConfigBuilder = |builder| builder.lending();
     let past = Past::new(1).log(&[1; 10]).commit(10).applied(10);
     let mut solo = past.set(lending).lead();
@@ -183,7 +180,7 @@ fn entries_were_repeated_to_a_witness_that_is_gone() {
     let mut solo = crate::support::witnesses::leader();
     silence(&mut solo, 130);
     let after = silence(&mut solo, 1000);
-    assert!(after.len() >= 50, "a contact with each heartbeat");
+    assert!(after.len() >= 50, "an empty append with each heartbeat");
     assert!(!after.iter().any(is_loaded), "{after:?}");
 }
 
@@ -306,5 +303,5 @@ fn entries_were_repeated_to_a_member_out_of_reach() {
     }
     let last = solo.last().0;
     let sent = solo.say(3, 1, ack(last - 1, 5)).to(3);
-    assert_eq!(sent.iter().filter(|said| is_loaded(said)).count(), 1);
+    assert_eq!(sent.iter().filter(|msg| is_loaded(msg)).count(), 1);
 }

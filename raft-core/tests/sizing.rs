@@ -189,7 +189,7 @@ fn formulas_hold() {
 
 /// The overhead of a write with one command.
 #[test]
-fn head_of_a_usual_record_is_short() {
+fn header_of_a_typical_record_is_short() {
     let mut raft = leader::<5>(BOARD);
     let now = Instant::from_micros(3_000_000);
     store(&mut raft, now);
@@ -202,7 +202,7 @@ fn head_of_a_usual_record_is_short() {
 /// needed.
 #[test]
 fn configuration_has_to_travel_beside_a_snapshot() {
-    let let_in = |frame| {
+    let add_member = |frame| {
         let chosen = Chosen { frame, ..BOARD };
         let mut raft = leader::<5>(chosen);
         let newcomer = Identity::new(NodeId::new(u64::MAX), Incarnation::new(u32::MAX));
@@ -215,12 +215,12 @@ fn configuration_has_to_travel_beside_a_snapshot() {
             ..BOARD
         }
         .configuration();
-    assert!(let_in(enough).is_ok());
-    let Err(ChangeError::SnapshotFrameTooSmall { needed }) = let_in(80) else {
+    assert!(add_member(enough).is_ok());
+    let Err(ChangeError::SnapshotFrameTooSmall { needed }) = add_member(80) else {
         panic!("two members do not fit so short a frame");
     };
     assert!(needed <= enough);
-    assert!(let_in(needed).is_ok());
+    assert!(add_member(needed).is_ok());
 }
 
 #[test]
@@ -288,7 +288,7 @@ fn snapshot_travels_in_full_frames() {
             assert_eq!(taken, Ok(None));
         }
     }
-    panic!("no piece was sent");
+    panic!("no chunk was sent");
 }
 
 /// 1234567 as 1,234,567.

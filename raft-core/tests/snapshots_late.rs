@@ -4,11 +4,11 @@ use quorum::NodeId;
 use raft_core::{Committed, Receipt};
 
 use crate::support::past::{Past, commands, encode_seats, voters};
-use crate::support::solo::{Said, Solo, ack, append};
+use crate::support::solo::{Msg, Solo, ack, append};
 
 /// A snapshot up to entry 5, in one chunk.
-fn piece(round: u64) -> Said {
-    Said::Chunk {
+fn piece(round: u64) -> Msg {
+    Msg::Chunk {
         last: (5, 1),
         size: 4,
         offset: 0,

@@ -190,7 +190,7 @@ impl Group {
     fn change(&mut self, changes: &[Change]) {
         let leader = Self::leader(&self.members).expect("there is one");
         let changed = self.members[leader].raft.reconfigure(changes);
-        changed.expect("nothing stands against it");
+        changed.expect("a valid change");
     }
 }
 
@@ -198,14 +198,20 @@ impl Group {
 /// snapshot, and the others fail while it starts to remove a member.
 fn life(third: fn(Identity) -> Change) -> Group {
     let window = || vec![0; WINDOW_BYTES];
-    let founder = Raft::found(config(1), window(), 1, Instant::ZERO).expect("room");
+    let first_node = Raft::found(config(1), window(), 1, Instant::ZERO).expect("room");
     let join = |node| {
-        let joined = Raft::join(config(node), founder.group(), window(), node, Instant::ZERO);
+        let joined = Raft::join(
+            config(node),
+            first_node.group(),
+            window(),
+            node,
+            Instant::ZERO,
+        );
         joined.expect("room")
     };
     let [two, three] = [2, 3].map(join);
     let names = [two.identity(), three.identity()];
-    let members = [founder, two, three].map(|raft| Member::new(raft, Vec::new()));
+    let members = [first_node, two, three].map(|raft| Member::new(raft, Vec::new()));
     let mut group = Group {
         members: members.into(),
         now: Instant::ZERO,
@@ -219,8 +225,8 @@ fn life(third: fn(Identity) -> Change) -> Group {
     });
     group.run_until(|members| members.iter().all(|member| !member.raft.is_joint()));
     group.propose(&["one", "two", "", "four"]);
-    let founder = &mut group.members[0].raft;
-    let compacted = founder.compact(founder.delivered(), 70_000, 0xdead_beef);
+    let first_node = &mut group.members[0].raft;
+    let compacted = first_node.compact(first_node.delivered(), 70_000, 0xdead_beef);
     compacted.expect("it was delivered");
     group.propose(&["five"]);
     group.members[1..]

@@ -7,7 +7,7 @@ use raft_core::{Change, Event, Role};
 
 use crate::support::World;
 use crate::support::past::{Past, commands, identity};
-use crate::support::solo::{Said, Solo, ack, append};
+use crate::support::solo::{Msg, Solo, ack, append};
 
 fn transfer(solo: &mut Solo, to: u64) -> Result<(), TransferError> {
     let done = solo.raft.transfer(solo.now, NodeId::new(to));
@@ -15,23 +15,23 @@ fn transfer(solo: &mut Solo, to: u64) -> Result<(), TransferError> {
     done
 }
 
-fn told(sent: &[(u64, u32, Said)]) -> Vec<u64> {
-    let told = sent.iter().filter(|(_, _, said)| *said == Said::TimeoutNow);
+fn told(sent: &[(u64, u32, Msg)]) -> Vec<u64> {
+    let told = sent.iter().filter(|(_, _, msg)| *msg == Msg::TimeoutNow);
     told.map(|(to, _, _)| *to).collect()
 }
 
 #[test]
-fn level_successor_is_told_at_once() {
+fn caught_up_target_gets_timeout_now_at_once() {
     let mut solo = Past::new(1).log(&[1]).establish();
     transfer(&mut solo, 3).unwrap();
     let term = solo.term();
-    assert_eq!(solo.drain().sent, [(3, term, Said::TimeoutNow)]);
+    assert_eq!(solo.drain().sent, [(3, term, Msg::TimeoutNow)]);
     assert_eq!(solo.raft.transferring_to(), Some(NodeId::new(3)));
     assert!(solo.drain().is_silent(), "once");
 }
 
 #[test]
-fn successor_is_brought_level_first() {
+fn target_catches_up_first() {
     let mut solo = Past::new(1).log(&[1]).establish();
     solo.raft.propose(b"x").unwrap();
     solo.drain();
@@ -43,7 +43,7 @@ fn successor_is_brought_level_first() {
 }
 
 #[test]
-fn order_to_stand_is_repeated_with_each_heartbeat() {
+fn timeout_now_is_repeated_with_each_heartbeat() {
     let mut solo = Past::new(1).log(&[1]).establish();
     transfer(&mut solo, 3).unwrap();
     solo.drain();
@@ -97,8 +97,8 @@ fn proposals_wait_until_the_transfer_is_over() {
     while solo.raft.transferring_to().is_some() {
         for peer in [2, 3] {
             let sent = solo.drain().sent;
-            let round = sent.iter().find_map(|(_, _, said)| match said {
-                Said::Append { round, .. } => Some(*round),
+            let round = sent.iter().find_map(|(_, _, msg)| match msg {
+                Msg::Append { round, .. } => Some(*round),
                 _ => None,
             });
             let Some(round) = round else { continue };
@@ -116,70 +116,70 @@ fn proposals_wait_until_the_transfer_is_over() {
 
 /// The target skips the pre-vote, and its vote requests override stickiness.
 #[test]
-fn successor_stands_at_once_and_nobody_is_sticky() {
+fn target_campaigns_at_once_and_overrides_stickiness() {
     let mut solo = Past::new(3).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
-    let sent = solo.say(1, 1, Said::TimeoutNow).sent;
-    let vote = Said::SuccessorVote { last: (1, 1) };
+    let sent = solo.say(1, 1, Msg::TimeoutNow).sent;
+    let vote = Msg::SuccessorVote { last: (1, 1) };
     assert_eq!(sent, [(1, 2, vote.clone()), (2, 2, vote.clone())]);
     assert_eq!(solo.raft.role(), Role::Candidate);
     let mut voter = Past::new(2).log(&[1]).start();
     voter.say(1, 1, append((1, 1), 1, 1, &[]));
-    let plain = Said::Vote { last: (1, 1) };
+    let plain = Msg::Vote { last: (1, 1) };
     assert_eq!(voter.say(3, 2, plain).sent, []);
     assert_eq!(
         voter.say(3, 2, vote.clone()).sent,
-        [(3, 2, Said::VoteReply(true))]
+        [(3, 2, Msg::VoteReply(true))]
     );
     // The old leader votes for it too.
     let mut old = Past::new(1).log(&[1]).establish();
     let (last, term) = (old.last(), old.term());
-    let vote = Said::SuccessorVote { last };
+    let vote = Msg::SuccessorVote { last };
     let sent = old.say(3, term + 1, vote).sent;
-    assert_eq!(sent, [(3, term + 1, Said::VoteReply(true))]);
+    assert_eq!(sent, [(3, term + 1, Msg::VoteReply(true))]);
 }
 
 /// `TimeoutNow` applies to one campaign. After that, stickiness applies again.
 #[test]
-fn failed_successor_asks_like_everybody() {
+fn failed_target_runs_an_ordinary_pre_vote() {
     let mut solo = Past::new(3).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
-    solo.say(1, 1, Said::TimeoutNow);
+    solo.say(1, 1, Msg::TimeoutNow);
     solo.pass(400);
     solo.tick(0);
     let sent = solo.drain().sent;
     assert_eq!(solo.raft.role(), Role::PreCandidate);
     assert!(
         sent.iter()
-            .all(|(_, _, said)| matches!(said, Said::PreVote { .. }))
+            .all(|(_, _, msg)| matches!(msg, Msg::PreVote { .. }))
     );
-    let outcome = solo.run_for_office();
-    let plain = |said: &Said| matches!(said, Said::Vote { .. });
+    let outcome = solo.become_candidate();
+    let plain = |msg: &Msg| matches!(msg, Msg::Vote { .. });
     assert!(
-        outcome.sent.iter().all(|(_, _, said)| plain(said)),
+        outcome.sent.iter().all(|(_, _, msg)| plain(msg)),
         "{outcome:?}"
     );
     assert!(!outcome.sent.is_empty());
 }
 
 #[test]
-fn order_of_who_does_not_lead_is_ignored() {
+fn timeout_now_from_a_non_leader_is_ignored() {
     for (from, term) in [(2, 1), (1, 0)] {
         let mut solo = Past::new(3).log(&[1]).start();
         solo.say(1, 1, append((1, 1), 1, 1, &[]));
-        let outcome = solo.say(from, term, Said::TimeoutNow);
+        let outcome = solo.say(from, term, Msg::TimeoutNow);
         assert_eq!((solo.raft.role(), solo.term()), (Role::Follower, 1));
         assert_eq!(outcome.sent, []);
     }
     // A node without a vote cannot lead.
     let mut solo = Past::new(4).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
-    solo.say(1, 1, Said::TimeoutNow);
+    solo.say(1, 1, Msg::TimeoutNow);
     assert_eq!((solo.raft.role(), solo.term()), (Role::Follower, 1));
 }
 
 #[test]
-fn office_changes_hands_without_a_timeout() {
+fn leadership_moves_without_a_timeout() {
     let mut world = World::group(3);
     for to in [2, 3, 1, 2] {
         let leader = world.leader().unwrap();
@@ -231,7 +231,7 @@ fn leader_that_removed_itself_names_its_successor() {
 
 /// The same while the successor lags behind a majority that would let the leader go.
 #[test]
-fn removed_leader_left_before_its_successor_was_level() {
+fn removed_leader_left_before_its_successor_caught_up() {
     let mut solo = Past::new(1).voters(&[1, 2, 3, 4]).log(&[1]).establish();
     let term = solo.term();
     solo.raft
@@ -241,8 +241,8 @@ fn removed_leader_left_before_its_successor_was_level() {
     for _ in 0..5 {
         solo.tick(20);
         let sent = solo.drain().sent;
-        let round = sent.iter().find_map(|(_, _, said)| match said {
-            Said::Append { round, .. } => Some(*round),
+        let round = sent.iter().find_map(|(_, _, msg)| match msg {
+            Msg::Append { round, .. } => Some(*round),
             _ => None,
         });
         for peer in [2, 4] {
@@ -258,16 +258,16 @@ fn removed_leader_left_before_its_successor_was_level() {
 
 /// A node that cannot persist could not lead.
 #[test]
-fn successor_whose_disk_stalls_does_not_stand() {
+fn target_whose_disk_stalls_does_not_campaign() {
     let mut solo = Past::new(3).log(&[1]).start();
     solo.hear(1, 1, &append((1, 1), 1, 1, &commands(2, &[1])));
     let write = solo.take_write();
     assert!(write.is_some());
     solo.tick(1000);
     solo.hear(1, 1, &append((2, 1), 1, 2, &[]));
-    solo.hear(1, 1, &Said::TimeoutNow);
+    solo.hear(1, 1, &Msg::TimeoutNow);
     assert_eq!((solo.raft.role(), solo.term()), (Role::Follower, 1));
     solo.finish_write(write.expect("begun"));
-    solo.hear(1, 1, &Said::TimeoutNow);
+    solo.hear(1, 1, &Msg::TimeoutNow);
     assert_eq!((solo.raft.role(), solo.term()), (Role::Candidate, 2));
 }

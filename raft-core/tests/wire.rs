@@ -332,7 +332,7 @@ proptest! {
 /// The distance was computed modulo 2^64 and so came out small: a commit of 0 was read as one
 /// beyond all entries.
 #[test]
-fn commit_too_far_from_prev_is_left_unsaid() {
+fn commit_too_far_from_prev_is_omitted() {
     let far = 1_u64 << 31;
     for (prev, commit, stated) in [
         (0, far - 1, far - 1),

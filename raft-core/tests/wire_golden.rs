@@ -35,7 +35,7 @@ fn vectors() -> BTreeMap<&'static str, Vec<u8>> {
             .flat_map(|line| digits(line).split_whitespace());
         let bytes = bytes.map(|byte| u8::from_str_radix(byte, 16).expect("two hexadecimal digits"));
         let earlier = vectors.insert(name.trim(), bytes.collect());
-        assert!(earlier.is_none(), "{name} stands twice in the document");
+        assert!(earlier.is_none(), "{name} occurs twice in the document");
     }
     vectors
 }
@@ -276,12 +276,12 @@ fn every_kind_of_message_is_as_written() {
         // A build without witnesses clears that flag.
         written[1] = 1;
     }
-    assert_same("greeting", &greeting(), &written);
+    assert_same("greeting", &handshake(), &written);
     assert!(vectors.is_empty(), "nobody checks {:?}", vectors.keys());
 }
 
 /// The handshake that a node sends to its new leader.
-fn greeting() -> Vec<u8> {
+fn handshake() -> Vec<u8> {
     let mut solo = Past::new(2)
         .set(|config| config.commands_version(7))
         .start();
@@ -295,8 +295,8 @@ fn greeting() -> Vec<u8> {
         let draft = solo.raft.poll_draft(solo.now, Ready::All, &mut buffer);
         Some(draft.expect("fits")?.fill(0, &[])?.bytes.to_vec())
     });
-    let greeting = greetings.find(|frame| frame[0] >> 4 == 2);
-    greeting.expect("it greets its leader")
+    let handshake = greetings.find(|frame| frame[0] >> 4 == 2);
+    handshake.expect("it sends its leader a handshake")
 }
 
 fn config() -> Config {
@@ -320,7 +320,7 @@ fn write(raft: &mut Machine) -> Vec<u8> {
 fn records_are_as_written() {
     let mut vectors = vectors();
     vectors.retain(|name, _| name.starts_with("record"));
-    let mut raft = Machine::found(config(), vec![0; 2048], 7, Instant::ZERO).expect("founded");
+    let mut raft = Machine::found(config(), vec![0; 2048], 7, Instant::ZERO).expect("bootstrapped");
     let mut made = vec![("record-beginning", write(&mut raft))];
     raft.handle_timeout(Instant::ZERO).expect("alive");
     write(&mut raft);

@@ -8,7 +8,7 @@ use raft_core::{
 
 use crate::support::Frame;
 use crate::support::past::{Item, Past, identity, seats};
-use crate::support::solo::{Run, Said, ack, append, hollow};
+use crate::support::solo::{Msg, Run, ack, append, hollow};
 use crate::support::witnesses::{V, W, applied, group, kinds, leader, node, witness};
 
 // ----- availability -----
@@ -27,7 +27,7 @@ fn leader_and_witness_commit_while_the_other_member_is_away() {
 }
 
 #[test]
-fn level_group_survives_the_loss_of_either_full_member() {
+fn caught_up_group_survives_the_loss_of_either_full_member() {
     for lost in [1, 2] {
         let mut world = group();
         world.propose(b"before");
@@ -79,7 +79,7 @@ fn witness_keeps_configurations_whole_and_nothing_else() {
     assert_eq!(kinds(&mut world, 3), expected);
     let stored = world.host(3).journal.concat();
     let is_there = stored.windows(9).any(|bytes| bytes == b"a payload");
-    assert!(!is_there, "no payload reaches its medium");
+    assert!(!is_there, "no payload reaches its storage");
     assert_eq!(world.raft(3).commit(), world.raft(1).commit());
     assert_eq!(world.raft(3).delivered(), world.raft(1).delivered());
     assert_eq!(applied(&mut world, 3), Vec::<Vec<u8>>::new());
@@ -144,9 +144,9 @@ fn witness_is_told_of_nothing_that_its_leader_could_forget() {
     let (last, term) = (solo.last(), solo.term());
     solo.raft.propose(b"x").unwrap();
     let sent = solo.sends();
-    let is_told = |sent: &[(u64, u32, Said)]| {
-        let mut said = sent.iter().filter(|(to, _, _)| *to == 3);
-        said.any(|(_, _, said)| matches!(said, Said::Hollow { runs, .. } if !runs.is_empty()))
+    let is_told = |sent: &[(u64, u32, Msg)]| {
+        let mut msg = sent.iter().filter(|(to, _, _)| *to == 3);
+        msg.any(|(_, _, msg)| matches!(msg, Msg::Hollow { runs, .. } if !runs.is_empty()))
     };
     let others = sent.iter().filter(|(to, _, _)| *to == 2).count();
     assert_eq!(others, 1, "another member is told at once");
@@ -164,8 +164,8 @@ fn read_of_a_node_that_becomes_a_witness_fails() {
         let mut solo = Past::new(4).members(vec![]).start();
         solo.say(1, 1, hollow((0, 0), 0, 1, &[]));
         let _ticket = solo.raft.read(solo.now).expect("nothing is known yet");
-        let asked = solo.drain().to(1).into_iter().find_map(|said| match said {
-            Said::ReadRequest { nonce, number } => Some((nonce, number)),
+        let asked = solo.drain().to(1).into_iter().find_map(|msg| match msg {
+            Msg::ReadRequest { nonce, number } => Some((nonce, number)),
             _ => None,
         });
         let (nonce, number) = asked.expect("it asks the leader");
@@ -174,7 +174,7 @@ fn read_of_a_node_that_becomes_a_witness_fails() {
             solo.say(
                 1,
                 1,
-                Said::ReadReply {
+                Msg::ReadReply {
                     nonce,
                     number,
                     index,
@@ -198,7 +198,7 @@ fn read_of_a_node_that_becomes_a_witness_fails() {
 }
 
 #[test]
-fn witness_does_not_stand_whatever_happens() {
+fn witness_never_campaigns() {
     let mut solo = witness(&[1, 1]).start();
     assert_eq!(solo.raft.campaign(solo.now), Err(CampaignError::Witness));
     solo.tick(10_000);
@@ -206,7 +206,7 @@ fn witness_does_not_stand_whatever_happens() {
     assert_eq!(solo.raft.role(), Role::Follower);
     let round = hollow((2, 1), 2, 1, &[]);
     solo.say(1, 1, round);
-    let outcome = solo.say(1, 1, Said::TimeoutNow);
+    let outcome = solo.say(1, 1, Msg::TimeoutNow);
     assert_eq!(outcome.dropped(), Some(DropReason::IsWitness));
     assert_eq!(outcome.sent, []);
     assert_eq!(solo.raft.role(), Role::Follower);
@@ -216,14 +216,14 @@ fn witness_does_not_stand_whatever_happens() {
 fn witness_votes_by_index_and_term() {
     for (last, granted) in [((1, 1), false), ((2, 1), true), ((1, 2), true)] {
         let mut solo = witness(&[1, 1]).start();
-        let outcome = solo.say(2, 3, Said::Vote { last });
-        let expected = [(2, 3, Said::VoteReply(granted))];
+        let outcome = solo.say(2, 3, Msg::Vote { last });
+        let expected = [(2, 3, Msg::VoteReply(granted))];
         assert_eq!(outcome.sent, expected, "for {last:?}");
     }
 }
 
 #[test]
-fn witness_refuses_reads_and_a_leader_does_not_hand_over_to_it() {
+fn witness_refuses_reads_and_is_no_transfer_target() {
     let mut solo = witness(&[1]).start();
     solo.say(1, 1, hollow((1, 1), 1, 1, &[]));
     assert_eq!(solo.raft.read(solo.now).err(), Some(ReadError::Witness));
@@ -332,7 +332,7 @@ fn run_of_a_quarter_of_a_billion_entries_costs_no_more_than_the_window() {
     assert!(started.elapsed().as_secs() < 5);
     assert!(solo.last().0 < 2048 / 8);
     assert_eq!(solo.commit(), solo.last().0);
-    assert!(matches!(outcome.to(1)[..], [Said::Ack { verified, .. }] if verified == solo.last().0));
+    assert!(matches!(outcome.to(1)[..], [Msg::Ack { verified, .. }] if verified == solo.last().0));
     // From far below what is compacted.
     let last = LogIndex::new(solo.last().0);
     solo.raft.compact(last, 0, 0).unwrap();
@@ -362,7 +362,7 @@ fn runs_that_contradict_themselves_are_dropped() {
 }
 
 #[test]
-fn conflicting_suffix_gives_way_on_a_witness_too() {
+fn conflicting_suffix_is_truncated_on_a_witness_too() {
     let mut solo = witness(&[1, 1, 1]).commit(1).start();
     solo.say(
         1,
@@ -371,7 +371,7 @@ fn conflicting_suffix_gives_way_on_a_witness_too() {
     );
     assert_eq!(solo.terms(), [1, 2, 3, 3]);
     let outcome = solo.say(1, 3, hollow((9, 3), 1, 2, &[]));
-    let Some(Said::Ack { reject, .. }) = outcome.to(1).pop() else {
+    let Some(Msg::Ack { reject, .. }) = outcome.to(1).pop() else {
         panic!("it answers");
     };
     assert_eq!(reject, Some((9, (4, 3))));

@@ -4,13 +4,13 @@ use raft_core::wire::{APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, FRAME_BYTES_MIN};
 use raft_core::{ENTRY_HEADER_BYTES, Event};
 
 use crate::support::past::{Past, STICKINESS_MICROS, encode_seats};
-use crate::support::solo::{Run, Said, ack, reject};
+use crate::support::solo::{Msg, Run, ack, reject};
 use crate::support::witnesses::{leader, two_and_one};
 
 /// The runs of entries in these messages.
-fn runs(sent: Vec<Said>) -> Vec<Vec<(u32, Run)>> {
-    let of = |said| match said {
-        Said::Hollow { runs, .. } => Some(runs),
+fn runs(sent: Vec<Msg>) -> Vec<Vec<(u32, Run)>> {
+    let of = |msg| match msg {
+        Msg::Hollow { runs, .. } => Some(runs),
         _ => None,
     };
     sent.into_iter().filter_map(of).collect()
@@ -35,7 +35,7 @@ fn heartbeat_tells_a_witness_nothing_that_its_leader_could_forget() {
     solo.raft.propose(b"x").unwrap();
     solo.tick(20);
     let sent = solo.sends().into_iter().filter(|(to, ..)| *to == 3);
-    assert_eq!(runs(sent.map(|(.., said)| said).collect()), [[]]);
+    assert_eq!(runs(sent.map(|(.., msg)| msg).collect()), [[]]);
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn leader_reports_a_frame_that_cannot_hold_the_snapshot_of_a_witness() {
     for (frame, fits) in [(exact, true), (exact - 1, false)] {
         let mut solo = past.clone().frame(frame).lead();
         let outcome = solo.say(3, 2, reject(0, 1, 5, (0, 0)));
-        let is_sent = matches!(outcome.to(3)[..], [Said::HollowChunk { .. }]);
+        let is_sent = matches!(outcome.to(3)[..], [Msg::HollowChunk { .. }]);
         let is_reported = outcome.events.contains(&Event::SnapshotFrameTooSmall);
         assert_eq!((is_sent, is_reported), (fits, !fits), "{frame} bytes");
     }

@@ -3,14 +3,14 @@
 use raft_core::{DropReason, Seat, Standing};
 
 use crate::support::past::{Past, seats};
-use crate::support::solo::{Run, Said, Solo, ack, hollow};
+use crate::support::solo::{Msg, Run, Solo, ack, hollow};
 
 const V: Standing = Standing::Voter;
 const W: Standing = Standing::Witness;
 
-fn is_told(sent: &[(u64, u32, Said)], witness: u64) -> bool {
-    let mut said = sent.iter().filter(|(to, _, _)| *to == witness);
-    said.any(|(_, _, said)| matches!(said, Said::Hollow { runs, .. } if !runs.is_empty()))
+fn is_told(sent: &[(u64, u32, Msg)], witness: u64) -> bool {
+    let mut msg = sent.iter().filter(|(to, _, _)| *to == witness);
+    msg.any(|(_, _, msg)| matches!(msg, Msg::Hollow { runs, .. } if !runs.is_empty()))
 }
 
 fn leader(members: Vec<Seat>) -> Solo {
@@ -28,8 +28,8 @@ fn witness_knew_more_than_a_majority_without_its_leader() {
     assert!(!is_told(&solo.sends(), 4), "one copy is not enough");
     let (last, term) = (solo.last(), solo.term());
     let outcome = solo.say(2, term, ack(last.0, 0));
-    let sent: Vec<Said> = outcome.to(4);
-    let is_told = |said: &Said| matches!(said, Said::Hollow { runs, .. } if !runs.is_empty());
+    let sent: Vec<Msg> = outcome.to(4);
+    let is_told = |msg: &Msg| matches!(msg, Msg::Hollow { runs, .. } if !runs.is_empty());
     assert!(sent.iter().any(is_told), "a second copy is: {sent:?}");
 }
 

@@ -5,7 +5,7 @@ use raft_core::Role;
 
 use crate::support::World;
 use crate::support::past::{Past, commands};
-use crate::support::solo::{Said, append};
+use crate::support::solo::{Msg, append};
 
 const DAY: Duration = Duration::from_millis(86_400_000);
 
@@ -50,7 +50,7 @@ fn write_begun_far_in_the_future_was_never_given_up() {
 
 /// One reading far in the past changes nothing, and neither do any number that are just late.
 #[test]
-fn leader_stays_in_office_when_its_clock_is_behind() {
+fn leader_stays_when_its_clock_is_behind() {
     let mut solo = Past::new(1).start();
     solo.now = solo.now.saturating_add(DAY);
     solo.win();
@@ -75,7 +75,7 @@ fn promise_ended_early_because_the_clock_went_back_and_forth() {
         solo.now = Instant::from_micros(millis * 1000);
         solo.tick(0);
     }
-    let vote = Said::Vote { last: (0, 0) };
+    let vote = Msg::Vote { last: (0, 0) };
     assert_eq!(
         solo.say(3, 4, vote.clone()).sent,
         [],
@@ -91,7 +91,7 @@ fn promise_ended_early_because_the_clock_went_back_and_forth() {
     );
     assert_eq!(solo.term(), 3);
     solo.pass(1);
-    assert_eq!(solo.say(3, 4, vote).sent, [(3, 4, Said::VoteReply(true))]);
+    assert_eq!(solo.say(3, 4, vote).sent, [(3, 4, Msg::VoteReply(true))]);
 }
 
 /// A driver reads the clock once for all calls of a turn.

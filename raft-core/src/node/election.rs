@@ -14,7 +14,7 @@
 //! A learner never campaigns, even if it has the newest log, so a group may need one node more than
 //! a majority. A node that is a learner by its own log, and a voter by the others', refuses its
 //! vote to candidates that lack its entries until their leader returns. Raft guarantees no progress
-//! in this case; see the test `learner_with_the_newest_log_is_needed_by_who_knows_it_as_a_voter`.
+//! in this case; see the test `learner_with_the_newest_log_blocks_an_election`.
 //!
 //! A group of one is not a special case: its own vote and entries count once they are durable.
 //!

@@ -6,14 +6,14 @@ use raft_core::{Change, Event, LogIndex, Ready, Standing};
 
 use super::MEMBERS;
 use super::past::{Past, commands, identity, seats};
-use super::solo::{Said, Solo, ack, append};
+use super::solo::{Msg, Solo, ack, append};
 
 /// Fills each bounded structure to its capacity.
 pub fn every_capacity_is_filled() {
     full_member_table();
     full_window();
     full_events();
-    full_guests();
+    full_non_members();
 }
 
 /// With a full member table, each input causes at most one message per member.
@@ -117,13 +117,13 @@ fn full_events() {
 }
 
 /// Only the two most recent non-members get a reply.
-fn full_guests() {
+fn full_non_members() {
     let mut solo = Past::new(2).term(5).start();
     for stranger in 10..30 {
         solo.hear(
             stranger,
             5,
-            &Said::PreVote {
+            &Msg::PreVote {
                 last: (0, 0),
                 attempt: 1,
             },
@@ -134,8 +134,8 @@ fn full_guests() {
 }
 
 /// On an idle node, no call changes anything.
-pub fn idle_calls_do_nothing(zoo: Vec<Solo>) {
-    for mut solo in zoo {
+pub fn idle_calls_do_nothing(sample_nodes: Vec<Solo>) {
+    for mut solo in sample_nodes {
         solo.drain();
         let before = solo.raft.clone();
         let offset = |index: u64| LogIndex::new(index);

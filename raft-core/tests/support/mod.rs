@@ -10,10 +10,10 @@
 pub mod bounds;
 pub mod cases;
 pub mod mixed;
+pub mod msg;
 pub mod past;
 pub mod promises;
 pub mod readers;
-pub mod said;
 pub mod solo;
 pub mod witnesses;
 
@@ -116,7 +116,7 @@ impl World {
             world.join(id, config(id), WINDOW);
             world.settle();
             let identity = world.raft(id).identity();
-            let leader = world.leader().expect("somebody leads");
+            let leader = world.leader().expect("a leader");
             world
                 .raft(leader)
                 .reconfigure(&[Change::AddLearner(identity)])
@@ -141,7 +141,7 @@ impl World {
             wire: VecDeque::new(),
             cut: Vec::new(),
         };
-        let raft = Machine::found(config(1), vec![0; WINDOW], 1, world.now).expect("founded");
+        let raft = Machine::found(config(1), vec![0; WINDOW], 1, world.now).expect("bootstrapped");
         world.hosts.push(Host::new(raft, config(1), WINDOW));
         let now = world.now;
         world.raft(1).handle_timeout(now).expect("alive");
@@ -330,7 +330,7 @@ impl World {
             host.events.push(event);
         }
         raft.check_invariants()
-            .unwrap_or_else(|law| panic!("node {id}: {law}\n{raft:#?}"));
+            .unwrap_or_else(|invariant| panic!("node {id}: {invariant}\n{raft:#?}"));
     }
 
     /// Persist, transmit, apply: what a driver does after every input.
@@ -356,7 +356,7 @@ impl World {
             .handle_message(now, from, message)
             .expect("never faulted");
         let other = twin.handle_frame(now, from, &frame.bytes);
-        assert_eq!(other.as_ref(), Ok(&piece), "read as it stands");
+        assert_eq!(other.as_ref(), Ok(&piece), "the frame is handled");
         assert!(twin == *raft, "the same state afterwards");
         if let Some(piece) = piece {
             if piece.offset() == 0 {
@@ -399,7 +399,7 @@ impl World {
     }
 
     pub fn propose(&mut self, payload: &[u8]) -> EntryId {
-        let leader = self.leader().expect("somebody leads");
+        let leader = self.leader().expect("a leader");
         self.raft(leader).propose(payload).expect("there is room")
     }
 

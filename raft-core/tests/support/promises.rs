@@ -267,7 +267,7 @@ pub fn crash_between_any_two_steps() {
     assert!(terms.len() >= 2, "two elections: {terms:?}");
     assert!(
         script.world.host(4).applied.len() >= 6,
-        "a new member came level"
+        "a new member caught up"
     );
     assert!(
         script.world.raft(2).base().index.value() > 0,

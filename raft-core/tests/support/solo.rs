@@ -1,7 +1,7 @@
 //! A harness for a single node. The test plays all its peers.
 //!
 //! Unlike the simulator's driver, it lets a test inspect each write before it is reported and each
-//! outgoing message, as a [`Said`].
+//! outgoing message, as a [`Msg`].
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -11,15 +11,15 @@ use raft_core::{
 };
 
 use super::Machine;
+use super::msg::pair;
+pub use super::msg::{Msg, Run, ack, append, chunk, hollow, reject};
 use super::past::Past;
-use super::said::pair;
-pub use super::said::{Run, Said, ack, append, chunk, hollow, reject};
 
 /// All output of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outcome {
     /// (to, term, what), in the order of sending.
-    pub sent: Vec<(u64, u32, Said)>,
+    pub sent: Vec<(u64, u32, Msg)>,
     pub applied: Vec<u64>,
     pub snapshots: Vec<u64>,
     pub events: Vec<Event>,
@@ -27,9 +27,9 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    pub fn to(&self, to: u64) -> Vec<Said> {
+    pub fn to(&self, to: u64) -> Vec<Msg> {
         let sent = self.sent.iter().filter(|(id, _, _)| *id == to);
-        sent.map(|(_, _, said)| said.clone()).collect()
+        sent.map(|(_, _, msg)| msg.clone()).collect()
     }
 
     pub fn dropped(&self) -> Option<raft_core::DropReason> {
@@ -88,7 +88,7 @@ impl Past {
     /// Elects the node, and replicates and commits its whole log.
     pub fn establish(self) -> Solo {
         let mut solo = self.lead();
-        solo.level();
+        solo.catch_up_all();
         solo
     }
 }
@@ -149,9 +149,9 @@ impl Solo {
     }
 
     /// Delivers a message, without draining output.
-    pub fn hear(&mut self, from: u64, term: u32, said: &Said) {
+    pub fn hear(&mut self, from: u64, term: u32, msg: &Msg) {
         let (now, room) = (self.now, self.room);
-        said.with(from, term, room, |message| self.take(now, from, message));
+        msg.with(from, term, room, |message| self.take(now, from, message));
     }
 
     pub fn take(&mut self, now: Instant, from: u64, message: Message<'_>) {
@@ -166,14 +166,14 @@ impl Solo {
     }
 
     /// Delivers a message, and drains the output.
-    pub fn say(&mut self, from: u64, term: u32, said: Said) -> Outcome {
-        self.hear(from, term, &said);
+    pub fn say(&mut self, from: u64, term: u32, msg: Msg) -> Outcome {
+        self.hear(from, term, &msg);
         self.drain()
     }
 
     pub fn check(&self) {
-        if let Err(law) = self.raft.check_invariants() {
-            panic!("{law}\n{:#?}", self.raft);
+        if let Err(invariant) = self.raft.check_invariants() {
+            panic!("{invariant}\n{:#?}", self.raft);
         }
     }
 
@@ -202,10 +202,10 @@ impl Solo {
         is_some
     }
 
-    pub fn sends(&mut self) -> Vec<(u64, u32, Said)> {
+    pub fn sends(&mut self) -> Vec<(u64, u32, Msg)> {
         let mut sent = Vec::new();
         while let Some(Transmit { to, message }) = self.raft.poll_transmit(self.now, Ready::All) {
-            sent.push((to.value(), message.term.value(), Said::of(&message)));
+            sent.push((to.value(), message.term.value(), Msg::of(&message)));
             assert!(sent.len() < 10_000, "sending does not end");
         }
         sent
@@ -259,7 +259,7 @@ impl Solo {
     }
 
     /// Starts a pre-vote, and returns its attempt number.
-    pub fn stand(&mut self) -> u32 {
+    pub fn start_pre_vote(&mut self) -> u32 {
         if self.raft.role() == Role::Candidate {
             // A candidate retries only after its timeout.
             self.pass(400);
@@ -283,21 +283,21 @@ impl Solo {
         copy.tick(20);
         let sent = copy.sends();
         sent.iter()
-            .find_map(|(_, _, said)| match said {
-                Said::PreVote { attempt, .. } => Some(*attempt),
+            .find_map(|(_, _, msg)| match msg {
+                Msg::PreVote { attempt, .. } => Some(*attempt),
                 _ => None,
             })
             .expect("it asks again")
     }
 
     /// Wins the pre-vote, so that the node becomes a candidate.
-    pub fn run_for_office(&mut self) -> Outcome {
-        let attempt = self.stand();
+    pub fn become_candidate(&mut self) -> Outcome {
+        let attempt = self.start_pre_vote();
         let (term, mut outcome) = (self.term(), Outcome::default());
         for peer in self.peers() {
             if self.raft.role() == Role::PreCandidate {
                 let granted = true;
-                outcome = self.say(peer, term, Said::PreVoteReply { attempt, granted });
+                outcome = self.say(peer, term, Msg::PreVoteReply { attempt, granted });
             }
         }
         assert_eq!(self.raft.role(), Role::Candidate);
@@ -312,11 +312,11 @@ impl Solo {
             assert!(self.raft.is_leader());
             return outcome;
         }
-        self.run_for_office();
+        self.become_candidate();
         let (term, mut outcome) = (self.term(), Outcome::default());
         for peer in self.peers() {
             if self.raft.role() == Role::Candidate {
-                outcome = self.say(peer, term, Said::VoteReply(true));
+                outcome = self.say(peer, term, Msg::VoteReply(true));
             }
         }
         assert!(self.raft.is_leader());
@@ -324,7 +324,7 @@ impl Solo {
     }
 
     /// Makes every follower acknowledge the whole log.
-    pub fn level(&mut self) -> Outcome {
+    pub fn catch_up_all(&mut self) -> Outcome {
         let mut outcome = Outcome::default();
         for _ in 0..3 {
             for peer in self.peers() {

@@ -9,11 +9,11 @@ use raft_core::{
 };
 
 use crate::support;
+use crate::support::msg::entry_id;
 use crate::support::past::{
     GROUP, Item, Past, commands, encode_entries, encode_seats, seats, voters,
 };
-use crate::support::said::entry_id;
-use crate::support::solo::{Said, Solo, ack, append};
+use crate::support::solo::{Msg, Solo, ack, append};
 
 /// The voters {1, 2, 3} and these learners.
 fn three_and(learners: &[u64]) -> Vec<raft_core::Seat> {
@@ -24,15 +24,15 @@ fn three_and(learners: &[u64]) -> Vec<raft_core::Seat> {
 
 /// Entries in flight count against the free space that a follower reported.
 #[test]
-fn entries_under_way_take_up_the_room_of_a_follower() {
+fn entries_in_flight_take_up_a_followers_room() {
     let mut solo = Past::new(1).establish();
     let entry = encode_entries(&[(1, Item::Command(vec![7; 60]))]).len() as u32;
     solo.room = 2 * entry;
     let last = solo.last().0;
     solo.say(2, 1, ack(last, 1));
     let sent = |outcome: support::solo::Outcome| {
-        let entries = outcome.to(2).into_iter().filter_map(|said| match said {
-            Said::Append { entries, .. } => Some(entries.len()),
+        let entries = outcome.to(2).into_iter().filter_map(|msg| match msg {
+            Msg::Append { entries, .. } => Some(entries.len()),
             _ => None,
         });
         entries.sum::<usize>()
@@ -79,13 +79,13 @@ fn a_write_says_the_same_in_every_form() {
 #[test]
 fn granted_pre_vote_of_a_later_term_is_not_entered() {
     let mut solo = Past::new(2).term(1).start();
-    let said = |granted| Said::PreVoteReply {
+    let msg = |granted| Msg::PreVoteReply {
         attempt: 1,
         granted,
     };
-    solo.say(3, 5, said(true));
+    solo.say(3, 5, msg(true));
     assert_eq!(solo.term(), 1);
-    solo.say(3, 5, said(false));
+    solo.say(3, 5, msg(false));
     assert_eq!(solo.term(), 5, "a refusal teaches the term");
 }
 
@@ -100,7 +100,7 @@ fn learner_did_not_vote_in_the_configuration_before() {
     // A voter of the previous configuration does campaign.
     let gone = seats(&[(1, Standing::Voter), (2, Standing::Voter)]);
     let mut solo = Past::new(3).items(&[(1, Item::Seats(gone))]).start();
-    solo.stand();
+    solo.start_pre_vote();
 }
 
 /// A configuration entry with an empty payload.
@@ -128,7 +128,7 @@ fn configuration_of_no_bytes_is_malformed() {
 
 /// Truncating just after a configuration keeps it active, and emits no event.
 #[test]
-fn cut_behind_a_configuration_does_not_touch_it() {
+fn truncation_after_a_configuration_keeps_it() {
     let log = [
         vec![(1, Item::Seats(three_and(&[4])))],
         commands(2, &[1, 1]),
@@ -161,7 +161,7 @@ fn whole_record_that_may_be_torn_counts_as_whole() {
 
 /// `N` must be 1 to 64.
 #[test]
-fn group_sizes_that_no_set_holds_are_refused() {
+fn member_limits_out_of_range_are_refused() {
     fn new<const N: usize>() -> Result<(), RestoreError> {
         Recovered::<_, N>::new(vec![0; 64 * 1024]).map(drop)
     }
@@ -181,7 +181,7 @@ fn learner_is_removed_in_one_step() {
         .reconfigure(&[Change::Remove(NodeId::new(4))])
         .unwrap();
     assert_eq!(solo.raft.members().count(), 3);
-    solo.level();
+    solo.catch_up_all();
     assert_eq!(solo.last().0, before + 1);
 }
 
@@ -218,7 +218,7 @@ fn configuration_that_just_fits_a_frame() {
 fn leader_alone(frame_bytes_max: usize) -> Raft<Vec<u8>, 64> {
     let config = Past::new(1).frame(frame_bytes_max).config();
     let now = Instant::ZERO;
-    let mut raft = Raft::found(config, vec![0; 64 * 1024], 1, now).expect("founded");
+    let mut raft = Raft::found(config, vec![0; 64 * 1024], 1, now).expect("bootstrapped");
     raft.handle_timeout(now).expect("alive");
     while let Some(write) = raft.poll_persist() {
         let ticket = write.into_ticket();
@@ -230,7 +230,7 @@ fn leader_alone(frame_bytes_max: usize) -> Raft<Vec<u8>, 64> {
 
 /// `WindowFull` is emitted only if the window is full and has applied entries to compact.
 #[test]
-fn full_window_is_told_when_compaction_would_help() {
+fn full_window_is_reported_when_compaction_would_help() {
     let full = |e: &Event| matches!(e, Event::WindowFull);
     let mut solo = Past::new(2).log(&[1, 1, 1, 1]).start();
     let outcome = solo.say(1, 1, append((4, 1), 4, 1, &[]));
@@ -297,9 +297,9 @@ fn last_index_of_a_snapshot() {
 /// While a chunk is being stored, the same snapshot from another leader waits. A repeat of the
 /// chunk does not.
 #[test]
-fn snapshot_of_another_leader_waits_for_the_piece_that_is_being_stored() {
+fn snapshot_of_another_leader_waits_for_the_chunk_being_stored() {
     let mut solo = Past::new(3).start();
-    let piece = |offset, data: &[u8]| Said::Chunk {
+    let piece = |offset, data: &[u8]| Msg::Chunk {
         last: (9, 1),
         size: 8,
         offset,
@@ -308,8 +308,8 @@ fn snapshot_of_another_leader_waits_for_the_piece_that_is_being_stored() {
         configuration: encode_seats(&voters(&[1, 2, 3]), 100_000),
     };
     let now = solo.now;
-    let offer = |solo: &mut Solo, from, term, said: Said| {
-        said.with(from, term, 0, |message| {
+    let offer = |solo: &mut Solo, from, term, msg: Msg| {
+        msg.with(from, term, 0, |message| {
             let piece = solo.raft.handle_message(now, NodeId::new(from), message);
             piece.unwrap().map(|piece| piece.into_receipt())
         })
@@ -324,7 +324,7 @@ fn snapshot_of_another_leader_waits_for_the_piece_that_is_being_stored() {
 #[test]
 fn snapshot_with_a_configuration_of_no_bytes_is_malformed() {
     let mut solo = Past::new(2).term(1).start();
-    let said = Said::Chunk {
+    let msg = Msg::Chunk {
         last: (9, 1),
         size: 1,
         offset: 0,
@@ -332,7 +332,7 @@ fn snapshot_with_a_configuration_of_no_bytes_is_malformed() {
         data: b"x".to_vec(),
         configuration: Vec::new(),
     };
-    assert_eq!(solo.say(1, 1, said).dropped(), Some(DropReason::Malformed));
+    assert_eq!(solo.say(1, 1, msg).dropped(), Some(DropReason::Malformed));
     assert_eq!(solo.raft.base().index, LogIndex::ZERO);
 }
 
@@ -345,11 +345,11 @@ fn answered_pre_vote_leaves_nothing_behind() {
         solo.tick(0);
         solo.drain();
         let before = solo.raft.clone();
-        let said = Said::PreVote {
+        let msg = Msg::PreVote {
             last: (0, 0),
             attempt: 1,
         };
-        assert_eq!(solo.say(from, 3, said).sent.len(), 1);
+        assert_eq!(solo.say(from, 3, msg).sent.len(), 1);
         assert_eq!(solo.raft, before, "asked by {from}");
     }
 }
@@ -369,14 +369,14 @@ fn voter_is_not_promoted() {
 
 /// Members are sorted by id, whenever they were added.
 #[test]
-fn members_stand_in_order() {
+fn members_are_sorted_by_id() {
     let mut solo = Past::new(3).voters(&[3, 5]).establish();
     for id in [4, 1] {
         let learner = support::past::identity(id);
         solo.raft
             .reconfigure(&[Change::AddLearner(learner)])
             .unwrap();
-        solo.level();
+        solo.catch_up_all();
     }
     let members = solo.raft.members().map(|seat| seat.identity.node.value());
     assert_eq!(members.collect::<Vec<_>>(), [1, 3, 4, 5]);

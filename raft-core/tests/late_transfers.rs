@@ -6,7 +6,7 @@ use raft_core::error::TransferError;
 use raft_core::{Change, Event, Role};
 
 use crate::support::past::{Past, identity, voters};
-use crate::support::solo::{Said, Solo, ack, append};
+use crate::support::solo::{Msg, Solo, ack, append};
 use crate::support::{Frame, World};
 
 fn transfer(solo: &mut Solo, to: u64) -> Result<(), TransferError> {
@@ -17,14 +17,10 @@ fn transfer(solo: &mut Solo, to: u64) -> Result<(), TransferError> {
 fn spend(solo: &mut Solo, millis: u64) {
     for _ in 0..millis / 10 {
         solo.tick(10);
-        let rounds = solo
-            .drain()
-            .to(2)
-            .into_iter()
-            .filter_map(|said| match said {
-                Said::Append { round, .. } => Some(round),
-                _ => None,
-            });
+        let rounds = solo.drain().to(2).into_iter().filter_map(|msg| match msg {
+            Msg::Append { round, .. } => Some(round),
+            _ => None,
+        });
         if let Some(round) = rounds.max() {
             let (last, term) = (solo.last().0, solo.term());
             solo.say(2, term, ack(last, round));
@@ -32,21 +28,21 @@ fn spend(solo: &mut Solo, millis: u64) {
     }
 }
 
-fn told(sent: &[(u64, u32, Said)]) -> Vec<u64> {
-    let told = sent.iter().filter(|(_, _, said)| *said == Said::TimeoutNow);
+fn told(sent: &[(u64, u32, Msg)]) -> Vec<u64> {
+    let told = sent.iter().filter(|(_, _, msg)| *msg == Msg::TimeoutNow);
     told.map(|(to, _, _)| *to).collect()
 }
 
 // ----- removed members -----
 
 /// Four voters led by node 1, and an undelivered `TimeoutNow` for node 4.
-fn late_order() -> (World, Frame) {
+fn late_timeout_now() -> (World, Frame) {
     let mut world = World::of(&[1, 2, 3, 4].map(|id| Past::new(id).voters(&[1, 2, 3, 4])));
     world.elect(1);
     let now = world.now;
     world.raft(1).transfer(now, NodeId::new(4)).unwrap();
     world.drain(1);
-    let order = world.wire.pop_front().expect("the successor is level");
+    let order = world.wire.pop_front().expect("the target has caught up");
     assert!(world.wire.is_empty());
     // The transfer fails, and then the node is removed.
     world.cut.push((1, 4));
@@ -68,9 +64,9 @@ fn remove(world: &mut World, id: u64) {
 }
 
 #[test]
-fn removed_member_deposed_the_leader_by_a_late_order_to_stand() {
+fn removed_member_deposed_the_leader_by_a_late_timeout_now() {
     for is_cut_off in [false, true] {
-        let (mut world, order) = late_order();
+        let (mut world, order) = late_timeout_now();
         let term = world.raft(1).term();
         if is_cut_off {
             world.isolate(4);
@@ -87,15 +83,15 @@ fn removed_member_deposed_the_leader_by_a_late_order_to_stand() {
 /// A voter that does not know of the removal yet would enter the term, and depose the leader with
 /// it.
 #[test]
-fn order_to_stand_counted_long_after_the_last_contact() {
+fn timeout_now_counted_long_after_the_last_heartbeat() {
     let mut solo = Past::new(3).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
     solo.pass(99);
     let mut other = solo.clone();
-    solo.say(1, 1, Said::TimeoutNow);
+    solo.say(1, 1, Msg::TimeoutNow);
     assert_eq!((solo.raft.role(), solo.term()), (Role::Candidate, 2));
     other.pass(1);
-    other.say(1, 1, Said::TimeoutNow);
+    other.say(1, 1, Msg::TimeoutNow);
     assert_eq!((other.raft.role(), other.term()), (Role::Follower, 1));
 }
 
@@ -104,10 +100,10 @@ fn order_to_stand_counted_long_after_the_last_contact() {
 fn mark_of_a_candidate_without_a_vote_was_honoured() {
     let mut solo = Past::new(2).voters(&[1, 2, 3]).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 1, 1, &[]));
-    let vote = Said::SuccessorVote { last: (1, 1) };
+    let vote = Msg::SuccessorVote { last: (1, 1) };
     assert_eq!(solo.say(4, 2, vote.clone()).sent, []);
     assert_eq!(solo.term(), 1);
-    let granted = [(3, 2, Said::VoteReply(true))];
+    let granted = [(3, 2, Msg::VoteReply(true))];
     assert_eq!(solo.say(3, 2, vote).sent, granted);
 }
 
@@ -147,12 +143,12 @@ fn removed_member_learned_of_it_only_when_it_asked() {
 
 /// An unsolicited removal notice counts only from the leader, and only for an entry beyond the log.
 #[test]
-fn only_the_own_leader_says_so_unasked() {
+fn only_the_leader_can_send_an_unsolicited_removal_notice() {
     let attempt = 0;
     for (from, at, is_removed) in [(1, (3, 2), true), (2, (3, 2), false), (1, (2, 2), false)] {
         let mut solo = Past::new(4).voters(&[1, 2, 4]).log(&[1, 2]).start();
         solo.say(1, 2, append((2, 2), 2, 1, &[]));
-        let outcome = solo.say(from, 2, Said::Removed { attempt, at });
+        let outcome = solo.say(from, 2, Msg::Removed { attempt, at });
         assert_eq!(outcome.events.contains(&Event::Removed), is_removed);
         solo.tick(1000);
         assert_eq!(solo.drain().sent.is_empty(), is_removed);
@@ -176,13 +172,13 @@ fn removed_member_is_told_once_by_the_leader_that_commits() {
                 solo.drain()
                     .to(4)
                     .into_iter()
-                    .filter(|said| matches!(said, Said::Removed { .. })),
+                    .filter(|msg| matches!(msg, Msg::Removed { .. })),
             );
         }
     }
     let at = solo.last();
     assert_eq!(solo.commit(), at.0);
-    assert_eq!(words, [Said::Removed { attempt: 0, at }]);
+    assert_eq!(words, [Msg::Removed { attempt: 0, at }]);
     let named: Vec<u64> = solo
         .raft
         .members()
@@ -262,10 +258,10 @@ fn successor_whose_entries_were_lost_waited_for_the_next_heartbeat() {
 // ----- campaigns -----
 
 #[test]
-fn campaign_of_a_node_that_asks_asked_nobody() {
+fn campaign_on_a_pre_candidate_sent_nothing() {
     let mut solo = Past::new(1).log(&[1]).start();
-    let attempt = solo.stand();
-    let asked = Said::PreVote {
+    let attempt = solo.start_pre_vote();
+    let asked = Msg::PreVote {
         last: (1, 1),
         attempt,
     };
@@ -274,15 +270,15 @@ fn campaign_of_a_node_that_asks_asked_nobody() {
     assert_eq!(solo.drain().sent, everybody);
     // Voters that refused are asked again too: their stickiness period may have ended.
     let granted = false;
-    solo.say(2, 1, Said::PreVoteReply { attempt, granted });
+    solo.say(2, 1, Msg::PreVoteReply { attempt, granted });
     solo.raft.campaign(solo.now).unwrap();
     assert_eq!(solo.drain().sent, everybody);
     let granted = true;
-    solo.say(2, 1, Said::PreVoteReply { attempt, granted });
+    solo.say(2, 1, Msg::PreVoteReply { attempt, granted });
     assert_eq!((solo.raft.role(), solo.term()), (Role::Candidate, 2));
     solo.raft.campaign(solo.now).unwrap();
-    let vote = Said::Vote { last: (1, 1) };
+    let vote = Msg::Vote { last: (1, 1) };
     assert_eq!(solo.drain().sent, [(2, 2, vote.clone()), (3, 2, vote)]);
-    assert_eq!(solo.say(2, 2, Said::VoteReply(true)).events.len(), 2);
+    assert_eq!(solo.say(2, 2, Msg::VoteReply(true)).events.len(), 2);
     assert!(solo.raft.is_leader() && solo.raft.identity() == identity(1));
 }

@@ -9,7 +9,7 @@ use raft_core::{Change, Ready, Transmit};
 
 use crate::support::World;
 use crate::support::past::{Past, commands, identity};
-use crate::support::solo::{Said, ack, append, chunk, reject};
+use crate::support::solo::{Msg, ack, append, chunk, reject};
 
 #[test]
 fn progress_and_refusal_travel_in_one_message() {
@@ -34,7 +34,7 @@ fn refusal_is_not_lost_while_the_term_is_being_stored() {
 }
 
 #[test]
-fn leader_that_is_a_stranger_is_answered() {
+fn leader_that_is_a_non_member_is_answered() {
     let mut solo = Past::new(2).term(1).start();
     let outcome = solo.say(9, 1, append((0, 0), 0, 1, &commands(1, &[1])));
     assert_eq!(outcome.sent, [(9, 1, ack(1, 1))]);
@@ -42,7 +42,7 @@ fn leader_that_is_a_stranger_is_answered() {
 }
 
 #[test]
-fn what_is_owed_is_reset_with_the_term() {
+fn pending_acknowledgement_is_reset_with_the_term() {
     let mut solo = Past::new(2).log(&[1]).start();
     solo.say(1, 1, append((1, 1), 0, 9, &commands(2, &[1, 1])));
     // Only what the new leader's append covers is verified.
@@ -72,40 +72,37 @@ fn round_does_not_wait_for_the_disk_and_entries_do() {
 #[test]
 fn grant_follows_from_the_durable_vote_at_the_time_of_sending() {
     let mut solo = Past::new(2).term(3).start();
-    solo.hear(1, 4, &Said::Vote { last: (0, 0) });
+    solo.hear(1, 4, &Msg::Vote { last: (0, 0) });
     assert!(solo.store());
     // Before the reply is sent, a later candidate gets the next term's vote.
-    solo.hear(3, 5, &Said::Vote { last: (0, 0) });
+    solo.hear(3, 5, &Msg::Vote { last: (0, 0) });
     assert_eq!(solo.sends(), [], "the new term is not stored");
     assert!(solo.store());
     let mut sent = solo.sends();
     sent.sort_by_key(|(to, _, _)| *to);
-    let expected = [
-        (1, 5, Said::VoteReply(false)),
-        (3, 5, Said::VoteReply(true)),
-    ];
+    let expected = [(1, 5, Msg::VoteReply(false)), (3, 5, Msg::VoteReply(true))];
     assert_eq!(sent, expected);
 }
 
 #[test]
 fn vote_of_a_durable_term_is_answered_when_the_vote_is_durable_too() {
     let mut solo = Past::new(2).term(4).start();
-    solo.hear(1, 4, &Said::Vote { last: (0, 0) });
+    solo.hear(1, 4, &Msg::Vote { last: (0, 0) });
     assert_eq!(solo.sends(), [], "neither a grant nor a refusal");
     assert!(solo.store());
-    assert_eq!(solo.sends(), [(1, 4, Said::VoteReply(true))]);
+    assert_eq!(solo.sends(), [(1, 4, Msg::VoteReply(true))]);
 }
 
 #[test]
 fn pre_vote_reply_names_the_attempt_and_the_latest_one() {
     let mut solo = Past::new(2).log(&[2]).start();
-    let ask = |last, attempt| Said::PreVote { last, attempt };
+    let ask = |last, attempt| Msg::PreVote { last, attempt };
     solo.hear(1, 2, &ask((1, 1), 7));
     solo.hear(1, 2, &ask((1, 2), 8));
     solo.hear(3, 2, &ask((1, 1), 3));
     let mut sent = solo.sends();
     sent.sort_by_key(|(to, _, _)| *to);
-    let reply = |attempt, granted| Said::PreVoteReply { attempt, granted };
+    let reply = |attempt, granted| Msg::PreVoteReply { attempt, granted };
     assert_eq!(sent, [(1, 2, reply(8, true)), (3, 2, reply(3, false))]);
 }
 
@@ -113,23 +110,23 @@ fn pre_vote_reply_names_the_attempt_and_the_latest_one() {
 fn vote_and_pre_vote_answers_do_not_replace_each_other() {
     let mut solo = Past::new(2).term(4).start();
     let (last, attempt, granted) = ((0, 0), 2, true);
-    solo.hear(1, 4, &Said::Vote { last });
-    solo.hear(1, 4, &Said::PreVote { last, attempt });
+    solo.hear(1, 4, &Msg::Vote { last });
+    solo.hear(1, 4, &Msg::PreVote { last, attempt });
     let mut sent = solo.drain().sent;
-    sent.sort_by_key(|(_, _, said)| matches!(said, Said::VoteReply(_)));
-    let reply = Said::PreVoteReply { attempt, granted };
-    assert_eq!(sent, [(1, 4, reply), (1, 4, Said::VoteReply(true))]);
+    sent.sort_by_key(|(_, _, msg)| matches!(msg, Msg::VoteReply(_)));
+    let reply = Msg::PreVoteReply { attempt, granted };
+    assert_eq!(sent, [(1, 4, reply), (1, 4, Msg::VoteReply(true))]);
 }
 
 #[test]
-fn everyone_who_is_behind_is_taught_the_term() {
+fn every_stale_sender_is_told_the_term() {
     let mut solo = Past::new(2).voters(&[1, 2, 3, 4, 5]).term(9).start();
     for peer in [1, 3, 4, 5] {
         solo.hear(peer, 4, &append((0, 0), 0, 1, &[]));
-        solo.hear(peer, 4, &Said::Vote { last: (0, 0) });
+        solo.hear(peer, 4, &Msg::Vote { last: (0, 0) });
         solo.hear(peer, 4, &chunk((9, 4), b"x", 1));
     }
-    let taught = [1, 3, 4, 5].map(|peer| (peer, 9, Said::VoteReply(false)));
+    let taught = [1, 3, 4, 5].map(|peer| (peer, 9, Msg::VoteReply(false)));
     assert_eq!(solo.sends(), taught, "once each");
 }
 
@@ -144,7 +141,7 @@ fn lost_acknowledgement_is_repeated_when_the_append_is() {
 }
 
 #[test]
-fn busy_member_blocks_nobody_and_loses_nothing() {
+fn busy_member_blocks_no_other_and_loses_nothing() {
     let mut solo = Past::new(1).voters(&[1, 2, 3, 4, 5]).establish();
     solo.raft.propose(b"x").unwrap();
     assert!(solo.store());
@@ -160,7 +157,7 @@ fn busy_member_blocks_nobody_and_loses_nothing() {
         .raft
         .poll_transmit(solo.now, Ready::Only(&only))
         .unwrap();
-    let Said::Append { entries, .. } = Said::of(&transmit.message) else {
+    let Msg::Append { entries, .. } = Msg::of(&transmit.message) else {
         panic!("an append");
     };
     assert_eq!(
@@ -176,7 +173,7 @@ fn busy_member_blocks_nobody_and_loses_nothing() {
     solo.hear(
         2,
         0,
-        &Said::PreVote {
+        &Msg::PreVote {
             last: (0, 0),
             attempt: 1,
         },

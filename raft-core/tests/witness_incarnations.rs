@@ -7,7 +7,7 @@ use raft_core::{Change, Committed, DropReason, HardState, LogIndex, Recovered, S
 use crate::support::past::{
     Item, Past, STICKINESS_MICROS, commands, encode_entries, encode_seats, identity, record_header,
 };
-use crate::support::solo::{Run, Said, ack, append, chunk, hollow};
+use crate::support::solo::{Msg, Run, ack, append, chunk, hollow};
 use crate::support::witnesses::{W, applied, group, kinds, leader, node, two_and_one, witness};
 use crate::support::{WINDOW, World, config};
 
@@ -18,12 +18,12 @@ fn witness_takes_nothing_that_carries_payloads() {
     let mut solo = witness(&[1]).start();
     let before = solo.last();
     let entries = commands(2, &[1]);
-    for said in [
+    for msg in [
         append((1, 1), 1, 1, &entries),
         append((1, 1), 1, 1, &[]),
         chunk((5, 1), b"state", 1),
     ] {
-        let outcome = solo.say(1, 1, said);
+        let outcome = solo.say(1, 1, msg);
         assert_eq!(outcome.dropped(), Some(DropReason::IsWitness));
         assert_eq!(outcome.sent, []);
         assert_eq!((solo.last(), solo.commit()), (before, 0));
@@ -35,16 +35,16 @@ fn full_member_takes_nothing_that_lacks_payloads() {
     let configuration = encode_seats(&two_and_one(), STICKINESS_MICROS);
     let mut solo = Past::new(2).members(two_and_one()).log(&[1]).start();
     let before = solo.last();
-    for said in [
+    for msg in [
         hollow((1, 1), 1, 1, &[(1, Run::Entries(1))]),
         hollow((1, 1), 1, 1, &[]),
-        Said::HollowChunk {
+        Msg::HollowChunk {
             last: (5, 1),
             round: 1,
             configuration,
         },
     ] {
-        let outcome = solo.say(1, 1, said);
+        let outcome = solo.say(1, 1, msg);
         assert_eq!(outcome.dropped(), Some(DropReason::IsNoWitness));
         assert_eq!(outcome.sent, []);
         assert_eq!((solo.last(), solo.commit()), (before, 0));
@@ -69,7 +69,7 @@ fn hollow_entries_are_not_taken_for_real_ones_when_the_change_was_undone() {
         outcome
             .to(2)
             .iter()
-            .all(|said| !matches!(said, Said::Ack { .. }))
+            .all(|msg| !matches!(msg, Msg::Ack { .. }))
     );
     assert_eq!((solo.last(), solo.commit()), ((3, 1), 0));
     solo.crash();
@@ -81,7 +81,7 @@ fn hollow_entries_are_not_taken_for_real_ones_when_the_change_was_undone() {
 /// The same incarnation is added again. It works as a witness, and never catches up in another
 /// role.
 #[test]
-fn removed_witness_comes_back_as_a_witness_or_as_another_life() {
+fn removed_witness_returns_as_a_witness_or_as_a_new_incarnation() {
     let mut world = group();
     let identity = world.identity(3);
     world

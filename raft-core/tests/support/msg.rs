@@ -12,7 +12,7 @@ use super::past::{
 
 /// A message body that owns its data.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Said {
+pub enum Msg {
     PreVote {
         last: (u64, u32),
         attempt: u32,
@@ -96,8 +96,8 @@ pub enum Run {
     Seats(Vec<Seat>),
 }
 
-pub fn hollow(prev: (u64, u32), commit: u64, round: u64, runs: &[(u32, Run)]) -> Said {
-    Said::Hollow {
+pub fn hollow(prev: (u64, u32), commit: u64, round: u64, runs: &[(u32, Run)]) -> Msg {
+    Msg::Hollow {
         prev,
         commit,
         round,
@@ -113,8 +113,8 @@ fn encode_runs(runs: &[(u32, Run)]) -> Vec<u8> {
     encoded.collect::<Vec<_>>().concat()
 }
 
-pub fn ack(verified: u64, round: u64) -> Said {
-    Said::Ack {
+pub fn ack(verified: u64, round: u64) -> Msg {
+    Msg::Ack {
         verified,
         round,
         reject: None,
@@ -122,8 +122,8 @@ pub fn ack(verified: u64, round: u64) -> Said {
     }
 }
 
-pub fn reject(verified: u64, round: u64, prev: u64, hint: (u64, u32)) -> Said {
-    Said::Ack {
+pub fn reject(verified: u64, round: u64, prev: u64, hint: (u64, u32)) -> Msg {
+    Msg::Ack {
         verified,
         round,
         reject: Some((prev, hint)),
@@ -131,8 +131,8 @@ pub fn reject(verified: u64, round: u64, prev: u64, hint: (u64, u32)) -> Said {
     }
 }
 
-pub fn append(prev: (u64, u32), commit: u64, round: u64, entries: &[(u32, Item)]) -> Said {
-    Said::Append {
+pub fn append(prev: (u64, u32), commit: u64, round: u64, entries: &[(u32, Item)]) -> Msg {
+    Msg::Append {
         prev,
         commit,
         round,
@@ -141,8 +141,8 @@ pub fn append(prev: (u64, u32), commit: u64, round: u64, entries: &[(u32, Item)]
 }
 
 /// A whole snapshot in one chunk, with the configuration {1, 2, 3}.
-pub fn chunk(last: (u64, u32), data: &[u8], round: u64) -> Said {
-    Said::Chunk {
+pub fn chunk(last: (u64, u32), data: &[u8], round: u64) -> Msg {
+    Msg::Chunk {
         last,
         size: data.len() as u64,
         offset: 0,
@@ -160,7 +160,7 @@ pub fn pair(id: EntryId) -> (u64, u32) {
     (id.index.value(), id.term.value())
 }
 
-impl Said {
+impl Msg {
     /// Calls `then` with this message, sent by the first incarnation of `from` in `term`.
     pub fn with<R>(
         &self,
@@ -171,32 +171,32 @@ impl Said {
     ) -> R {
         let bytes;
         let body = match self {
-            Said::PreVote { last, attempt } => Body::PreVote(PreVote {
+            Msg::PreVote { last, attempt } => Body::PreVote(PreVote {
                 last: entry_id(*last),
                 attempt: *attempt,
             }),
-            Said::PreVoteReply { attempt, granted } => Body::PreVoteReply(PreVoteReply {
+            Msg::PreVoteReply { attempt, granted } => Body::PreVoteReply(PreVoteReply {
                 attempt: *attempt,
                 is_granted: *granted,
                 removed_at: None,
             }),
-            Said::Removed { attempt, at } => Body::PreVoteReply(PreVoteReply {
+            Msg::Removed { attempt, at } => Body::PreVoteReply(PreVoteReply {
                 attempt: *attempt,
                 is_granted: false,
                 removed_at: Some(entry_id(*at)),
             }),
-            Said::Vote { last } => Body::Vote(Vote {
+            Msg::Vote { last } => Body::Vote(Vote {
                 last: entry_id(*last),
                 is_transfer: false,
             }),
-            Said::SuccessorVote { last } => Body::Vote(Vote {
+            Msg::SuccessorVote { last } => Body::Vote(Vote {
                 last: entry_id(*last),
                 is_transfer: true,
             }),
-            Said::VoteReply(granted) => Body::VoteReply(VoteReply {
+            Msg::VoteReply(granted) => Body::VoteReply(VoteReply {
                 is_granted: *granted,
             }),
-            Said::Append {
+            Msg::Append {
                 prev,
                 commit,
                 round,
@@ -210,7 +210,7 @@ impl Said {
                     entries: Entries::from_bytes(&bytes),
                 })
             }
-            Said::Ack {
+            Msg::Ack {
                 verified,
                 round,
                 reject,
@@ -228,7 +228,7 @@ impl Said {
                     stored,
                 }),
             }),
-            Said::Chunk {
+            Msg::Chunk {
                 last,
                 size,
                 offset,
@@ -246,11 +246,11 @@ impl Said {
                 offset: *offset,
                 data: ChunkData::Received(data),
             }),
-            Said::ReadRequest { nonce, number } => Body::ReadRequest(ReadRequest {
+            Msg::ReadRequest { nonce, number } => Body::ReadRequest(ReadRequest {
                 nonce: *nonce,
                 number: *number,
             }),
-            Said::ReadReply {
+            Msg::ReadReply {
                 nonce,
                 number,
                 index,
@@ -259,20 +259,20 @@ impl Said {
                 number: *number,
                 index: LogIndex::new(*index),
             }),
-            Said::TimeoutNow => Body::TimeoutNow,
-            Said::Quiet { commit, round } => Body::Quiet(Quiet {
+            Msg::TimeoutNow => Body::TimeoutNow,
+            Msg::Quiet { commit, round } => Body::Quiet(Quiet {
                 commit: LogIndex::new(*commit),
                 round: Round::new(*round),
             }),
-            Said::Agree { round } => Body::QuietReply(QuietReply {
+            Msg::Agree { round } => Body::QuietReply(QuietReply {
                 round: Round::new(*round),
                 is_quiet: true,
             }),
-            Said::Awake { round } => Body::QuietReply(QuietReply {
+            Msg::Awake { round } => Body::QuietReply(QuietReply {
                 round: Round::new(*round),
                 is_quiet: false,
             }),
-            Said::Hollow {
+            Msg::Hollow {
                 prev,
                 commit,
                 round,
@@ -286,7 +286,7 @@ impl Said {
                     entries: HollowEntries::from_bytes(&bytes),
                 })
             }
-            Said::HollowChunk {
+            Msg::HollowChunk {
                 last,
                 round,
                 configuration,
@@ -311,30 +311,30 @@ impl Said {
     }
 
     /// Converts a message. Wanted chunk data becomes zeros.
-    pub fn of(message: &Message<'_>) -> Said {
+    pub fn of(message: &Message<'_>) -> Msg {
         match &message.body {
-            Body::PreVote(request) => Said::PreVote {
+            Body::PreVote(request) => Msg::PreVote {
                 last: pair(request.last),
                 attempt: request.attempt,
             },
             Body::PreVoteReply(reply) => match reply.removed_at {
-                Some(at) => Said::Removed {
+                Some(at) => Msg::Removed {
                     attempt: reply.attempt,
                     at: pair(at),
                 },
-                None => Said::PreVoteReply {
+                None => Msg::PreVoteReply {
                     attempt: reply.attempt,
                     granted: reply.is_granted,
                 },
             },
-            Body::Vote(request) if request.is_transfer => Said::SuccessorVote {
+            Body::Vote(request) if request.is_transfer => Msg::SuccessorVote {
                 last: pair(request.last),
             },
-            Body::Vote(request) => Said::Vote {
+            Body::Vote(request) => Msg::Vote {
                 last: pair(request.last),
             },
-            Body::VoteReply(reply) => Said::VoteReply(reply.is_granted),
-            Body::Append(append) => Said::Append {
+            Body::VoteReply(reply) => Msg::VoteReply(reply.is_granted),
+            Body::Append(append) => Msg::Append {
                 prev: pair(append.prev),
                 commit: append.commit.value(),
                 round: append.round.value(),
@@ -344,24 +344,24 @@ impl Said {
                     .map(|entry| (entry.id.term.value(), item(entry)))
                     .collect(),
             },
-            Body::Ack(ack) => Said::Ack {
+            Body::Ack(ack) => Msg::Ack {
                 verified: ack.verified.value(),
                 round: ack.round.value(),
                 reject: ack.reject.map(|r| (r.prev.value(), pair(r.hint))),
                 chunk: ack.chunk.map(|c| (c.index.value(), c.stored)),
             },
-            Body::Hollow(hollow) => Said::Hollow {
+            Body::Hollow(hollow) => Msg::Hollow {
                 prev: pair(hollow.prev),
                 commit: hollow.commit.value(),
                 round: hollow.round.value(),
                 runs: hollow.entries.iter().map(run).collect(),
             },
-            Body::Chunk(chunk) if chunk.data == ChunkData::Hollow => Said::HollowChunk {
+            Body::Chunk(chunk) if chunk.data == ChunkData::Hollow => Msg::HollowChunk {
                 last: pair(chunk.snapshot.last),
                 round: chunk.round.value(),
                 configuration: chunk.configuration.to_vec(),
             },
-            Body::Chunk(chunk) => Said::Chunk {
+            Body::Chunk(chunk) => Msg::Chunk {
                 last: pair(chunk.snapshot.last),
                 size: chunk.snapshot.size,
                 offset: chunk.offset,
@@ -373,24 +373,24 @@ impl Said {
                 },
                 configuration: chunk.configuration.to_vec(),
             },
-            Body::ReadRequest(request) => Said::ReadRequest {
+            Body::ReadRequest(request) => Msg::ReadRequest {
                 nonce: request.nonce,
                 number: request.number,
             },
-            Body::ReadReply(reply) => Said::ReadReply {
+            Body::ReadReply(reply) => Msg::ReadReply {
                 nonce: reply.nonce,
                 number: reply.number,
                 index: reply.index.value(),
             },
-            Body::TimeoutNow => Said::TimeoutNow,
-            Body::Quiet(quiet) => Said::Quiet {
+            Body::TimeoutNow => Msg::TimeoutNow,
+            Body::Quiet(quiet) => Msg::Quiet {
                 commit: quiet.commit.value(),
                 round: quiet.round.value(),
             },
-            Body::QuietReply(reply) if reply.is_quiet => Said::Agree {
+            Body::QuietReply(reply) if reply.is_quiet => Msg::Agree {
                 round: reply.round.value(),
             },
-            Body::QuietReply(reply) => Said::Awake {
+            Body::QuietReply(reply) => Msg::Awake {
                 round: reply.round.value(),
             },
         }
