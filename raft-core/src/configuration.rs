@@ -13,8 +13,8 @@
 //! The encoding is postcard's:
 //!
 //! ```text
-//! version u8 (1) | stickiness in µs, varint | number of seats, varint | seats, ascending by node
-//! seat: node varint | incarnation varint | standing u8
+//! version u8 (1) | stickiness in µs, varint | member count, varint | members, ascending by node id
+//! member: node id varint | incarnation varint | role (`Standing`) u8
 //! ```
 
 use clocks::Duration;

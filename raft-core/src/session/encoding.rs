@@ -3,10 +3,10 @@
 //! ```text
 //! 0..1    version (1)
 //! 1..9    SESSIONS, OUTSTANDING, ANSWER_BYTES, number of sessions: u16 each
-//! 9..     sessions, ascending by name
-//! session: name u64 | nonce u64 | last use u64 | first unacknowledged u64 | OUTSTANDING answers
+//! 9..     sessions, ascending by id
+//! session: id u64 | nonce u64 | last use u64 | first unacknowledged u64 | OUTSTANDING answers
 //! answer:  length u16 and as many bytes, or 0xffff for a number that was not executed;
-//!          the answer to number n stands at n modulo OUTSTANDING
+//!          the answer to number n is in slot n modulo OUTSTANDING
 //! ```
 //!
 //! Integers are little endian. Each table has exactly one encoding, which restores it exactly. The
