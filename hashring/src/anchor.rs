@@ -1,35 +1,35 @@
 //! AnchorHash: consistent hashing in little memory, for membership that follows a log.
 //!
-//! # The problem
+//! It suits hundreds of nodes, any of which may fail and return, when a lookup must take only a few
+//! steps. [`jump`](crate::jump) can remove only the last node, and
+//! [`rendezvous`](crate::rendezvous) scores every node for each lookup.
 //!
-//! Any node may fail and come back, there are hundreds of them, and each key should be found in a few steps. Numbered nodes
-//! ([`jump`](crate::jump)) can only lose the last one; bids ([`rendezvous`](crate::rendezvous)) ask everybody.
+//! There is a fixed number of buckets, and a key hashes to one of them. If that bucket's node was
+//! removed, the key is hashed again among the buckets that were in use at the time of the removal,
+//! until it reaches a working one `[Mendelson21]`. So only the keys of a removed node move. They
+//! spread evenly over the other nodes, and move back when it returns.
 //!
-//! # What works
+//! # Changes must be ordered
 //!
-//! There is a fixed number of places, and a key draws one of them. If its node is gone, the key draws again among the nodes that
-//! were left at that moment, until it finds one that works `[Mendelson21]`. So only keys of a node that goes move, they spread
-//! evenly over all others, and they return when it does.
+//! The result depends on the **order** of all changes. Two machines that see the same two nodes
+//! fail in different orders route keys differently from then on, and neither notices. So use this
+//! only where a single log, such as Raft's, orders the changes. Each change carries the index of
+//! its log entry, and a repeated entry is ignored. Indexes may have gaps, because a log has other
+//! entries too, so a lost change cannot be detected from them. [`Anchor::fingerprint`] shows
+//! whether two machines agree. With gossip, or with a list of live nodes, use a placement whose
+//! basis is [`basis::Members`].
 //!
-//! # The trap
-//!
-//! "Left at that moment" means that answers depend on the **order** of all changes. Two machines that see the same two nodes fail,
-//! one after the other but in different orders, send keys to different nodes from then on, and neither notices. So use this only
-//! where one log orders the changes, such as that of Raft: each change comes with the index of its entry, and an entry that
-//! comes again does nothing. Indexes may have gaps, since a log has other entries too; that one of the changes was lost can
-//! therefore not be seen here. [`Anchor::fingerprint`] tells whether two machines agree. With gossip, or with a list of who is
-//! alive, take a placement whose basis is [`basis::Members`].
-//!
-//! For the same reason a snapshot of the log has to carry what [`Anchor::saved`] gives, not just the list of nodes.
+//! For the same reason, a snapshot must contain [`Anchor::saved`], not just the list of nodes.
 //!
 //! # Bounds
 //!
-//! Up to 65,535 places of 8 bytes and an identifier each. With as many free places as nodes a key takes less than two draws on
-//! average; with ten places for each node, about three: lend no more places than you will need. A change looks at every place once.
+//! There are up to 65,535 buckets, each of 8 bytes plus an identifier. A lookup takes fewer than
+//! two hashes on average if half of the buckets are in use, and about three if a tenth are, so do
+//! not provide more than you will need. A change scans all buckets once.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! Weights. More nodes than places need a new table, which moves most keys.
+//! There are no weights. More nodes than buckets need a new table, which moves most keys.
 
 mod saved;
 
@@ -47,18 +47,19 @@ use crate::{Identifier, Key, Placement, Refused, basis, hash, list};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Place<I> {
     node: I,
-    /// How many nodes were left when this one went; 0 while it works.
+    /// The number of working buckets just after this one was removed, or 0 while it is working.
     left: u16,
-    /// Which place stands in for this one among those that were left.
+    /// The bucket that took this one's position when it was removed.
     successor: u16,
-    /// The node's own position in `order`.
+    /// This bucket's position in `order`.
     position: u16,
-    /// Not of this place: the list of all places, those that work first, then those that are free, the last freed one first.
+    /// One element of a separate array that is stored across the buckets. It lists the working
+    /// buckets, then the free ones, most recently freed first.
     order: u16,
 }
 
 impl<I> Place<I> {
-    /// A place that is not in use. It needs some identifier to fill the memory; which one does not matter.
+    /// An unused bucket. `any` only initialises the memory, and its value does not matter.
     pub const fn unused(any: I) -> Self {
         Self {
             node: any,
@@ -70,24 +71,24 @@ impl<I> Place<I> {
     }
 }
 
-/// What an entry of the log does to the set of nodes.
+/// A membership change, as recorded in a log entry.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Change<I> {
-    /// The node comes, or comes back. It takes the place that was freed last, and with it the keys of whoever had that: if nodes
-    /// return in another order than they went, they return to the keys of each other.
+    /// Adds a node. It takes the most recently freed bucket and that bucket's keys. So nodes get
+    /// their own keys back only if they return in the reverse order of their removal.
     Insert(I),
-    /// The node goes.
+    /// Removes a node.
     Remove(I),
 }
 
-/// What became of a change that was not refused.
+/// The result of an accepted change.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Applied {
-    /// It was made.
+    /// The change was applied.
     Now,
     /// An entry with this index or a later one was applied before. Nothing changed.
     Before,
@@ -106,7 +107,7 @@ pub enum Applied {
 /// assert_eq!(nodes.apply(17, Change::Remove(owner))?, Applied::Now);
 /// assert_ne!(nodes.owner(key), owner);
 ///
-/// // The log is read again after a restart: nothing happens twice.
+/// // After a restart the log is replayed, and entries that were applied are ignored.
 /// assert_eq!(nodes.apply(17, Change::Remove(owner))?, Applied::Before);
 ///
 /// nodes.apply(21, Change::Insert(owner))?;
@@ -118,22 +119,22 @@ pub enum Applied {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Anchor<I, M> {
     places: M,
-    /// How many places are in use or free. The memory may have more.
+    /// The number of buckets, working or free. The memory may be larger.
     capacity: u16,
     working: u16,
     applied: u64,
-    /// Named if the memory were shorter than it was.
+    /// The fallback result, used only if the memory has shrunk.
     first: I,
 }
 
 impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
-    /// The index of the last change; 0 if there was none.
+    /// The log index of the last change, or 0 if there was none.
     #[must_use]
     pub const fn applied(&self) -> u64 {
         self.applied
     }
 
-    /// How many nodes there can be at the same time.
+    /// The maximum number of nodes.
     #[must_use]
     pub const fn capacity(&self) -> u16 {
         self.capacity
@@ -147,11 +148,12 @@ impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
         self.places.as_ref().iter().take(self.capacity.into())
     }
 
-    /// The node that a key with these draws finds. There always is one, if the memory is as long as it was.
+    /// The node for a key with these draws. It is `None` only if the memory has shrunk.
     #[inline]
     fn search(&self, draws: Draws) -> Option<I> {
         let drawn = self.place(draws.below(self.capacity))?;
-        // Whether the first place is free cannot be predicted, so the second is looked up in any case.
+        // Whether the first bucket is free is unpredictable, so load the second one without a
+        // branch.
         let second = self.place(draws.below(drawn.left))?;
         let mut place = select_unpredictable(drawn.left == 0, drawn, second);
         let mut among = drawn.left;
@@ -160,14 +162,15 @@ impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
                 among = place.left;
                 self.place(draws.below(among))?
             } else {
-                // It had gone before: in the list of those who were left, another place had its position.
+                // This bucket had already been removed at that time, and its successor had its
+                // position.
                 self.place(place.successor)?
             };
         }
         Some(place.node)
     }
 
-    /// The place of a node that works.
+    /// The bucket of a working node.
     fn find(&self, node: I) -> Option<u16> {
         let mut places = (0..self.capacity).zip(self.all());
         places.find_map(|(number, place)| (place.left == 0 && place.node == node).then_some(number))
@@ -175,15 +178,16 @@ impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
 }
 
 impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
-    /// These nodes, before the first entry of the log, and as many places as `memory` has, up to 65,535.
+    /// Creates the table for the nodes that exist before the first log entry.
     ///
-    /// All machines must give the same nodes in the same order and have the same number of places. The list is compared with
-    /// itself for duplicates, which takes time in proportion to the square of its length.
+    /// It has as many buckets as `memory`, up to 65,535. All machines must pass the same nodes in
+    /// the same order, with the same number of buckets. The check for duplicates takes quadratic
+    /// time.
     ///
     /// # Errors
     ///
-    /// [`Refused::NoNodes`] if there is no node, [`Refused::Duplicate`] if one is there twice, [`Refused::NoRoom`] if there are
-    /// more nodes than places.
+    /// [`Refused::NoNodes`] for an empty list, [`Refused::Duplicate`] for a repeated node, and
+    /// [`Refused::NoRoom`] if there are more nodes than buckets.
     pub fn new(memory: M, nodes: &[I]) -> Result<Self, Refused<I>> {
         let capacity = u16::try_from(memory.as_ref().len()).unwrap_or(u16::MAX);
         let first = list::first_of(nodes, |node| *node)?;
@@ -205,14 +209,16 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
         Ok(anchor)
     }
 
-    /// Makes the change that the entry `index` of the log asks for. Indexes start at 1 and grow, with any gaps; an entry that
-    /// comes again changes nothing.
+    /// Applies the change of the log entry `index`.
+    ///
+    /// Indexes start at 1 and increase, possibly with gaps. A repeated entry changes nothing.
     ///
     /// # Errors
     ///
-    /// Nothing changed, and every machine that reads the same log refuses the same: [`Refused::Duplicate`] if the node to insert
-    /// is there, [`Refused::NoRoom`] if there is no free place, [`Refused::Unknown`] if the node to remove is not there,
-    /// [`Refused::NoNodes`] if it is the last one.
+    /// Nothing changed, and every machine that applies the same log gets the same error. An
+    /// insertion fails with [`Refused::Duplicate`] if the node exists, and with [`Refused::NoRoom`]
+    /// if no bucket is free. A removal fails with [`Refused::Unknown`] if the node does not exist,
+    /// and with [`Refused::NoNodes`] if it is the last one.
     pub fn apply(&mut self, index: u64, change: Change<I>) -> Result<Applied, Refused<I>> {
         if index <= self.applied {
             return Ok(Applied::Before);
@@ -241,7 +247,7 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
         Ok(())
     }
 
-    /// Each place has a node that works, all of them called `any`.
+    /// A table in which all buckets are working and hold the node `any`.
     fn all_working(mut places: M, capacity: u16, any: I) -> Self {
         for (number, place) in (0..capacity).zip(places.as_mut()) {
             *place = Place {
@@ -261,7 +267,8 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
         }
     }
 
-    /// The last place of those that work takes the position of this one, which becomes the first of those that are free.
+    /// Frees a bucket. The last working bucket takes its position, and it becomes the first free
+    /// one.
     fn free(&mut self, number: u16) {
         let left = self.working.saturating_sub(1);
         let last = self.place(left).map_or(number, |slot| slot.order);
@@ -272,13 +279,13 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
         self.change(number, |place| {
             place.left = left;
             place.successor = last;
-            // Kept for the way back, also where the place was the last one itself.
+            // Keep the position for undoing this, even if the bucket was the last one itself.
             place.position = position;
         });
         self.working = left;
     }
 
-    /// Undoes the last [`free`](Self::free) that was not undone.
+    /// Undoes the most recent [`free`](Self::free) that is still in effect.
     fn take_back(&mut self, node: I) {
         let left = self.working;
         let number = self.place(left).map_or(left, |slot| slot.order);
@@ -325,18 +332,20 @@ impl<I: Identifier, M: AsRef<[Place<I>]>> Placement for Anchor<I, M> {
     }
 }
 
-/// The random numbers of one key: one for each number of nodes that were left, which no two free places share.
+/// The hash values of one key: one for each count of working buckets. No two free buckets have the
+/// same count.
 #[derive(Clone, Copy)]
 struct Draws(u64);
 
 impl Draws {
-    /// The complement, so that these are not the draws of `JumpBack`, which may have chosen a group of nodes already.
+    /// Complements the hash, to be independent of a `JumpBack` that may already have chosen a group
+    /// of nodes.
     #[inline]
     const fn new(key: Key) -> Self {
         Self(hash::mix64(!key.hash()))
     }
 
-    /// A number below `end`, or 0.
+    /// A number in `0..end`, or 0 if `end` is 0.
     #[inline]
     #[expect(
         clippy::cast_possible_truncation,

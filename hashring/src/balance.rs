@@ -1,33 +1,36 @@
 //! Load balancing: round robin, least connections, latency, power of two choices, bounded loads.
 //!
-//! # The problem
+//! Round robin overloads a node that is slower than the others, whose queue then grows without
+//! bound. Least connections avoids that, but sends everything to a node that fails fast, because it
+//! never has a request in flight.
 //!
-//! Several nodes can do the same work, and each request needs one of them. In turn is fair to the nodes and not to the
-//! requests: a node that is slower than the others has a queue that grows without end. To ask the one with the least to do is
-//! better, until a node fails: it says no at once, has nothing to do, and gets everything.
+//! A [`Balancer`] tracks the nodes, their requests in flight and their recent outcomes. As
+//! configured by its [`Caution`], it ejects failing nodes, counts a recent failure as load, and
+//! gives new nodes a slow start. A [`Policy`] then only has to choose among the available nodes.
 //!
-//! # The idea
-//!
-//! A [`Balancer`] keeps one table: who is there, how many requests each has in flight, how it did lately. It leaves out nodes
-//! that are down, counts a failure as a request that is still in flight, and starts newcomers slowly, as its [`Caution`] says.
-//! What is left to decide is small, and is a [`Policy`]: which of these?
-//!
-//! | policy | when |
+//! | policy | use it when |
 //! |---|---|
-//! | [`RoundRobin`] | the nodes are alike and so are the requests |
-//! | [`SmoothRoundRobin`] | the same, but some nodes are larger and you know by how much |
-//! | [`Least`] | requests or nodes differ: the usual choice |
-//! | [`Least`] by [`PeakLatency`] | a node may become slow and you do not know which; the answer must come soon |
-//! | [`TwoChoices`], by either | there are too many nodes to look at all of them each time |
-//! | [`BoundedLoad`] | a node that has served a key is better at it the next time |
+//! | [`RoundRobin`] | nodes and requests are uniform |
+//! | [`SmoothRoundRobin`] | the same, but nodes have known, different capacities |
+//! | [`Least`] | requests or nodes differ; this is the usual choice |
+//! | [`Least`] by [`PeakLatency`] | any node may become slow, and latency matters |
+//! | [`TwoChoices`], by either cost | there are too many nodes to scan for each request |
+//! | [`BoundedLoad`] | nodes cache, so a key should stay on one node |
 //!
-//! # What they are good at
+//! # Comparison
 //!
-//! A simulation of ten nodes. The times are those within which 99 % of the answers came, where a request takes 10 ms on average:
-//! with nodes that are alike and busy for 80 % of the time; the same with ten balancers that do not know of each other; with one
-//! node that takes four times as long, at 50 %; and with weights that say so. Then, how many requests fail at 80 % if one node
-//! fails at once and there is no caution. (With the default one it is less than 0.1 % for each policy.) Last, how many went to the
-//! node that had the same key before. `cargo test -p hashring --test properties balance::table` checks these figures.
+//! These figures come from a simulation of ten nodes, in which a request takes 10 ms on average.
+//! The first four columns are the 99th percentile of latency:
+//!
+//! - *alike*: equal nodes at 80 % utilisation;
+//! - *ten balancers*: the same, with ten independent balancers;
+//! - *one slow*: one node is four times slower, at 50 % utilisation;
+//! - *weights say so*: the same, with weights that match the speeds.
+//!
+//! *Failed* is the fraction of requests that fail at 80 % utilisation if one node fails fast, with
+//! [`Caution::NONE`]. With the default caution it is below 0.1 % for every policy. *Same node* is
+//! the fraction that went to the node that had served the same key before. `cargo test -p hashring
+//! --test properties balance::table` checks these figures.
 //!
 //! | policy | alike | ten balancers | one slow | weights say so | failed | same node |
 //! |---|---|---|---|---|---|---|
@@ -43,13 +46,15 @@
 //!
 //! # Bounds
 //!
-//! No allocation: a node takes 56 bytes, and 16 more with [`PeakLatency`]. A pick looks at one node ([`RoundRobin`]), at two
-//! ([`TwoChoices`]) or at all; the end of a request finds its node in log n steps.
+//! A node takes 56 bytes, plus 16 with [`PeakLatency`], and nothing is allocated. A pick examines
+//! one node ([`RoundRobin`]), two ([`TwoChoices`]) or all. Ending a request finds its node in log n
+//! steps.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! It sends nothing, repeats nothing and has no timers: a request that takes too long is for the caller to give up and to
-//! report as [`Outcome::Failed`]. It does not limit how much is in flight in all.
+//! The balancer does not send or retry, and has no timers. The caller must time out slow requests
+//! and report them as [`Outcome::Failed`]. There is no limit on the total number of requests in
+//! flight.
 
 mod balancer;
 mod bounded;

@@ -1,14 +1,15 @@
-//! Halves of numbers, and parts in proportion.
+//! Integer helpers: splitting words, and range reduction.
 
-/// As much of `whole` as `drawn` is of 2^32: below `whole`, or 0.
+/// Maps the 32-bit hash `drawn` to `0..whole`, or to 0 if `whole` is 0.
 ///
-/// This takes the place of a remainder: it needs no division, and what is drawn evenly stays as even as it can.
+/// This multiply-and-shift replaces a remainder. It needs no division, and is as uniform as
+/// possible.
 #[inline]
 pub(crate) const fn part(whole: u32, drawn: u32) -> u32 {
     halves(whole as u64 * drawn as u64).0
 }
 
-/// The upper half and the lower one.
+/// The high and the low 32 bits.
 #[inline]
 #[expect(
     clippy::cast_possible_truncation,
@@ -18,7 +19,7 @@ pub(crate) const fn halves(number: u64) -> (u32, u32) {
     ((number >> 32) as u32, number as u32)
 }
 
-/// The lower half.
+/// The low 64 bits.
 #[inline]
 #[expect(clippy::cast_possible_truncation, reason = "the lower half is meant")]
 pub(crate) const fn low(number: u128) -> u64 {

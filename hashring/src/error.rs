@@ -1,25 +1,27 @@
-//! Why a set of nodes, or a change of it, was refused.
+//! The error for an invalid set of nodes or an invalid change.
 
 use core::fmt;
 
-/// Why a placement was not built or not changed. The caller asked for it; whatever stood there before is as it was.
+/// Why a placement could not be built or changed. The input was invalid, and nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refused<I> {
-    /// There would be no node left. Somebody has to serve the keys: add the successor before you remove the last node.
+    /// No node would be left to own the keys. Add a replacement before you remove the last node.
     NoNodes,
-    /// This node is there already, or twice in the list. To change its weight, remove it and insert it again.
+    /// The node already exists, or is listed twice. To change its weight, remove it and insert it
+    /// again.
     Duplicate(I),
     /// There is no such node to remove.
     Unknown(I),
     /// This node has the weight 0. Leave it out instead.
     ZeroWeight(I),
-    /// The weights are too large: what they stand for does not fit into 32 bits. Divide all of them by the same number.
+    /// The weights are too large: a value derived from them overflows 32 bits. Divide all of them
+    /// by the same number.
     Overweight,
-    /// The memory that was lent is too small: this many entries are needed.
+    /// The memory that was provided is too small.
     NoRoom {
-        /// How many entries would do.
+        /// The number of entries needed.
         needed: usize,
     },
 }

@@ -10,14 +10,14 @@
 //!
 //! | log of | step | the caller then |
 //! |---|---|---|
-//! | source | [`freeze`](Handoff::freeze) | sends the data in pieces |
-//! | target | [`piece`](Handoff::piece) | keeps the piece apart from its data, and reports when it has all |
+//! | source | [`freeze`](Handoff::freeze) | sends the data in chunks |
+//! | target | [`piece`](Handoff::piece) | stages the chunk apart from its data, and reports when it has all |
 //! | source | [`give`](Handoff::give) after that report, or [`thaw`](Handoff::thaw) at any time | deletes what it gave, and repeats the decision until the target confirms it |
-//! | target | [`take`](Handoff::take) or [`close`](Handoff::close) | installs or drops the pieces |
+//! | target | [`take`](Handoff::take) or [`close`](Handoff::close) | installs or drops the chunks |
 //! | source | [`done`](Handoff::done) | may begin the next move |
 //!
-//! The machine has no clock. The source may time out and thaw. The target must never time out,
-//! because its pieces may be the only copy. The id of a shard must never be used again.
+//! The state machine has no clock. The source may time out and thaw. The target must never time
+//! out, because its chunks may be the only copy. A shard's id must never be reused.
 //!
 //! ```
 //! use hashring::handoff::{Access, Handoff, Route, Slots};
@@ -48,7 +48,8 @@ pub use terms::{
     Access, Applied, Claim, Inbound, Move, Phase, Route, Run, Slots, StepError, Transfer,
 };
 
-/// An adoption has to exceed the generations that a lost shard may have given out unnoticed.
+/// How far an adoption raises the generation. It must exceed any generation that a lost shard may
+/// have issued unnoticed.
 const ADOPTION_LEAP: u32 = 256;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -83,7 +84,8 @@ impl Slot {
     }
 }
 
-/// One shard's part in moving `SLOTS` slots, at most 65,536, which it may get from `SOURCES` others.
+/// One shard's state for moving slots. There are `SLOTS` slots, at most 65,536, and it can receive
+/// them from up to `SOURCES` other shards.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Handoff<const SLOTS: usize, const SOURCES: usize> {
@@ -91,7 +93,7 @@ pub struct Handoff<const SLOTS: usize, const SOURCES: usize> {
     slots: [Slot; SLOTS],
     next_number: u64,
     outgoing: Option<(Move, Phase)>,
-    /// Those in use come first.
+    /// The entries in use come first.
     inbound: [Option<Inbound>; SOURCES],
 }
 
@@ -108,7 +110,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         }
     }
 
-    /// Rebuilds a shard from a snapshot of what the methods of the same names returned.
+    /// Rebuilds a shard from a snapshot. Each argument is the result of the method with its name.
     ///
     /// # Errors
     /// [`StepError::Invalid`] or [`StepError::Exhausted`] if that does not fit this type.
@@ -145,7 +147,8 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         self.next_number
     }
 
-    /// The moves of this shard up to this number are over, so any target may [close](Self::close) them.
+    /// The number up to which this shard's moves have ended, so that any target may
+    /// [close](Self::close) them.
     #[must_use]
     pub fn settled(&self) -> u64 {
         self.outgoing
@@ -153,23 +156,23 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             .saturating_sub(1)
     }
 
-    /// The move of which this shard is the source. A new leader goes on from here.
+    /// The move of which this shard is the source. A new leader resumes from this.
     #[must_use]
     pub const fn outgoing(&self) -> Option<(Move, Phase)> {
         self.outgoing
     }
 
-    /// What this shard remembers of each source.
+    /// This shard's state for each source.
     pub fn inbound(&self) -> impl Iterator<Item = &Inbound> {
         self.inbound.iter().map_while(Option::as_ref)
     }
 
-    /// The moves whose pieces this shard holds.
+    /// The moves whose chunks this shard holds.
     pub fn transfers(&self) -> impl Iterator<Item = &Transfer> {
         self.inbound().filter_map(|from| from.open.as_ref())
     }
 
-    /// The moves of a source up to this number are over here.
+    /// The number up to which a source's moves have ended at this shard.
     #[must_use]
     pub fn closed(&self, source: u16) -> u64 {
         self.inbound()
@@ -194,7 +197,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             .unwrap_or_default()
     }
 
-    /// All slots in ascending order: what other shards [learn](Self::learn) from.
+    /// All slots as runs, in ascending order. Other shards [learn](Self::learn) from these.
     pub fn runs(&self) -> impl Iterator<Item = Run> {
         let mut slots = (0..=u16::MAX).zip(&self.slots).peekable();
         core::iter::from_fn(move || {
@@ -215,7 +218,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         })
     }
 
-    /// Where a request is served. Ask when its entry is applied, or when its read is answered.
+    /// Where a request is served. Call this when its entry is applied, or when a read is answered.
     #[must_use]
     #[inline]
     pub fn route(&self, slot: u16, access: Access) -> Route {
@@ -246,7 +249,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
     /// Begins a move: writes to the slots wait from now on.
     ///
     /// # Errors
-    /// Another move is under way, `number` is not the next one, or the slots are not held.
+    /// Another move is in progress, `number` is not the next one, or the slots are not held.
     pub fn freeze(&mut self, number: u64, slots: Slots, target: u16) -> Result<Move, StepError> {
         match self.outgoing {
             Some((of, Phase::Frozen))
@@ -276,11 +279,12 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         Ok(of)
     }
 
-    /// Accepts these `bytes` of the `total` of a move. The first piece replaces those of any earlier
-    /// move of its source.
+    /// Accepts a chunk: the range `bytes` of a move's `total` bytes.
+    ///
+    /// The first chunk replaces those of any earlier move from the same source.
     ///
     /// # Errors
-    /// The move is over or meant for another shard, or the piece does not follow the last one.
+    /// The move has ended or is meant for another shard, or the chunk does not follow the last one.
     pub fn piece(
         &mut self,
         of: &Move,
@@ -316,7 +320,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         Ok(Applied::Now)
     }
 
-    /// Commits the move. Propose this only after the target has reported that it has all pieces.
+    /// Commits the move. Propose this only after the target has reported that it has all chunks.
     ///
     /// # Errors
     /// [`StepError::Stale`]: the move was aborted or is over.
@@ -326,7 +330,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         Ok(applied)
     }
 
-    /// Aborts the move: writes go on.
+    /// Aborts the move, so that writes resume.
     ///
     /// # Errors
     /// [`StepError::Stale`]: the move was committed or is over.
@@ -335,10 +339,11 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             .map(|(_, applied)| applied)
     }
 
-    /// Takes the slots that the source has given, except any that were [adopted](Self::adopt) since.
+    /// Takes the slots that the source has given, except any that were [adopted](Self::adopt)
+    /// since.
     ///
     /// # Errors
-    /// The move is meant for another shard, or this shard lacks pieces.
+    /// The move is meant for another shard, or this shard lacks chunks.
     pub fn take(&mut self, of: &Move) -> Result<Applied, StepError> {
         if of.target != self.id {
             return Err(StepError::Invalid);
@@ -361,8 +366,8 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         Ok(Applied::Now)
     }
 
-    /// Drops the pieces of a source's moves up to `number`, and refuses them from now on. The source
-    /// must have thawed or [settled](Self::settled) that move.
+    /// Drops the chunks of a source's moves up to `number`, and rejects them from now on. The
+    /// source must have thawed or [settled](Self::settled) that move.
     ///
     /// # Errors
     /// [`StepError::Exhausted`]: there are `SOURCES` other sources.
@@ -385,10 +390,10 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             .ok_or(StepError::Stale)
     }
 
-    /// Takes a hint from another shard, for the slots where it is later than what this one knows.
+    /// Applies a hint from another shard to those slots for which it is newer than the known claim.
     ///
-    /// That concerns a slot which is held only after an [adoption](Self::adopt) or a
-    /// [recovery](Self::recover). The shard then gives it up, and aborts its move.
+    /// This can affect a held slot only after an [adoption](Self::adopt) or a
+    /// [recovery](Self::recover). The shard then gives the slot up, and aborts its move.
     pub fn learn(&mut self, slots: Slots, claim: Claim) {
         let mut has_lost = false;
         for slot in self.range(slots).unwrap_or_default() {
@@ -402,11 +407,12 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         }
     }
 
-    /// Becomes the owner of those of the slots that it does not hold, without their data. The caller
-    /// must know that no other shard serves them.
+    /// Takes ownership, without data, of those `slots` that this shard does not hold.
+    ///
+    /// The caller must know that no other shard serves them.
     ///
     /// # Errors
-    /// There are no such slots, or their generations are at their end.
+    /// The slots do not exist, or the generation would overflow.
     pub fn adopt(&mut self, slots: Slots) -> Result<(), StepError> {
         let generation = generation_after(&self.slots, ADOPTION_LEAP)?;
         let adopted = Slot::held(Claim {
@@ -419,17 +425,17 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         Ok(())
     }
 
-    /// Goes on after the end of this shard's log was lost. `next_number` must exceed every number
-    /// that it may have used.
+    /// Resumes after the tail of this shard's log was lost. `next_number` must exceed every move
+    /// number that it may have used.
     ///
-    /// The shard must not serve or freeze until each other shard has [closed](Self::close) all
-    /// numbers below that one, and it has [learnt](Self::learn) what each knew afterwards.
+    /// The shard must not serve or freeze until every other shard has [closed](Self::close) all
+    /// numbers below that one, and this shard has then [learnt](Self::learn) each one's claims.
     pub fn recover(&mut self, next_number: u64) {
         self.next_number = self.next_number.max(next_number);
         self.abort();
     }
 
-    /// Ends all moves from and to a shard that is gone for good. The caller must refuse its pieces
+    /// Ends all moves from and to a shard that is gone for good. The caller must reject its chunks
     /// from now on.
     pub fn forget(&mut self, shard: u16) {
         self.outgoing.take_if(|(of, _)| of.target == shard);

@@ -1,31 +1,28 @@
 //! Stable hash functions: xxHash64, SipHash-2-4, FNV-1a and CRC-32.
 //!
-//! # The problem
+//! Two machines agree on a key's owner only if they compute the same hash. `core::hash` does not
+//! guarantee that: a `Hasher`'s output may change between compiler releases, and the bytes that a
+//! type feeds into it depend on the target's word size and endianness.
 //!
-//! Two machines agree on who serves a key only if they make the same number of it. `core::hash` does not promise that: what a
-//! `Hasher` returns may differ from one release of the compiler to the next, and what a type feeds into it differs with the
-//! width and the byte order of the processor. So a server and a microcontroller would ask different nodes for one key.
+//! These functions hash bytes, have standard names under which other languages implement them, and
+//! give the same result on every target, both at run time and in constants.
 //!
-//! The functions here take bytes, have a name under which other languages know them, and give the same result on every
-//! processor, at run time as in a constant.
-//!
-//! # Which one
-//!
-//! | function | for |
+//! | function | use it for |
 //! |---|---|
-//! | [`xx64`] | keys that are bytes; what [`Key::of`](crate::Key::of) takes |
-//! | [`mix64`] | keys that are numbers; what [`Key::number`](crate::Key::number) takes |
-//! | [`sip24`] | keys that strangers choose |
-//! | [`fnv1a64`] | agreeing with others who use it, and the smallest program |
-//! | [`crc32`] | agreeing with nginx ([`ketama`](crate::ketama)) |
+//! | [`xx64`] | byte strings; [`Key::of`](crate::Key::of) uses it |
+//! | [`mix64`] | integers; [`Key::number`](crate::Key::number) uses it |
+//! | [`sip24`] | keys from untrusted clients |
+//! | [`fnv1a64`] | compatibility with other programs, and the smallest code |
+//! | [`crc32`] | compatibility with nginx ([`ketama`](crate::ketama)) |
 //!
-//! Whoever knows the function can make as many keys as he likes that fall to one node, and so overload it. Only [`sip24`] with
-//! a secret that all your machines share, and nobody else, prevents that; a secret seed of [`xx64`] does not.
+//! # Security
 //!
-//! # What it does not do
+//! An attacker who knows the function can generate any number of keys for one node, and so overload
+//! it. Only [`sip24`], with a secret that only your machines share, prevents that. A secret seed
+//! for [`xx64`] does not.
 //!
-//! None of these is a cryptographic digest: two inputs with the same result can be found for all of them, for [`sip24`] by
-//! whoever has the secret. Keys that hash alike are served by the same node, which is harmless.
+//! None of these is a cryptographic digest. Collisions can be found for all of them, although for
+//! [`sip24`] only with the secret. Colliding keys have the same owner, which is harmless.
 
 mod crc;
 mod fnv;
@@ -38,13 +35,13 @@ pub use fnv::fnv1a64;
 pub use sip::sip24;
 pub use xx::xx64;
 
-/// What SplitMix64 adds to its state from one number to the next `[Steele14]`.
+/// The state increment of SplitMix64 `[Steele14]`.
 pub(crate) const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// The finaliser of SplitMix64: every bit of the result depends on every bit of `number`, and different numbers give
-/// different results `[Steele14]`.
+/// The finaliser of SplitMix64 `[Steele14]`: a bijection in which every output bit depends on every
+/// input bit.
 ///
-/// 0 stays 0.
+/// It maps 0 to 0.
 ///
 /// ```
 /// use hashring::hash::mix64;

@@ -1,30 +1,29 @@
 //! Hot-key detection with Space-Saving (heavy hitters), and spreading a hot key over several nodes.
 //!
-//! # The problem
+//! A placement balances keys, not requests. A hot key is served by one node, and adding nodes does
+//! not help. Finding it with one counter per key takes too much memory, and counting only the first
+//! keys misses one that becomes hot later.
 //!
-//! A placement gives every node its share of the keys, not of the requests. One key that everybody asks for is served by one
-//! node, and adding nodes does not help. To help, the key must be known first; but a counter for every key takes more memory
-//! than there is, and a counter for the keys seen first misses the one that gets hot later.
+//! [`HotKeys`] has `N` counters. A key without a counter takes over the smallest one, whose count
+//! becomes its possible error `[Metwally05 §3]`. So counts never underestimate, and a key with more
+//! than 1/`N` of all requests always has a counter. The counters are kept sorted: an increment
+//! first swaps the counter with the first one of the same count.
 //!
-//! # The idea
-//!
-//! [`HotKeys`] has `N` counters. A key that has none takes over the smallest, with the count that stands there as its possible
-//! error `[Metwally05 §3]`. So no count is ever too small, and a key with more than an `N`-th of all requests cannot be missing,
-//! whatever the others do. The counters are kept in order: raising one swaps it with the first of the same count.
-//!
-//! A hot key is then served by several nodes: the first [`width`](HotKeys::width) of its
-//! [preference list](crate::replicas::Candidates::preferred). Writes go to all of them, a read to one, which is
-//! [`reader`]. Who knows the width knows the nodes, and a wider list begins with the nodes of the narrower one.
+//! A hot key is then served by the first [`width`](HotKeys::width) nodes of its
+//! [preference list](crate::replicas::Candidates::preferred). Writes go to all of them, and a read
+//! goes to the one that [`reader`] chooses. The width determines the nodes, and a wider list starts
+//! with the nodes of a narrower one.
 //!
 //! # Bounds
 //!
-//! Memory: 36 bytes for each counter. Time: a look-up in a table and a binary search, whatever the keys; should strangers
-//! choose keys whose hashes agree in their lower half, `N` steps. Take a keyed hash against that.
+//! Each counter takes 36 bytes. Counting a request takes a hash table lookup and a binary search.
+//! An attacker who chooses keys whose hashes collide in their low half can make it take `N` steps,
+//! which a keyed hash prevents.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! It does not tell the others the width of a key, nor fill the nodes that are new to it: fill them first, then announce the
-//! width. Counts of several machines cannot be added up here.
+//! It neither announces a key's width nor copies the key to additional nodes. Copy first, then
+//! announce the width. The counts of several machines cannot be merged.
 
 mod spread;
 
@@ -33,13 +32,14 @@ pub use spread::reader;
 use crate::Key;
 use crate::bits::{halves, part};
 
-/// No slot: beyond all that there can be.
+/// The slot number that stands for no slot.
 const NONE: u16 = u16::MAX;
 
-/// The keys that are asked for most, with `N` counters: 1 to 65,535; 8 to 256 are usual.
+/// Tracks the most requested keys with `N` counters. `N` is 1 to 65,535, and typically 8 to 256.
 ///
-/// Count where the requests for all nodes come by, which is where they are routed. Call [`fade`](Self::fade) at a steady pace,
-/// say every ten seconds, so that what was hot yesterday is not hot for ever.
+/// Count requests where they are routed, so that those for all nodes are seen. Call
+/// [`fade`](Self::fade) periodically, for example every ten seconds, so that old traffic stops
+/// counting.
 ///
 /// ```
 /// use hashring::{Key, hot::HotKeys};
@@ -53,22 +53,23 @@ const NONE: u16 = u16::MAX;
 /// assert_eq!(hottest.key, Key::of(b"the news"));
 /// assert!(hottest.requests_min <= 100 && 100 <= hottest.requests_max);
 ///
-/// // Half of all requests are for one key. That is the work of five nodes out of ten, and eight share it.
+/// // One key has half of all requests, the share of five nodes out of ten, so eight serve it.
 /// assert_eq!(requests.width(hottest.key, 10, 1), 8);
 /// ```
 #[doc(alias("SpaceSaving", "heavy hitters", "TopK"))]
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct HotKeys<const N: usize> {
-    /// The keys, each in a slot that it keeps until another key takes it over.
+    /// The tracked keys. Each keeps its slot until another key takes it over.
     slots: [Slot; N],
-    /// For each remainder of a hash the first slot of its chain.
+    /// The first slot of each hash chain.
     chains: [u16; N],
-    /// The counts from the largest to the smallest; 0 where no key is.
+    /// The counts in descending order, with 0 for unused slots.
     counts: [u64; N],
-    /// The slot that each of the counts belongs to.
+    /// The slot of each count.
     ranked: [u16; N],
-    /// The first rank with the smallest count: the next to be taken over, and where a raise among the smallest goes.
+    /// The first rank with the smallest count. It is the next to be taken over, and the one with
+    /// which an incremented smallest count is swapped.
     smallest: usize,
     /// The sum of all counts.
     total: u64,
@@ -78,31 +79,31 @@ pub struct HotKeys<const N: usize> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Slot {
     key: Key,
-    /// How many requests of the count were perhaps not for this key.
+    /// The part of the count that may belong to other keys.
     error: u64,
-    /// Where in the order of counts its own is.
+    /// The index of its count in `counts`.
     rank: u16,
     /// The next slot of the same chain.
     next: u16,
 }
 
-/// A key and how many requests there were for it.
+/// A key and the bounds on its number of requests.
 ///
-/// After a [fading](HotKeys::fade) this is about the halved number, whether a half is rounded up or down.
+/// After a [`fade`](HotKeys::fade), the bounds hold for the halved number, rounded either way.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct HotKey {
-    /// Which key.
+    /// The key.
     pub key: Key,
-    /// There were at least so many requests.
+    /// A lower bound on its requests.
     pub requests_min: u64,
-    /// There were at most so many requests.
+    /// An upper bound on its requests.
     pub requests_max: u64,
 }
 
 impl<const N: usize> HotKeys<N> {
-    /// Nothing counted yet.
+    /// Creates a tracker that has counted nothing.
     #[must_use]
     pub const fn new() -> Self {
         const {
@@ -149,10 +150,11 @@ impl<const N: usize> HotKeys<N> {
         self.total = self.total.saturating_add(1);
     }
 
-    /// The keys that have a counter, by [`requests_max`](HotKey::requests_max) from the largest to the smallest.
+    /// The tracked keys, in descending order of [`requests_max`](HotKey::requests_max).
     ///
-    /// Every key with more than [`total`](Self::total) / `N` requests is among them. A key surely belongs to the first `k` if
-    /// its `requests_min` is no less than the `requests_max` of the one after these `[Metwally05]`.
+    /// They include every key with more than [`total`](Self::total) / `N` requests. A key is
+    /// certain to be in the top `k` if its `requests_min` is at least the `requests_max` of key
+    /// `k + 1` `[Metwally05]`.
     pub fn top(&self) -> impl Iterator<Item = HotKey> {
         let counted = self.counts.iter().take_while(|count| **count > 0);
         let slots = self.ranked.iter();
@@ -162,7 +164,7 @@ impl<const N: usize> HotKeys<N> {
         })
     }
 
-    /// How many requests there were for `key`, also if it has no counter.
+    /// The bounds on the requests for `key`, even if it is not tracked.
     #[must_use]
     pub fn requests(&self, key: Key) -> HotKey {
         let counted = self.find(key).and_then(|(_, slot)| {
@@ -176,14 +178,15 @@ impl<const N: usize> HotKeys<N> {
         })
     }
 
-    /// How many requests were counted. After a [fading](Self::fade) half as many, and up to `N` more.
+    /// The number of requests counted. A [`fade`](Self::fade) halves it, and rounding adds up to
+    /// `N`.
     #[inline]
     #[must_use]
     pub const fn total(&self) -> u64 {
         self.total
     }
 
-    /// Halves all counts, so that what is long past weighs little. Takes `N` steps.
+    /// Halves all counts, so that old requests weigh less. It takes `N` steps.
     pub fn fade(&mut self) {
         self.total = 0;
         for (count, slot) in self.counts.iter_mut().zip(&self.ranked) {
@@ -198,7 +201,7 @@ impl<const N: usize> HotKeys<N> {
         self.find_smallest();
     }
 
-    /// The slot of a key that has one.
+    /// The slot of `key`, if it is tracked.
     #[inline]
     fn find(&self, key: Key) -> Option<(u16, &Slot)> {
         let mut number = *self.chains.get(chain::<N>(key))?;
@@ -211,7 +214,7 @@ impl<const N: usize> HotKeys<N> {
         None
     }
 
-    /// Gives the slot with the smallest count to `key`, with this count as the error.
+    /// Reassigns the slot with the smallest count to `key`, with that count as its error.
     fn take_over(&mut self, key: Key) -> u16 {
         let number = self.ranked.get(self.smallest).copied().unwrap_or(NONE);
         let count = self.counts.last().copied().unwrap_or(0);
@@ -250,7 +253,7 @@ impl<const N: usize> HotKeys<N> {
         }
     }
 
-    /// Adds 1 to the count of a slot, which first changes places with the first of the same count.
+    /// Increments a slot's count, after swapping it with the first slot of the same count.
     fn raise(&mut self, number: u16) {
         let Some(rank) = self.slots.get(usize::from(number)).map(|slot| slot.rank) else {
             return;
@@ -273,7 +276,8 @@ impl<const N: usize> HotKeys<N> {
         }
     }
 
-    /// The first rank with the count that stands at `rank`. Mostly, and always among the hottest keys, it is this one.
+    /// The first rank with the same count as `rank`. That is usually `rank` itself, especially for
+    /// the hottest keys.
     fn first_of_count(&self, rank: usize) -> usize {
         let counts = self.counts.get(..=rank).and_then(<[u64]>::split_last);
         match counts {
@@ -288,7 +292,7 @@ impl<const N: usize> HotKeys<N> {
         self.smallest = self.first_of_count(N - 1);
     }
 
-    /// Lets the slot `number`, which has the rank `rank`, change ranks with the one at `first`.
+    /// Swaps the slot `number`, which has the rank `rank`, with the slot at the rank `first`.
     fn swap(&mut self, number: u16, rank: u16, first: usize) {
         let Some(place) = self.ranked.get_mut(first) else {
             return;
@@ -323,8 +327,8 @@ impl Slot {
     }
 }
 
-/// The chain of a key, below `N`. From the lower half of the hash: the upper half decides who serves the key, and so may be
-/// alike in all keys that come by here.
+/// The hash chain of a key, below `N`. It uses the low half of the hash, because the high half
+/// chooses the owner and so may be similar for all keys that one node sees.
 #[inline]
 fn chain<const N: usize>(key: Key) -> usize {
     let (_, lower) = halves(key.hash());

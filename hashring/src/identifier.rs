@@ -1,13 +1,15 @@
-//! How a node is called, and how much it can take.
+//! Node identifiers and weights.
 
 use core::fmt::Debug;
 
-/// What names a node: any small value with an order that a stable number can be made of, such as `u8`, `u16`, `u32` and
-/// `u64`, or a type of your own with `From<YourName> for u64`.
+/// A node identifier: a small ordered value that converts to a stable `u64`.
 ///
-/// Different names must give different numbers. The number decides which keys a node gets, so it must be the same on every
-/// machine and after every restart: an identifier, not a place in a list. A node that has only a name of letters can be
-/// called [`hash::xx64`](crate::hash::xx64) of it.
+/// It can be `u8`, `u16`, `u32`, `u64`, or your own type with `From<YourName> for u64`.
+///
+/// Different identifiers must convert to different numbers. The number decides which keys a node
+/// owns, so it must be the same on every machine and after every restart. Do not use a position in
+/// a list. For a node that only has a textual name, use the [`hash::xx64`](crate::hash::xx64) of
+/// that name.
 pub trait Identifier: Copy + Ord + Debug + Into<u64> {}
 
 impl<I: Copy + Ord + Debug + Into<u64>> Identifier for I {}
@@ -17,14 +19,15 @@ impl<I: Copy + Ord + Debug + Into<u64>> Identifier for I {}
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Weighted<I> {
-    /// Who.
+    /// The node.
     pub node: I,
-    /// How many shares, 1 or more. Small numbers do: where weights cost memory, it is in proportion to them.
+    /// Its weight, at least 1. Prefer small weights, because some placements use memory in
+    /// proportion to them.
     pub weight: u32,
 }
 
 impl<I> Weighted<I> {
-    /// The node `node` with `weight` shares.
+    /// Pairs a node with its weight.
     #[inline]
     #[must_use]
     pub const fn new(node: I, weight: u32) -> Self {
@@ -33,7 +36,7 @@ impl<I> Weighted<I> {
 }
 
 impl<I> From<I> for Weighted<I> {
-    /// One share, which is right when all nodes are alike.
+    /// Gives the node the weight 1.
     #[inline]
     fn from(node: I) -> Self {
         Self::new(node, 1)

@@ -1,30 +1,28 @@
 //! Jump consistent hashing and JumpBackHash, for consecutively numbered shards.
 //!
-//! # The problem
+//! Shards, partitions and workers are often just numbered `0..count`. With `hash % count`, adding
+//! one shard moves nearly every key.
 //!
-//! Shards, partitions and worker processes often have no names, only the numbers from 0 to `count - 1`. `hash % count` finds
-//! the owner of a key, but one more shard then moves nearly every key.
+//! In jump hashing, a key jumps to the new shard with probability 1/2 when the second is added, 1/3
+//! when the third is added, and so on. All shards then have equal shares, and keys move only to the
+//! new one. The algorithms differ in how they find a key's last jump below `count` without trying
+//! every shard.
 //!
-//! # What works
-//!
-//! Let a key jump to the new number with probability 1/2 when the second shard comes, 1/3 when the third comes, and so on. All
-//! shards then have equal shares, and a new one takes keys from all others while none moves between those. What remains is to
-//! find the last jump before `count` without looking at all of them.
-//!
-//! | you have | take | because |
+//! | you have | use | because |
 //! |---|---|---|
-//! | numbered shards, no memory | [`JumpBack`] | constant time, whatever the count |
-//! | other programs that use jump consistent hashing already | [`Jump`] | it gives their answers, bit for bit |
+//! | numbered shards, and no memory for a table | [`JumpBack`] | it takes constant time for any count |
+//! | other programs that already use jump consistent hashing | [`Jump`] | it gives exactly their results |
 //!
 //! # Bounds
 //!
-//! Four bytes of memory. [`JumpBack`] takes less than two random words on average, [`Jump`] a division for each of about
-//! ln(`count`) jumps.
+//! Both take four bytes. [`JumpBack`] draws fewer than two random words on average. [`Jump`]
+//! performs one division for each of about ln(`count`) jumps.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! Only the last number can leave. If any node may fail, hand its keys on with [`offers`](Placement::offers), or use a placement
-//! over names, such as [`rendezvous`](crate::rendezvous).
+//! Only the last shard can be removed. If any node may fail, fall back to
+//! [`offers`](Placement::offers), or use a placement over identifiers, such as
+//! [`rendezvous`](crate::rendezvous).
 
 mod published;
 
@@ -36,9 +34,9 @@ use crate::bits::{halves, part};
 use crate::hash::{STEP, mix64};
 use crate::{Key, Placement, basis};
 
-/// Numbered nodes in constant time, from 1 to 2^32 - 1 of them `[Ertl24]`.
+/// JumpBackHash: constant-time placement on 1 to 2^32 - 1 numbered nodes `[Ertl24]`.
 ///
-/// A change of the count is a new value.
+/// To change the count, create a new value.
 ///
 /// ```
 /// use core::num::NonZeroU32;
@@ -52,17 +50,18 @@ use crate::{Key, Placement, basis};
 /// assert!(after.owner(key) == before.owner(key) || after.owner(key) == 10);
 /// ```
 ///
-/// # How
+/// # Algorithm
 ///
-/// Jumps are found from the last one back. Half of the keys jump at least once between a power of two and the next, and their
-/// last jump there goes to any of these numbers with equal probability. So one bit and one number stand for all jumps between two
-/// powers of two, and the highest bit that is set leads to the last jump of all. Only where that went to `count` or beyond, the
-/// one before it is needed, and so on.
+/// Jumps are found from the last one backwards. Half of the keys jump at least once between one
+/// power of two and the next, and their last jump in that range is uniformly distributed. So one
+/// bit and one number describe each range, and the highest set bit leads to the last jump of all.
+/// Earlier jumps are needed only if that one went to `count` or beyond.
 ///
 /// # Deviations
 ///
-/// The paper draws again until a number is low enough; here each further jump is drawn below the one after it, which takes fewer
-/// draws. The random numbers are SplitMix64 from the key on. So the answers are not those of other programs.
+/// The paper redraws until a number is low enough. Here each earlier jump is drawn below the later
+/// one, which takes fewer draws. The random numbers come from SplitMix64, seeded with the key. So
+/// the results differ from those of other implementations.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
@@ -77,7 +76,7 @@ impl JumpBack {
         Self(count)
     }
 
-    /// How many nodes there are.
+    /// The number of nodes.
     #[inline]
     #[must_use]
     pub const fn count(self) -> NonZeroU32 {
@@ -96,10 +95,11 @@ impl Placement for JumpBack {
         let top = half + 1;
         let word = mix64(key.hash());
         let (high, low) = halves(word);
-        // Each bit says whether the key jumped among the numbers that have it as their highest: it did with probability 1/2.
+        // Bit `i` says whether the key jumped within `2^i..2^(i + 1)`, which has probability 1/2.
         let jumps = high ^ low;
         let lower = jumps & half;
-        // Neighbours among the jumps take their places from different halves of the word: one says nothing about the other.
+        // Consecutive jumps take their targets from different halves of the word, so that they are
+        // independent.
         let (other, place) = halves(word.rotate_left(lower.count_ones() % 2 * 32));
         let places = below(lower);
         let lower = (lower & !places) | (place & places);
@@ -114,17 +114,17 @@ impl Placement for JumpBack {
     }
 }
 
-/// All bits below the highest one of `number`.
+/// A mask of all bits below the highest set bit of `number`.
 #[inline]
 const fn below(number: u32) -> u32 {
     (u32::MAX >> 1) >> (number | 1).leading_zeros()
 }
 
-/// The last jump to a number below `count`, if the last one of all went to `last`: the one before it went to any lower number
-/// with equal probability.
+/// The last jump below `count`, given that the last of all went to `last`. Each earlier jump is
+/// uniform below the later one.
 ///
-/// Two jumps back are tried whether they are needed or not, because no processor could predict it. They do for 96 keys in 100,
-/// or more.
+/// The first two steps back are computed unconditionally, because a branch would be unpredictable.
+/// They suffice for at least 96 % of the keys.
 #[inline]
 fn back_below(last: u32, count: u32, key: Key) -> u32 {
     let mut state = key.hash().wrapping_add(STEP);

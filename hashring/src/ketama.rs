@@ -1,37 +1,39 @@
 //! Ketama hash rings that are compatible with nginx, twemproxy and memcached clients.
 //!
-//! # The problem
+//! Use these when another proxy or client distributes keys over servers, and your program must
+//! reach the same server, for example to read, warm or purge the cache behind an nginx. That
+//! requires the other program's exact hash function, server names and rounding.
 //!
-//! A proxy or a client of somebody else's spreads keys over servers, and your program has to go to the same server: to read
-//! the cache behind an nginx, to warm it up, to delete from it. Any good placement will not do. It has to be that one, with its
-//! hash function, its way to write the name of a server, and its rounding.
+//! Each ring puts many points for each server on a circle `[Karger97]`, and a key belongs to the
+//! server of the next point.
 //!
-//! # What it does
+//! - [`Ring::nginx`] matches `hash .. consistent` in nginx, and so also `Cache::Memcached::Fast`
+//!   and pingora-ketama.
+//! - [`Ring::memcached`] matches libmemcached and pylibmc with the option `ketama_weighted`, and
+//!   twemproxy with MD5. It does **not** match their option `ketama`, which has 100 points per
+//!   server and sends most keys elsewhere.
+//! - [`Ring::twemproxy`], [`Ring::spymemcached`] and [`Ring::uhashring`] match those programs.
 //!
-//! [`Ring::nginx`] is the ring of `hash .. consistent` in nginx, and so that of `Cache::Memcached::Fast` and pingora-ketama.
-//! [`Ring::memcached`] is the ring of libmemcached and pylibmc with their option `ketama_weighted`, and that of twemproxy with MD5. It is
-//! **not** the ring of their option `ketama`, which has 100 points for each server and sends most keys elsewhere. Both put many points for each server on
-//! a circle `[Karger97]`, and a key belongs to the server of the next point. The tests compare them with answers of nginx 1.22 and
-//! libmemcached 1.1. [`Ring::twemproxy`], [`Ring::spymemcached`] and [`Ring::uhashring`] are the
-//! rings of those programs.
+//! The tests compare the first two with the results of nginx 1.22 and libmemcached 1.1.
 //!
 //! # Bounds
 //!
-//! nginx has 160 points for each unit of weight, memcached about 160 for each server, whatever the weights. [`slots`] says
-//! how much memory to lend. Hashing aside, a look-up takes as many steps for a thousand servers as for ten.
+//! nginx has 160 points per unit of weight, and memcached about 160 per server regardless of the
+//! weights. [`slots`] gives the memory to provide. Apart from hashing, a lookup takes as many steps
+//! for a thousand servers as for ten.
 //!
-//! # What may differ
+//! # Collisions
 //!
-//! Now and then two servers have a point at the same place: in a ring of 100 alike servers with a probability of 3 %, and
-//! then one key in 16,000 is concerned. Here the smaller identifier has the place, whatever order the servers are given in.
-//! libmemcached gives it to the server that comes first in its list, so number the servers in that order. nginx leaves it to
-//! the `qsort` of its system, which need not say. spymemcached and uhashring give it to the last
-//! server of their list, so number the servers in descending order for them.
+//! Two servers can have a point at the same position. With 100 equal servers that has a probability
+//! of 3 %, and then affects one key in 16,000. Here the smaller identifier wins, regardless of the
+//! order of the servers. In libmemcached the first server in the list wins, so number the servers
+//! in that order. In spymemcached and uhashring the last one wins, so number them in descending
+//! order. nginx leaves it to the system's `qsort`, whose order is unspecified.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! These rings are not changed but built again. If nobody else has to agree, take [`ring`](crate::ring) or another placement of
-//! this crate.
+//! These rings cannot be changed, only rebuilt. If you do not need compatibility, use
+//! [`ring`](crate::ring) or another placement of this crate.
 
 mod clients;
 mod md5;
@@ -50,28 +52,28 @@ pub use memcached::Memcached;
 pub use nginx::Nginx;
 pub use twemproxy::Twemproxy;
 
-/// The program that a [`Ring`] is shared with: [`Nginx`], [`Memcached`] or [`Twemproxy`].
+/// The program that a [`Ring`] is compatible with: [`Nginx`], [`Memcached`] or [`Twemproxy`].
 pub trait Program {
-    /// Where a key lies on the circle.
+    /// The position of a key on the ring.
     fn position(key: &[u8]) -> u32;
 }
 
-/// A server as the other program knows it, and as you do.
+/// A server, with your identifier for it and its name in the other program.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Server<'a, I> {
-    /// What you call it. This comes back as the owner of a key.
+    /// Your identifier, which lookups return.
     pub node: I,
-    /// What the other program calls it, letter by letter as in its configuration: see [`Ring::nginx`] and
+    /// Its name, exactly as in the other program's configuration; see [`Ring::nginx`] and
     /// [`Ring::memcached`].
     pub name: &'a [u8],
-    /// Its weight, 1 or more. The programs take 1 where none is given.
+    /// Its weight, at least 1, which is also the default in the other programs.
     pub weight: u32,
 }
 
 impl<'a, I> Server<'a, I> {
-    /// The server that you call `node` and the other program `name`.
+    /// A server with your identifier `node` and the other program's `name`.
     #[inline]
     #[must_use]
     pub const fn new(node: I, name: &'a [u8], weight: u32) -> Self {
@@ -79,10 +81,10 @@ impl<'a, I> Server<'a, I> {
     }
 }
 
-/// The ring of another program, in the memory `M`.
+/// A ring that is compatible with another program, stored in the memory `M`.
 ///
-/// Take [`owner_of`](Self::owner_of) for a key as the other program sees it. As a [`Placement`] the ring takes a [`Key`], of
-/// which only the position counts: [`key`](Self::key) makes one.
+/// [`owner_of`](Self::owner_of) takes a key's bytes, as the other program does. As a [`Placement`],
+/// the ring takes a [`Key`] and uses only its position. Create that with [`key`](Self::key).
 ///
 /// ```
 /// use hashring::ketama::{Ring, Server, slots};
@@ -114,31 +116,32 @@ where
     program: PhantomData<P>,
 }
 
-/// How many points to lend for the ring of nginx if the weights add up to `shares`, or for any other if there are
-/// `shares` servers.
+/// The number of points to provide as memory. For nginx, `shares` is the total weight. For the
+/// other rings, it is the number of servers.
 ///
-/// That is twice as many as the ring has. With one more than it has it works, and takes longer to look up.
+/// This is twice the ring's size. One more than its size also works, with slower lookups.
 #[must_use]
 pub const fn slots(shares: usize) -> usize {
     crate::ring::slots(shares.saturating_mul(160))
 }
 
 impl<I: Identifier, M: AsRef<[Point<I>]>, P: Program> Ring<I, M, P> {
-    /// Who serves this key.
+    /// The server that owns this key.
     #[inline]
     #[must_use]
     pub fn owner_of(&self, key: &[u8]) -> I {
         self.table.node(P::position(key))
     }
 
-    /// The key to ask this ring for as a [`Placement`]. It spreads badly anywhere else.
+    /// The [`Key`] for using this ring as a [`Placement`]. It is poorly distributed in any other
+    /// placement.
     #[inline]
     #[must_use]
     pub fn key(&self, key: &[u8]) -> Key {
         Key::at(P::position(key))
     }
 
-    /// How many points there are.
+    /// The number of points.
     #[must_use]
     pub fn point_count(&self) -> usize {
         self.table.len()
@@ -146,7 +149,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]>, P: Program> Ring<I, M, P> {
 }
 
 impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>, P: Program> Ring<I, M, P> {
-    /// The ring with the first `count` of the `positions` of each server. Of its name only `essence` makes a difference.
+    /// Builds a ring from the first `count` `positions` of each server. `normalise` gives the part
+    /// of a name that is hashed.
     fn with<'a, Positions: Iterator<Item = u32>>(
         memory: M,
         servers: &[Server<'a, I>],
@@ -170,7 +174,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>, P: Program> Ring<I
         if points == 0 {
             return Err(Refused::NoNodes);
         }
-        // Checked before anything is written, and before the points of a huge weight are computed, which would take hours.
+        // Check before writing anything, and before computing the points of a huge weight, which
+        // would take hours.
         let needed = usize::try_from(points)
             .ok()
             .and_then(|points| points.checked_add(1));
@@ -183,7 +188,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>, P: Program> Ring<I
             let positions = positions(essence(server.name)).take(count);
             positions.map(|position| Point::new(position, server.node))
         });
-        // Points of one server at the same place are one point, there as here.
+        // Coinciding points of one server count as one, as in the other programs.
         let (table, _) = Table::new(memory, points)?;
         Ok(Self {
             table,
@@ -202,7 +207,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]>, P> Placement for Ring<I, M, P> {
         self.table.node(key.position())
     }
 
-    /// In the order of their first points. Takes time in proportion to the square of the number of servers.
+    /// In the order of their first points. This takes time quadratic in the number of servers.
     fn nodes(&self) -> impl Iterator<Item = I> {
         let points = || self.table.points().map(|point| point.node);
         let first =
@@ -211,8 +216,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]>, P> Placement for Ring<I, M, P> {
         nodes.map(|(_, node)| node).take(self.server_count)
     }
 
-    /// The servers of the points from the key on, once round. Where a server does not answer, nginx tries the others in this
-    /// order, too.
+    /// The servers of all points, clockwise from the key. nginx also tries them in this order if a
+    /// server does not respond.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
         let points = self.table.points_from(key.position());
         points.map(|point| point.node)
@@ -220,7 +225,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]>, P> Placement for Ring<I, M, P> {
 }
 
 impl<I: Identifier, M: AsRef<[Point<I>]>, P> Ranged for Ring<I, M, P> {
-    /// The position of the next point. The piece after the last point and the first piece have the same owner.
+    /// The position of the next point. The range after the last point has the same owner as the
+    /// first range.
     fn piece_end(&self, position: u32) -> u32 {
         self.table.next_position(position).unwrap_or(u32::MAX)
     }

@@ -1,15 +1,15 @@
-//! A key, hashed once.
+//! The hashed key that all placements take.
 //!
-//! Most rings take a hash function as a parameter, usually the language's own, whose answers change
-//! with releases and processors. Here a key is 64 bits from a named function. Price: who has other
-//! hashes says [`Key::new`].
+//! Most rings take a hash function as a parameter, usually the language's default, whose results
+//! vary between releases and targets. Here a key is a 64-bit hash from a named function. To use
+//! another hash, pass its result to [`Key::new`].
 
 use crate::hash;
 
-/// What stands for a key everywhere in this crate: 64 bits, spread evenly.
+/// The uniformly distributed 64-bit hash of a key.
 ///
-/// Whoever asks for an owner has to hash first, and a plain number in place of a hash would put all small numbers onto one
-/// node. So it is a type of its own: there is one way in for bytes, one for numbers, and one for who has a hash already.
+/// It is a separate type because passing a plain integer instead of a hash would put all small
+/// integers on one node. There are constructors for bytes, for integers and for an existing hash.
 ///
 /// ```
 /// use hashring::Key;
@@ -25,8 +25,8 @@ use crate::hash;
 pub struct Key(u64);
 
 impl Key {
-    /// The key whose hash is `hash`. It must be spread evenly over all 64 bits, as that of [`hash::xx64`] or
-    /// [`hash::sip24`] is; take the latter, with a secret, if strangers choose the keys.
+    /// Wraps a hash, which must be uniform in all 64 bits, like [`hash::xx64`] or [`hash::sip24`].
+    /// Use the latter, with a secret, for keys from untrusted clients.
     #[inline]
     #[must_use]
     pub const fn new(hash: u64) -> Self {
@@ -47,7 +47,7 @@ impl Key {
         Self(hash::mix64(number))
     }
 
-    /// The first of the keys whose [`position`](Self::position) this is.
+    /// The smallest key with this [`position`](Self::position).
     #[inline]
     #[must_use]
     pub const fn at(position: u32) -> Self {
@@ -61,18 +61,18 @@ impl Key {
         self.0
     }
 
-    /// The place of the key in the space of positions, 0 to 2^32 - 1, that rings and tables divide among the nodes: the
-    /// upper half of the hash.
+    /// The high half of the hash. Rings and tables divide these 2^32 positions among the nodes.
     #[inline]
     #[must_use]
     pub const fn position(self) -> u32 {
         (self.0 >> 32) as u32
     }
 
-    /// Another key made of this one, for a further draw; attempt 0 is the key itself.
+    /// An independent key derived from this one by rehashing. Attempt 0 is the key itself.
     ///
-    /// Take one where a key is placed twice, say in a group and then on a node of that group. The keys of a group lie in the
-    /// same places of the circle or table, and would not be spread evenly over its nodes.
+    /// Use it when a key is placed twice, for example in a group and then on a node of that group.
+    /// The keys of one group share the same ranges of positions, so they would not spread evenly
+    /// over its nodes.
     #[inline]
     #[must_use]
     pub const fn again(self, attempt: u32) -> Self {

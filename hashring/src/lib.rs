@@ -76,7 +76,7 @@
 #[doc = include_str!("../README.md")]
 struct Readme;
 
-// What all others rest on.
+// Shared building blocks.
 mod bits;
 mod error;
 pub mod hash;
@@ -87,7 +87,7 @@ mod placement;
 #[cfg(feature = "serde")]
 mod serde;
 
-// Who has a key.
+// Placements, which map keys to nodes.
 pub mod anchor;
 pub mod interop;
 pub mod jump;
@@ -98,7 +98,7 @@ pub mod rendezvous;
 pub mod ring;
 pub mod shards;
 
-// What is to be done about it.
+// Balancing, replication and data movement.
 pub mod balance;
 pub mod handoff;
 pub mod hot;

@@ -1,4 +1,4 @@
-//! Lists of nodes that callers give, and lists that are kept in order.
+//! Helpers for validating lists of nodes and for keeping lists sorted.
 
 use core::mem;
 
@@ -6,7 +6,8 @@ use heapless::Vec;
 
 use crate::{Identifier, Refused, Weighted};
 
-/// The first node of a list that has one and in which none is twice. Takes time in proportion to the square of its length.
+/// Checks that the list is not empty and has no duplicates, in quadratic time, and returns its
+/// first node.
 pub(crate) fn first_of<T, I: Identifier>(
     list: &[T],
     node: impl Fn(&T) -> I,
@@ -40,9 +41,9 @@ pub(crate) fn weights<I: Identifier, N: Copy + Into<Weighted<I>>>(
     }
 }
 
-/// Puts `entry` at `place` and moves those from there on by one. Without room it is given back.
+/// Inserts `entry` at the index `place`, or returns it if the list is full.
 ///
-/// `Vec::insert` would panic if there were no such place.
+/// Unlike `Vec::insert`, this has no panic for an index that is out of range.
 pub(crate) fn insert<T, const N: usize>(
     list: &mut Vec<T, N>,
     place: usize,

@@ -1,32 +1,29 @@
 //! Maglev hashing: one table read per key, with every node's share within about 1 %.
 //!
-//! # The problem
+//! A load balancer or a switch looks up an owner for every packet, so a ring search or a rendezvous
+//! scan would dominate its work. `hash % nodes` is fast, but moves nearly all keys when a node is
+//! added or removed.
 //!
-//! A load balancer or a switch asks for an owner with every packet. A search through a ring, or a bid from every
-//! node, is then most of its work. To divide the hash by the number of nodes and take the remainder is fast; but then
-//! one node more or less moves nearly all keys.
+//! In Maglev, each node has its own permutation of the table's entries, derived from its
+//! identifier. The nodes take turns to claim the next free entry in their permutation until the
+//! table is full `[Eisenbud16 §3.4]`. So their numbers of entries differ by at most one, and when a
+//! node leaves, most of the entries that change were its own.
 //!
-//! # The idea
-//!
-//! Each node wants all entries of the table, in an order of its own that follows from its name. The nodes take turns,
-//! and each time one takes the first entry on its list that is still free, until none is `[Eisenbud16 §3.4]`. So all
-//! have the same number of entries, give or take one, and when a node leaves, the others take mostly what was its
-//! own.
-//!
-//! An entry stands for a range of [positions](Key::position), all as long as each other. The length of the table is
-//! that of the memory that you lend, and nothing else: if it followed the number of nodes, one node less would move
-//! nearly all keys again.
+//! Each entry covers an equal range of [positions](Key::position). The table's length is that of
+//! the memory that you provide. If it depended on the number of nodes, removing one would move
+//! nearly all keys.
 //!
 //! # Weights
 //!
-//! The nodes take their turns in the order of their identifiers. With each round a node saves up its weight, and for
-//! every average weight that it has, it takes an entry. The lightest node has to get [100 entries](entries), or the
-//! table is refused: so nobody vanishes among heavy nodes, and every share is right to about a hundredth.
+//! The nodes take turns in the order of their identifiers. In each round a node gains its weight as
+//! credit, and claims one entry for each average weight of credit. The lightest node must get
+//! [100 entries](entries), or the table is rejected. So no node is crowded out by heavy ones, and
+//! every share is accurate to about 1 %.
 //!
 //! # What moves
 //!
-//! More than has to. This is how many entries change when one node leaves, for each that it had; a test holds the
-//! figures.
+//! More entries move than necessary. The table shows how many change when one node leaves, per
+//! entry that it had. A test checks these figures.
 //!
 //! | nodes | 100 entries each | 1,000 entries each | 65,537 entries |
 //! |---|---|---|---|
@@ -34,18 +31,18 @@
 //! | 100 | 2.7 | 1.4 | 1.6 |
 //! | 1,000 | 6.7 | 3.1 | refused |
 //!
-//! Where a move is dear, as with stored data, take [`Partitions`](crate::partitions::Partitions): the same look, and
-//! a slower way to fill the table that moves little or nothing beyond the minimum.
+//! If moving is expensive, as with stored data, use [`Partitions`](crate::partitions::Partitions).
+//! It has the same lookup and a slower build, and moves little or nothing beyond the minimum.
 //!
 //! # Bounds
 //!
-//! One identifier for each entry. To build a table of `m` entries takes about `m * ln(m)` steps and [a few
-//! words](scratch) for each node, which are needed only meanwhile. A change is a new build.
+//! Each entry is one identifier. Building a table of `m` entries takes about `m * ln(m)` steps, and
+//! [a few words](scratch) of temporary memory per node. Every change rebuilds the table.
 //!
 //! # Deviations
 //!
-//! The paper wants a prime number of entries. Here a node steps through the table by a number that has no divisor in
-//! common with its length, so that any length will do.
+//! The paper requires a prime table length. Here each node's step is coprime with the length, so
+//! any length works.
 
 mod turns;
 mod walk;
@@ -53,21 +50,20 @@ mod walk;
 use crate::partitions::cut;
 use crate::{Identifier, Key, Placement, Ranged, Refused, Weighted, basis};
 
-/// How many entries the lightest node gets, give or take two.
+/// The minimum number of entries for the lightest node, give or take two.
 const PER_SHARE: u32 = 100;
 
-/// How long a table has to be at least for so many `shares`: the number of nodes if all are alike, and else the sum
-/// of all weights divided by the smallest one, rounded up.
+/// The minimum table length for `shares`, which is the total weight divided by the smallest weight,
+/// rounded up. For equal nodes, that is their number.
 ///
-/// Plan for the largest number of nodes that there will be: another length is another table. Ten times as much [moves
-/// less](self#what-moves).
+/// Size the table for the largest expected number of nodes, because another length gives a
+/// different table. A table ten times as long [moves less](self#what-moves).
 #[must_use]
 pub const fn entries(shares: usize) -> usize {
     shares.saturating_mul(PER_SHARE as usize)
 }
 
-/// How many words are needed to build a table of `entries` for so many `nodes`: four for each node, and a bit for
-/// each entry.
+/// The words of scratch memory needed to build a table: four per node, and one bit per entry.
 #[must_use]
 pub const fn scratch(nodes: usize, entries: usize) -> usize {
     nodes
@@ -75,10 +71,9 @@ pub const fn scratch(nodes: usize, entries: usize) -> usize {
         .saturating_add(entries.div_ceil(32))
 }
 
-/// Who serves a key, looked up in a table in the memory `M`: an array, a borrowed slice, a `Vec`, or a constant.
+/// A Maglev lookup table in the memory `M`: an array, a borrowed slice, a `Vec` or a constant.
 ///
-/// The smaller the identifiers, the more of the table stays in the cache: call the nodes by a `u8` or a `u16` if you
-/// can.
+/// Use `u8` or `u16` identifiers if you can, so that more of the table fits in the cache.
 ///
 /// ```
 /// use hashring::{Key, Placement, Weighted, maglev::{self, Maglev}};
@@ -100,13 +95,13 @@ pub const fn scratch(nodes: usize, entries: usize) -> usize {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Maglev<I, M> {
     pub(crate) table: M,
-    /// Never the answer, as the table has an entry for every position; but the compiler does not know that.
+    /// A fallback that avoids a panic. It is never used, because every position has an entry.
     first: I,
 }
 
 impl<I: Identifier, M: AsRef<[I]>> Maglev<I, M> {
-    /// A table that was built before, such as one that is in flash or came over the network: what
-    /// [`table`](Self::table) gave. Every entry counts as it is.
+    /// Wraps a prebuilt [`table`](Self::table), for example from flash or from the network. Its
+    /// entries are not validated.
     ///
     /// # Errors
     ///
@@ -125,7 +120,7 @@ impl<I: Identifier, M: AsRef<[I]>> Maglev<I, M> {
         self.table.as_ref()
     }
 
-    /// Gives the memory back.
+    /// Returns the memory.
     #[inline]
     #[must_use]
     pub fn into_table(self) -> M {
@@ -134,15 +129,16 @@ impl<I: Identifier, M: AsRef<[I]>> Maglev<I, M> {
 }
 
 impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>> Maglev<I, M> {
-    /// Fills `memory` for `nodes`, which are identifiers or [`Weighted`], in any order. What is in `memory` and
-    /// `scratch` does not matter.
+    /// Builds the table in `memory`. `nodes` are identifiers or [`Weighted`], in any order.
+    ///
+    /// The initial contents of `memory` and `scratch` do not matter.
     ///
     /// # Errors
     ///
-    /// [`Refused::NoRoom`] if the lightest node would get fewer than [100 entries](entries), with the length that
-    /// `memory` needs; or if that is long enough but `scratch` is shorter than [`scratch`] says. [`Refused::NoNodes`],
-    /// [`Refused::Duplicate`] and [`Refused::ZeroWeight`] for a list that makes no sense, [`Refused::Overweight`] if
-    /// the sum of the weights does not fit into 32 bits.
+    /// [`Refused::NoRoom`], with the length needed, if the lightest node would get fewer than
+    /// [100 entries](entries), or else if `scratch` is shorter than [`scratch`] requires.
+    /// [`Refused::NoNodes`], [`Refused::Duplicate`] or [`Refused::ZeroWeight`] for an invalid list.
+    /// [`Refused::Overweight`] if the total weight overflows 32 bits.
     pub fn new<N: Copy + Into<Weighted<I>>>(
         mut memory: M,
         nodes: &[N],
@@ -152,12 +148,13 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>> Maglev<I, M> {
         Self::stored(memory)
     }
 
-    /// Fills the same memory for another set of nodes. Nobody can ask meanwhile; where that matters, build a second
-    /// table beside the first.
+    /// Rebuilds the table in place for another set of nodes.
+    ///
+    /// No lookups are possible meanwhile. If that matters, build a second table instead.
     ///
     /// # Errors
     ///
-    /// As [`new`](Self::new). The table is as it was.
+    /// As [`new`](Self::new). The table is unchanged.
     pub fn rebuild<N: Copy + Into<Weighted<I>>>(
         &mut self,
         nodes: &[N],
@@ -180,8 +177,8 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Maglev<I, M> {
         table.get(cut::index(entry)).copied().unwrap_or(self.first)
     }
 
-    /// Looks at every entry once. There is no list of nodes: of all the entries of a node, the one counts that it
-    /// would have taken first.
+    /// Scans the table. There is no list of nodes, so each node is reported at the first of its
+    /// entries in its own permutation.
     fn nodes(&self) -> impl Iterator<Item = I> {
         let entries = self.table().iter().copied().enumerate();
         entries.filter_map(|(entry, node)| {
@@ -189,7 +186,7 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Maglev<I, M> {
         })
     }
 
-    /// The whole table once, from the entry of the key on.
+    /// All entries once, starting at that of the key and wrapping around.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
         cut::once_round(self.table(), key.position())
     }

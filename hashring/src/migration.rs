@@ -1,75 +1,83 @@
 //! Online migration (resharding): moving key ranges while clients keep reading and writing.
 //!
-//! # The problem
+//! After a node joins, the [plan](crate::plan) lists the ranges that move to it. Copying can take
+//! hours, and clients keep writing meanwhile. A write that reaches only the old owner after its
+//! range was copied is lost when the new owner takes over.
 //!
-//! A node has joined, and the [plan](crate::plan) says which ranges go to it. Copying takes hours. Meanwhile keys in those
-//! ranges are written: if only the old owner hears of a write after the copier has passed, it is gone when the new owner takes
-//! over.
+//! The usual fix is to write to both owners, and to read from the new one with a fallback to the
+//! old. That fails in a way that tests rarely catch, because routers do not all switch at once. A
+//! router that is behind writes only to the old owner, and another then reads a stale value from
+//! the new one. Or a key was deleted on the new owner, and the fallback resurrects it from the old
+//! one.
 //!
-//! The usual answer is to write to both and to read from the new owner first, from the old one if there is nothing. That
-//! fails in a way that tests seldom meet: routers do not change their minds at the same moment. One that still knows only the
-//! old owner writes there, and another finds an older value at the new one; or it finds nothing there because the key
-//! was deleted, and brings the deleted value back from the old one.
-//!
-//! # The idea
-//!
-//! The plan is walked in order of position, a few small pieces at a time. So two numbers tell where every key is, the
-//! [`Progress`]: what is below the first has moved, what is above the second has not begun, and for the few keys between them
-//! both owners are asked and the newest version counts. Whoever routes keys needs these numbers and the two placements.
+//! Here the plan is executed in order of position, a few small chunks at a time. So two positions,
+//! the [`Progress`], describe where every key is. Keys below the first have moved, and keys from
+//! the second on have not started. For the few in between, both owners are consulted and the newest
+//! version wins. A router needs only these two numbers and the two placements.
 //!
 //! # The guarantee
 //!
-//! *A read that begins after a write was acknowledged finds that write or a newer one*, whatever fails and however the work is
-//! interleaved, if these rules are kept:
+//! *A read that begins after a write was acknowledged returns that write or a newer one.* This
+//! holds for all failures and interleavings, if you follow these rules:
 //!
-//! 1. **Versions.** What is written has a version, and a node keeps the newest, whoever sends it: clients and the copier use the
-//!    same door. A deletion is a version too.
-//! 2. **Both.** A write is acknowledged when all nodes of its [`Route`] have it. A read asks all of them.
-//! 3. **First tell, then copy.** After [`poll_piece`](Migration::poll_piece) save the [`progress`](Migration::progress) and
-//!    tell it to all who route keys. Copy only when they all follow it and what they routed before has ended.
-//! 4. **Drop last, then forget.** Old owners keep their data until the migration is done, all who route keys know, and nothing
-//!    that was sent before is on its way. Then each node drops what it does not own: [`Plan::drops`] is the list, unless a
-//!    migration was stopped on the way. Only after that may deletions be forgotten.
+//! 1. **Version every write.** A node keeps the newest version, whether it comes from a client or
+//!    from the copier. A deletion is a version too (a tombstone).
+//! 2. **Use both owners.** A write is acknowledged once all nodes of its [`Route`] have it, and a
+//!    read consults all of them.
+//! 3. **Announce before copying.** After [`poll_piece`](Migration::poll_piece), persist the
+//!    [`progress`](Migration::progress) and send it to all routers. Copy only once they all follow
+//!    it and their earlier requests have completed.
+//! 4. **Drop last.** Old owners keep their data until the migration is done, all routers know that,
+//!    and no earlier request is in flight. Each node then drops what it does not own.
+//!    [`Plan::drops`] lists that, unless a migration was stopped midway. Only then may tombstones
+//!    be discarded.
 //!
-//! Where one router alone serves all clients, its reads can do without the new owner: until a piece has moved the old one has
-//! every acknowledged write.
+//! If a single router serves all clients, its reads can skip the new owner, because the old one has
+//! every acknowledged write until the chunk has moved.
 //!
 //! # Several copies
 //!
-//! A plan with [`copies`](Plan::copies) is carried out by the same calls. Each piece is then one copy, from one node to another, and
-//! several pieces in a row can have the same positions. The guarantee is the same. It needs two numbers: `w` nodes must have a write
-//! before it is acknowledged, and `r` nodes are asked by a read. For `K` copies `w + r > K`, as with any quorum, and both numbers
-//! are the same for every key at any time, even where a small cluster has fewer than `K` nodes. The rules become:
+//! A plan with [`copies`](Plan::copies) uses the same calls and has the same guarantee. Each chunk
+//! then moves one replica from one node to another, and consecutive chunks can cover the same
+//! positions.
 //!
-//! - **Versions** and **First tell, then copy** stay as they are.
-//! - **Both.** [`holders`](Migration::holders) gives one set of nodes, or two while the key moves. A write is acknowledged when `w`
-//!   nodes of *each* set have it, and a read asks `r` nodes of *each* set.
-//! - **Copy from whoever leaves.** The node `from` gives its place to the node `to`, so copy from that one. If it is dead, or if the
-//!   key had fewer than `K` copies, so that `from` stays: ask `r` of the [`sources`](Plan::sources), without `from` if it is dead,
-//!   and copy the newest version of each key.
-//! - **Drop last, then forget.** A deletion may be forgotten only when every holder of the key has it.
+//! A write needs acknowledgements from `w` nodes, and a read consults `r` nodes, with `w + r > K`
+//! for `K` copies. Both numbers must be the same for all keys at all times, even if the cluster has
+//! fewer than `K` nodes. Rules 1 and 3 are unchanged, and the others become:
 //!
-//! While enough nodes of each set are up no key has to wait for the others.
+//! - **Use both owners.** [`holders`](Migration::holders) returns one set of nodes, or two while
+//!   the key moves. A write needs `w` nodes of *each* set, and a read consults `r` nodes of *each*
+//!   set.
+//! - **Copy from the node that leaves.** The node `to` replaces the node `from`, so copy from
+//!   `from`. If it is dead, or if it stays because the key had fewer than `K` copies, read from `r`
+//!   of the live [`sources`](Plan::sources) and copy the newest version of each key.
+//! - **Drop last.** A tombstone may be discarded only once every holder of the key has it.
 //!
-//! # When something fails
+//! While enough nodes of each set are up, no key has to wait for the others.
 //!
-//! *Copying fails:* [`handle_failed`](Migration::handle_failed), and the piece comes again after a pause. *This machine
-//! restarts:* [`restore`](Migration::restore) with the progress that was saved; pieces that were on their way are copied again.
-//! *One of two owners is down:* the keys of these few pieces have to wait until it is back, or until you stop.
-//! *The ring changes again, or a node is gone for good:* [`stop`](Migration::stop) gives the state between the two placements
-//! as a placement, and a new migration starts from there. Nothing that has moved is lost, and nothing has to be moved back
-//! first.
+//! # Failures
+//!
+//! - If a copy fails, call [`handle_failed`](Migration::handle_failed). The chunk is retried after
+//!   a pause.
+//! - If this machine restarts, call [`restore`](Migration::restore) with the saved progress. Chunks
+//!   that were in flight are copied again.
+//! - If one of two owners is down, the keys of those few chunks wait until it returns or you stop
+//!   the migration.
+//! - If the ring changes again, or a node is gone for good, call [`stop`](Migration::stop). It
+//!   returns the intermediate state as a placement, from which a new migration can start. Nothing
+//!   that has moved is lost or has to be moved back first.
 //!
 //! # Bounds
 //!
-//! Memory: the two placements, `W` pieces, a few numbers. A call costs some steps for each of the `W`, and one that opens a piece
-//! what it takes the plan to get to the next move. No more than `W` neighbouring pieces have two owners at any time, so one
-//! that cannot be copied soon holds up the rest. What was begun in any time is at most the rate times that time and `W` pieces
-//! more.
+//! The state is the two placements, `W` chunks and a few numbers. A call takes a few steps per
+//! chunk, and one that opens a chunk also advances the plan to its next move. At most `W`
+//! consecutive chunks have two owners at a time, so a chunk that cannot be copied soon blocks the
+//! rest. The data started in any period is at most the rate times that period, plus `W` chunks.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! It copies nothing itself. Where each owner is a group of nodes with a log of its own, one copy is enough here.
+//! It does not copy any data itself. If each owner is a replicated group with its own log, use one
+//! copy here.
 
 mod midway;
 mod route;
@@ -85,30 +93,35 @@ use crate::{Key, Ranged};
 pub use midway::Midway;
 pub use route::{Progress, Route};
 
-/// How fast a migration goes.
+/// The rate limit, retry delay and chunk size of a migration.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Pace {
-    /// How much may be copied in a second, in the unit in which you report sizes: bytes, say, or keys.
+    /// The amount to copy per second, in the unit in which you report sizes, such as bytes or keys.
     pub rate: NonZeroU64,
-    /// How long to wait before a piece that failed is tried again.
+    /// The delay before a failed chunk is retried.
     pub retry_after: Duration,
-    /// How many positions a piece has at most. Of `n` keys, about `n * positions_max / 2^32` are in a piece.
+    /// The maximum number of positions in a chunk. With `n` keys, a chunk has about
+    /// `n * positions_max / 2^32`.
     pub positions_max: NonZeroU32,
 }
 
-/// Carries out a plan, with at most `W` pieces whose keys have two owners.
+/// Executes a plan, with at most `W` chunks whose keys have two owners. The API calls a chunk a
+/// *piece*.
 ///
-/// - What happened: [`handle_moved`](Self::handle_moved), [`handle_failed`](Self::handle_failed),
+/// - Inputs: [`handle_moved`](Self::handle_moved), [`handle_failed`](Self::handle_failed),
 ///   [`handle_abandoned`](Self::handle_abandoned).
-/// - What it wants next: [`poll_piece`](Self::poll_piece), and [`poll_timeout`](Self::poll_timeout) for when.
-/// - What you want: [`set_pace`](Self::set_pace), [`stop`](Self::stop). To pause, do not poll.
-/// - Questions: [`route`](Self::route), or [`holders`](Self::holders) if there are several copies; [`progress`](Self::progress).
+/// - Outputs: [`poll_piece`](Self::poll_piece), and [`poll_timeout`](Self::poll_timeout) for when
+///   to call it.
+/// - Commands: [`set_pace`](Self::set_pace), [`stop`](Self::stop). To pause, stop polling.
+/// - Queries: [`route`](Self::route), or [`holders`](Self::holders) for several copies, and
+///   [`progress`](Self::progress).
 ///
-/// Each `now` is the time since some moment that you choose. One that runs back counts as the latest seen.
-/// Two advancing times in a row that are both more than 10 s back mean that the clock was corrected,
-/// as after a reading far in the future, and every wait moves back with it.
+/// Each `now` is the time since an origin that you choose. A time that goes back counts as the
+/// latest one seen. Two advancing times in a row that are both more than 10 s back mean that the
+/// clock was corrected, as after a reading far in the future, and every deadline moves back with
+/// it.
 ///
 /// ```
 /// use core::{num::{NonZeroU32, NonZeroU64}, time::Duration};
@@ -155,21 +168,21 @@ pub struct Migration<Old: Ranged, New, const W: usize, const K: usize = 1> {
     plan: Plan<Old, New, K>,
     pace: Pace,
     pieces: [Option<Piece<Old::Node>>; W],
-    /// What is left of the move from which pieces are being cut; `None` if there is nothing more.
+    /// The rest of the move that is being split into chunks, or `None` if no move is left.
     next: Option<Move<Old::Node>>,
-    /// The next copy of the positions that were opened last, and how many came before it.
+    /// The next replica to move for the positions that were opened last, and its index.
     copy: Option<(Move<Old::Node>, usize)>,
-    /// What was opened before a restart stays open.
+    /// The `opened` position from before a restart. Those positions stay open.
     opened_before: u64,
     /// The latest time seen.
     now: Duration,
-    /// The same in microseconds, and whether the clock was corrected.
+    /// The same time in microseconds, to detect corrections of the clock.
     clock: Latest,
-    /// When all that was copied is paid for.
+    /// The time at which the rate limit allows the next chunk.
     paid: Duration,
 }
 
-/// A piece whose keys have two owners.
+/// A chunk whose keys have two owners.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Piece<I> {
@@ -185,7 +198,7 @@ enum State {
     Failed {
         retry_at: Duration,
     },
-    /// It stays until all before it have moved too.
+    /// The chunk keeps its slot until all earlier chunks have moved too.
     Moved,
 }
 
@@ -199,7 +212,7 @@ impl<I> Piece<I> {
 }
 
 impl<Old: Ranged, New: Ranged<Node = Old::Node>, const W: usize> Migration<Old, New, W> {
-    /// Who has `key` now.
+    /// The current owner or owners of `key`.
     pub fn route(&self, key: Key) -> Route<Old::Node> {
         self.progress().route(&self.plan, key)
     }
@@ -210,13 +223,13 @@ where
     Old: Ranged,
     New: Ranged<Node = Old::Node>,
 {
-    /// Begins to carry out `plan`.
+    /// Starts executing `plan`.
     #[must_use]
     pub fn new(plan: Plan<Old, New, K>, pace: Pace) -> Self {
         Self::restore(plan, pace, Progress::default())
     }
 
-    /// Goes on with `plan` after a restart, from the progress that was saved last.
+    /// Resumes `plan` after a restart, from the last saved progress.
     #[must_use]
     pub fn restore(plan: Plan<Old, New, K>, pace: Pace, progress: Progress) -> Self {
         const { assert!(W > 0, "a migration must allow at least one chunk in flight") };
@@ -272,8 +285,8 @@ where
         Some(moving)
     }
 
-    /// When [`poll_piece`](Self::poll_piece) has something next. `None` if not before a piece on its way is reported, or if
-    /// all is done.
+    /// When [`poll_piece`](Self::poll_piece) will next return a chunk. It is `None` if the
+    /// migration is done, or is waiting for a report on a chunk in flight.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Duration> {
         let has_room = self.pieces.iter().any(Option::is_none);
@@ -284,12 +297,13 @@ where
             waiting.filter_map(Piece::retry_at).min()?
         };
         let at = at.max(self.paid);
-        // The wait may end in a wrong future, and only another reading can show that.
+        // The deadline may come from a wrong clock reading, which only another reading can reveal.
         let recheck = self.clock.poll_timeout();
         Some(recheck.map_or(at, |soon| at.min(Duration::from_micros(soon.as_micros()))))
     }
 
-    /// The new owner has all of `piece`, which was `size` large. Reports of pieces that are not on their way are ignored.
+    /// Reports that the new owner has the whole chunk, whose size was `size`. Reports for chunks
+    /// that are not in flight are ignored.
     pub fn handle_moved(&mut self, now: Duration, piece: Move<Old::Node>, size: u64) {
         self.advance(now);
         let price = price(size, self.pace.rate);
@@ -305,7 +319,8 @@ where
         }
     }
 
-    /// `piece` could not be copied, or not all of it. It comes again after a pause; until then its keys have two owners.
+    /// Reports that the chunk was not completely copied. It is retried after a pause, and its keys
+    /// keep two owners meanwhile.
     pub fn handle_failed(&mut self, now: Duration, piece: Move<Old::Node>) {
         self.advance(now);
         let retry_at = self.now.saturating_add(self.pace.retry_after);
@@ -314,8 +329,8 @@ where
         }
     }
 
-    /// The pieces in flight will not be reported, for example because the futures that copied them
-    /// were cancelled. Each comes again as soon as the rate allows; a late copy does no harm.
+    /// Reports that the chunks in flight will get no report, for example because their futures were
+    /// cancelled. Each is retried as soon as the rate allows, and a late copy is harmless.
     pub fn handle_abandoned(&mut self) {
         for piece in self.pieces.iter_mut().flatten() {
             if piece.state == State::Copying {
@@ -325,13 +340,16 @@ where
         }
     }
 
-    /// Goes faster or slower from the next piece on.
+    /// Changes the pace, starting with the next chunk.
     pub fn set_pace(&mut self, pace: Pace) {
         self.pace = pace;
     }
 
-    /// Ends the migration where it stands. Pieces on their way go back to their old owners, who have every acknowledged write;
-    /// end their copying, though a late copy does no harm. What comes next is a plan that begins at the result.
+    /// Stops the migration, and returns its current state as a placement from which to plan the
+    /// next one.
+    ///
+    /// Chunks in flight revert to their old owners, which have every acknowledged write. Cancel
+    /// their copying, although a late copy is harmless.
     #[must_use]
     pub fn stop(self) -> Midway<Old, New> {
         let Progress { moved, .. } = self.progress();
@@ -339,12 +357,12 @@ where
         Midway { old, new, moved }
     }
 
-    /// Who has the copies of `key` now: one set of nodes, or two while it moves.
+    /// The current replicas of `key`: one set of nodes, or two while it moves.
     pub fn holders(&self, key: Key) -> Route<Holders<Old::Node, K>> {
         self.progress().holders(&self.plan, key)
     }
 
-    /// How far it has come. It changes when a piece is handed out and when one has moved.
+    /// The current progress. It changes when a chunk is handed out and when one has moved.
     #[must_use]
     pub fn progress(&self) -> Progress {
         let next = self.next.map_or(Progress::END, first);
@@ -360,7 +378,7 @@ where
         }
     }
 
-    /// Takes a reading of the clock.
+    /// Records a clock reading.
     fn advance(&mut self, now: Duration) {
         let reading = Instant::ZERO.saturating_add(now.into());
         if let Reading::Corrected { by } = self.clock.observe(reading) {
@@ -376,7 +394,7 @@ where
         self.now = self.now.max(now);
     }
 
-    /// The piece on its way that this is a report of.
+    /// The chunk in flight that a report refers to.
     fn piece(&mut self, moving: Move<Old::Node>) -> Option<&mut Piece<Old::Node>> {
         let mut pieces = self.pieces.iter_mut().flatten();
         pieces.find(|piece| piece.moving == moving && piece.state != State::Moved)
@@ -387,7 +405,7 @@ fn first<I>(moving: Move<I>) -> u64 {
     u64::from(moving.positions.first)
 }
 
-/// The first piece of a move, and what is left of it.
+/// Splits a move into its first chunk and the rest.
 fn cut<I: Copy>(moving: Move<I>, positions_max: NonZeroU32) -> (Move<I>, Option<Move<I>>) {
     let Positions { first, last } = moving.positions;
     let end = first.saturating_add(positions_max.get() - 1).min(last);
@@ -414,7 +432,7 @@ fn price(size: u64, rate: NonZeroU64) -> Duration {
     let rest = size % rate;
     let micros = match rest.checked_mul(1_000_000) {
         Some(product) => product.div_ceil(rate.get()),
-        // The rate is so high that its millionth part is known exactly enough.
+        // The rate is so high that dividing it by a million first is precise enough.
         None => rest.div_ceil((rate.get() / 1_000_000).max(1)),
     };
     Duration::from_secs(size / rate).saturating_add(Duration::from_micros(micros))

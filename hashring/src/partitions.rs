@@ -1,26 +1,23 @@
 //! Fixed partitions (hash slots) in an explicit owner table, optionally with bounded loads.
 //!
-//! # The problem
+//! Data is stored, copied and moved in ranges. A ring has one range of arbitrary length per point,
+//! and every membership change cuts them differently. Its load is also uneven: some node has a
+//! quarter more than the others, and fills up first.
 //!
-//! Data is stored, copied, counted and moved in pieces. With a ring there are as many pieces as points of nodes, of
-//! any length, and each change of the nodes cuts them anew. And by chance some node has a quarter more than the
-//! others: in a cluster that is filled to the brim this is the one that runs over.
+//! Here the [positions](Key::position) are divided once into a fixed number of equal ranges, and a
+//! table lists the owner of each. The table is small enough to print, send to clients and edit by
+//! hand. [`placed`](Partitions::placed) fills it from any other placement, treating each partition
+//! as a key.
 //!
-//! # The idea
-//!
-//! The [positions](Key::position) are cut once and for all into a fixed number of equal ranges, and a table says who
-//! has each. That table is small enough to be printed, sent to clients, and changed by hand. Any other placement can
-//! fill it, as if each partition were a key: [`placed`](Partitions::placed).
-//!
-//! [`bounded`](Partitions::bounded) also says how much more than its share a node may get `[Mirrokni18]`. A partition
-//! whose node is full goes to the next one on offer. The bound is rounded up, so there is always room for all
-//! partitions.
+//! [`bounded`](Partitions::bounded) also limits how far a node may exceed its share `[Mirrokni18]`.
+//! A partition whose node is full goes to the next one offered. The limit is rounded up, so all
+//! partitions always fit.
 //!
 //! # What moves
 //!
-//! This is how many partitions change hands when one node leaves (or comes, which is the same backwards), for each
-//! that it had. Bids of the nodes filled the table. The second number is the load of the busiest node over that of
-//! the average one. A test holds the figures.
+//! The first number is how many partitions change owner when one node leaves or joins, per
+//! partition of that node. The second is the load of the busiest node relative to the average. The
+//! table was filled by rendezvous hashing, and a test checks these figures.
 //!
 //! | nodes, partitions | plain | 25 % excess | 10 % | 5 % | 0 % |
 //! |---|---|---|---|---|---|
@@ -28,18 +25,19 @@
 //! | 10, 16,384 | 1.00, 1.04 | 1.00, 1.04 | 1.00, 1.04 | 1.00, 1.04 | 1.03, 1.00 |
 //! | 100, 16,384 | 1.00, 1.17 | 1.00, 1.17 | 1.05, 1.10 | 1.20, 1.06 | 1.82, 1.00 |
 //!
-//! A table that is kept, and [rebalanced](Partitions::rebalance) instead of filled anew, moves what the bound demands
-//! and nothing else; but then its answers depend on what it was before.
+//! If you keep the table and [rebalance](Partitions::rebalance) it instead of filling it again,
+//! only what the bound requires moves. The result then depends on the table's history.
 //!
 //! # Bounds
 //!
-//! One identifier for each partition, and one look for each question. To fill the table takes one question to the
-//! other placement for each partition; with a bound also a search through the list of nodes for each offer.
+//! Each partition takes one identifier, and a lookup is one table read. Filling the table takes one
+//! lookup in the other placement per partition. With a bound, it also searches the list of nodes
+//! for each offer.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! The number of partitions cannot change. Take ten times as many as you will ever have nodes, or a hundred if the
-//! load has to be even: a node cannot have half a partition.
+//! The number of partitions cannot change. A partition cannot be split between nodes, so choose ten
+//! times the largest number of nodes that you expect, or a hundred times if the load must be even.
 
 mod bound;
 pub(crate) mod cut;
@@ -50,11 +48,11 @@ use core::ops::RangeInclusive;
 use crate::{Basis, Identifier, Key, Placement, Ranged, Refused, Weighted, basis};
 use bound::Room;
 
-/// The owners of all partitions, in the memory `M`: an array, a borrowed slice, a `Vec`, or a constant. Its length is
-/// the number of partitions.
+/// The owners of all partitions, in the memory `M`: an array, a borrowed slice, a `Vec`, or a
+/// constant. Its length is the number of partitions.
 ///
-/// `B` is what the answers depend on: the same as for the placement that filled the table, until somebody changes it
-/// [by hand](Self::by_hand).
+/// `B` is the [`Basis`]. It is that of the placement that filled the table, until the table is
+/// edited [by hand](Self::by_hand).
 ///
 /// ```
 /// use hashring::{Key, Placement, maglev::{self, Maglev}, partitions::Partitions};
@@ -62,7 +60,7 @@ use bound::Room;
 /// let nodes = [1_u8, 2, 3];
 /// let source = Maglev::new([0; 300], &nodes, &mut [0; maglev::scratch(3, 300)])?;
 ///
-/// // 64 partitions, and nobody has more than 10 % above a third of them.
+/// // 64 partitions, of which no node has more than a third plus 10 %.
 /// let table = Partitions::bounded([0; 64], &source, &nodes, 10, &mut [0; 3])?;
 /// assert!(nodes.iter().all(|node| table.partitions_of(*node).count() <= 24));
 ///
@@ -81,14 +79,16 @@ use bound::Room;
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Partitions<I, M, B = basis::Members> {
     pub(crate) owners: M,
-    /// Never the answer, as every position has a partition; but the compiler does not know that.
+    /// A fallback that avoids a panic. It is never used, because every position has a partition.
     first: I,
     basis: PhantomData<fn() -> B>,
 }
 
 impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>, B: Basis> Partitions<I, M, B> {
-    /// Gives each partition to the owner that `source` has for it. When a node leaves, only its partitions move, if
-    /// it is so with the keys of `source`; but the shares are as uneven as chance will have it.
+    /// Assigns each partition to its owner in `source`.
+    ///
+    /// When a node leaves, only its partitions move, provided that `source` has that property for
+    /// keys. The shares have the usual random variation.
     ///
     /// # Errors
     ///
@@ -104,20 +104,20 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>, B: Basis> Partitions<I, M, B> {
         Self::wrap(memory)
     }
 
-    /// Gives each partition to the first node that `source` offers for it and that is not full yet.
+    /// Assigns each partition to the first node that `source` offers for it and that is not full.
     ///
-    /// A node is full when it has its share of all partitions and `excess_percent` more, rounded up. `nodes` are
-    /// identifiers or [`Weighted`], in any order; a node that is not among them gets nothing. `scratch` has a number
-    /// for each of them.
+    /// A node is full at its share of all partitions plus `excess_percent`, rounded up. `nodes` are
+    /// identifiers or [`Weighted`], in any order, and a node that is not listed gets nothing.
+    /// `scratch` needs one element per node.
     ///
-    /// Less excess makes the load more even, and [moves more](self#what-moves) when the nodes change: 10 is a good
-    /// start.
+    /// A lower excess makes the load more even, but [moves more](self#what-moves) when the nodes
+    /// change. 10 is a good start.
     ///
     /// # Errors
     ///
-    /// [`Refused::NoRoom`] if `scratch` is shorter than `nodes`, or `memory` is empty. [`Refused::NoNodes`],
-    /// [`Refused::Duplicate`] and [`Refused::ZeroWeight`] for a list that makes no sense, [`Refused::Overweight`] if
-    /// the sum of the weights does not fit into 32 bits.
+    /// [`Refused::NoRoom`] if `scratch` is shorter than `nodes`, or `memory` is empty.
+    /// [`Refused::NoNodes`], [`Refused::Duplicate`] or [`Refused::ZeroWeight`] for an invalid list.
+    /// [`Refused::Overweight`] if the total weight overflows 32 bits.
     pub fn bounded<P, N>(
         mut memory: M,
         source: &P,
@@ -157,21 +157,21 @@ impl<I: Identifier, M: AsRef<[I]>, B> Partitions<I, M, B> {
         self.owners.as_ref()
     }
 
-    /// How many partitions there are, 1 or more.
+    /// The number of partitions, at least 1.
     #[inline]
     #[must_use]
     pub fn count(&self) -> u32 {
         cut::count(self.owners())
     }
 
-    /// In which partition `key` lies.
+    /// The partition of `key`.
     #[inline]
     #[must_use]
     pub fn partition(&self, key: Key) -> u32 {
         cut::piece_at(key.position(), self.count())
     }
 
-    /// Who has `partition`; `None` if there is no such partition.
+    /// The owner of `partition`, or `None` if there is no such partition.
     #[inline]
     #[must_use]
     pub fn owner_of(&self, partition: u32) -> Option<I> {
@@ -185,14 +185,16 @@ impl<I: Identifier, M: AsRef<[I]>, B> Partitions<I, M, B> {
         (partition < self.count()).then(|| begin..=cut::end(begin, self.count()))
     }
 
-    /// The partitions that `node` has, in ascending order. Looks at all of them.
+    /// The partitions of `node`, in ascending order. This scans the whole table.
     pub fn partitions_of(&self, node: I) -> impl Iterator<Item = u32> {
         let owners = (0..self.count()).zip(self.owners());
         owners.filter_map(move |(partition, owner)| (*owner == node).then_some(partition))
     }
 
-    /// The same table, which can be changed from now on. Whoever needs the same answers has to make the same changes,
-    /// or to be sent the [`owners`](Self::owners).
+    /// Makes the table editable.
+    ///
+    /// Other machines then agree with it only if they make the same changes, or receive its
+    /// [`owners`](Self::owners).
     #[must_use]
     pub fn by_hand(self) -> Partitions<I, M, basis::History> {
         Partitions {
@@ -204,7 +206,8 @@ impl<I: Identifier, M: AsRef<[I]>, B> Partitions<I, M, B> {
 }
 
 impl<I: Identifier, M: AsRef<[I]>> Partitions<I, M, basis::History> {
-    /// The partitions with these owners: a table that was stored or received, or one that an operator wrote.
+    /// The partitions with these owners: a table that was stored or received, or one that an
+    /// operator wrote.
     ///
     /// # Errors
     ///
@@ -215,18 +218,20 @@ impl<I: Identifier, M: AsRef<[I]>> Partitions<I, M, basis::History> {
 }
 
 impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>> Partitions<I, M, basis::History> {
-    /// Gives `partition` to `node`. Returns who had it; `None`, and nothing changes, if there is no such partition.
+    /// Assigns `partition` to `node`, and returns its previous owner. Returns `None` and changes
+    /// nothing if there is no such partition.
     pub fn assign(&mut self, partition: u32, node: I) -> Option<I> {
         let owner = self.owners.as_mut().get_mut(cut::index(partition))?;
         Some(core::mem::replace(owner, node))
     }
 
-    /// Makes the table fit to other `nodes` or weights, and moves as few partitions as can be: those whose owner is
-    /// not among `nodes`, and those that an owner has beyond its bound. They go where [`bounded`](Self::bounded)
-    /// would put them. Returns how many.
+    /// Adapts the table to new `nodes` or weights, and returns the number of partitions moved.
     ///
-    /// With an `excess_percent` of 0 a new node gets its share at once; with more it gets only what others have
-    /// beyond their bounds, which may be nothing.
+    /// It moves only the partitions whose owner is not in `nodes`, and those that exceed an owner's
+    /// bound. They go where [`bounded`](Self::bounded) would put them.
+    ///
+    /// With an `excess_percent` of 0, a new node gets its full share at once. With more, it gets
+    /// only what exceeds the others' bounds, which may be nothing.
     ///
     /// # Errors
     ///
@@ -272,7 +277,7 @@ impl<I: Identifier, M: AsRef<[I]>, B: Basis> Placement for Partitions<I, M, B> {
         self.owner_of(self.partition(key)).unwrap_or(self.first)
     }
 
-    /// Those that have a partition, in ascending order. Looks at all partitions for each.
+    /// The nodes that own a partition, in ascending order. This scans the table once per node.
     fn nodes(&self) -> impl Iterator<Item = I> {
         let next = |last: Option<I>| {
             let owners = self.owners().iter().copied();
@@ -281,7 +286,7 @@ impl<I: Identifier, M: AsRef<[I]>, B: Basis> Placement for Partitions<I, M, B> {
         core::iter::successors(next(None), move |last| next(Some(*last)))
     }
 
-    /// The owners of all partitions once, from that of the key on.
+    /// The owners of all partitions, starting at that of the key and wrapping around.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
         cut::once_round(self.owners(), key.position())
     }

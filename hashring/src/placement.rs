@@ -1,18 +1,18 @@
-//! What all placements have in common, and what an answer of theirs depends on.
+//! The traits of all placements, and the input on which a placement's results depend.
 //!
-//! That is a type, [`Basis`]: two machines must agree on the set of nodes, on their number, or on
-//! the order of all changes. What depends on the order takes the index of the log entry with each
-//! change. Under gossip it would send a key to different nodes, and nobody would notice.
+//! That input is a type, [`Basis`]. Two machines must agree on the set of nodes, on their number,
+//! or on the order of all changes. A placement that depends on the order takes a log index with
+//! each change. With gossip, it would silently route a key to different nodes.
 
 use crate::plan::Holders;
 use crate::{Identifier, Key};
 
-/// How many further draws are made for a key before the nodes are named in their own order.
+/// The number of rehashes that the default `offers` tries before it lists all nodes in order.
 const DRAWS: u32 = 64;
 
-/// What an answer depends on. Two machines that agree on it agree on every owner.
+/// The input that determines a placement. Two machines that agree on it agree on every owner.
 pub trait Basis {
-    /// In a few words.
+    /// A short description.
     const WHAT: &'static str;
 }
 
@@ -20,18 +20,20 @@ pub trait Basis {
 pub mod basis {
     use super::Basis;
 
-    /// The set of nodes, in whatever order they came. Good with gossip and with configuration files.
+    /// The set of nodes, regardless of the order in which they joined. It suits gossip and
+    /// configuration files.
     #[derive(Clone, Copy, Debug)]
     #[cfg_attr(feature = "defmt", derive(defmt::Format))]
     pub enum Members {}
 
-    /// The order of all changes since the beginning. Only for machines that apply the same log: where changes are gossiped,
-    /// two of them would route a key to different nodes without noticing.
+    /// The order of all changes. Use it only on machines that apply the same log. With gossip, two
+    /// of them would silently route a key to different nodes.
     #[derive(Clone, Copy, Debug)]
     #[cfg_attr(feature = "defmt", derive(defmt::Format))]
     pub enum History {}
 
-    /// How many nodes there are, numbered from 0 without gaps. Who has which number is for you to agree on.
+    /// The number of nodes, which are numbered consecutively from 0. You must agree on which node
+    /// has which number.
     #[derive(Clone, Copy, Debug)]
     #[cfg_attr(feature = "defmt", derive(defmt::Format))]
     pub enum Count {}
@@ -49,46 +51,50 @@ pub mod basis {
     }
 }
 
-/// Who serves a key. There is always somebody: a placement without nodes cannot be built.
+/// Maps each key to the node that owns it. A placement always has at least one node.
 pub trait Placement {
-    /// What names a node.
+    /// The node identifier.
     type Node: Identifier;
-    /// What an answer depends on.
+    /// The input that determines the results.
     type Basis: Basis;
 
-    /// Who serves `key`.
+    /// The node that owns `key`.
     fn owner(&self, key: Key) -> Self::Node;
 
     /// Every node once, in an order that does not depend on a key.
     fn nodes(&self) -> impl Iterator<Item = Self::Node>;
 
-    /// Who could serve `key`, the owner first, then whoever would be asked if those before could not. Nodes may come
-    /// again; each comes at least once. [`replicas`](crate::replicas) chooses from them.
+    /// The candidates for `key` in order of preference, starting with the owner.
     ///
-    /// If a placement does not say otherwise these are the owners of [further draws](Key::again), and then all
-    /// [`nodes`](Self::nodes). Where the order of those depends on more than the basis, it has to say otherwise.
+    /// Every node appears at least once, and may be repeated. [`replicas`](crate::replicas) chooses
+    /// from these.
+    ///
+    /// The default yields the owners of [rehashed keys](Key::again), and then all
+    /// [`nodes`](Self::nodes). A placement must override it if the order of `nodes` depends on more
+    /// than the basis.
     fn offers(&self, key: Key) -> impl Iterator<Item = Self::Node> {
         (0..DRAWS)
             .map(move |draw| self.owner(key.again(draw)))
             .chain(self.nodes())
     }
 
-    /// Who keeps `key` if there are to be `K` copies: the first `K` different nodes that it [offers](Self::offers), or fewer if
-    /// there are not as many.
+    /// The nodes that store `K` copies of `key`: the first `K` distinct [offers](Self::offers), or
+    /// all nodes if there are fewer.
     fn holders<const K: usize>(&self, key: Key) -> Holders<Self::Node, K> {
         Holders::first(self.owner(key), || self.offers(key))
     }
 }
 
-/// A placement that divides the 2^32 [positions](Key::position) of keys into pieces: `owner` and `offers` depend on nothing but
-/// the position, and are the same everywhere in a piece. So what moves from one placement to the next can be told as a list
-/// of ranges ([`plan`](crate::plan)).
+/// A placement that divides the 2^32 key [positions](Key::position) into ranges.
+///
+/// `owner` and `offers` depend only on the position, and are constant within a range. So the
+/// difference between two placements is a list of ranges ([`plan`](crate::plan)).
 pub trait Ranged: Placement {
-    /// The last position of the piece in which `position` lies.
+    /// The last position of the range that contains `position`.
     fn piece_end(&self, position: u32) -> u32;
 }
 
-/// What is lent answers as what is owned does.
+/// A reference to a placement is a placement too.
 impl<P: Placement> Placement for &P {
     type Node = P::Node;
     type Basis = P::Basis;

@@ -1,42 +1,39 @@
 //! Rebalancing plans: the key ranges that move when nodes join or leave, and between which nodes.
 //!
-//! # The problem
+//! When a sharded database gains a node, the new ring gives each key's new owner at once, but the
+//! data is still on the old ones. The operator needs to know in advance what to copy, how much that
+//! is, and whether less would do. Looking up every key in both rings would read all data on all
+//! nodes before giving any answer.
 //!
-//! A sharded database gets one more node. The new ring says at once who should have each key; the data is still where the old
-//! ring put it. Somebody has to find out what to copy, and wants to know beforehand how much that is, and whether it could
-//! have been less.
+//! Both placements divide the same positions into ranges, so one lookup per range of either is
+//! enough. [`Plan`] walks through both together. The result is exact and deterministic: the moves
+//! are precisely the positions whose owner changes.
 //!
-//! Asking both rings about every key works, but reads every key, on every node, and cannot tell anything before it is done.
-//!
-//! # The idea
-//!
-//! Both placements divide the same positions into pieces, so it is enough to ask once in each piece of either. [`Plan`] walks
-//! along both at a time. What comes out is exact: the moves are all the positions that change their owner, and no others, and
-//! the same list on every machine.
-//!
-//! What it must cost at least follows from how much each node has before and after: a node that ends up with more has to be
-//! sent the difference, however clever the placement. [`Plan::least`] is the sum of that. A placement that moves more than
-//! this moves data between nodes that need not take part.
+//! A node that ends up with more data must be sent at least the difference, with any placement.
+//! [`Plan::least`] is the sum of those differences. A placement that moves more is moving data
+//! between nodes that need not be involved.
 //!
 //! # Replicas
 //!
-//! With [`copies`](Plan::copies) each key is on the first `K` different nodes that the placement offers. A move then passes on
-//! one of `K` places, and `from` is the node that gives its place up, not just anyone with a copy. That matters where writes
-//! need only a majority: of a write that reached two of three nodes, one copy may be the one that goes. Were it replaced by a
-//! copy of the node that missed the write, a later majority could miss it too `[DeCandia07 §4.5]`.
+//! With [`copies`](Plan::copies), each key is on the first `K` distinct nodes that the placement
+//! offers. A move then transfers one of the `K` replicas, and `from` is the node that gives it up,
+//! not just any node with a copy. That matters with majority writes. If a write reached two of
+//! three nodes, one of those may be the node that leaves. If its replacement copied from the node
+//! that missed the write, a later majority could miss it too `[DeCandia07 §4.5]`.
 //!
-//! If `from` is dead there is no such choice. [`Plan::sources`] names the others who have the data; what one of them missed
-//! has to be fetched from the rest.
+//! If `from` is dead, [`Plan::sources`] lists the other nodes with the data. Writes that one of
+//! them missed must be fetched from the rest.
 //!
 //! # Bounds
 //!
-//! No memory but the plan itself. One pass asks each placement for an owner and for the end of a piece at most twice in each piece
-//! of either. `least` makes a pass for every 16 nodes.
+//! A plan needs no memory of its own. One pass queries each placement for an owner and a range's
+//! end at most twice per range of either. `least` makes one pass per 16 nodes.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! It does not move anything: [`migration`](crate::migration) does that while clients go on. Placements that are not [`Ranged`],
-//! such as rendezvous, have no ranges to tell; there every key must be asked for.
+//! A plan moves nothing; [`migration`](crate::migration) executes it while clients continue.
+//! Placements that are not [`Ranged`], such as rendezvous, have no ranges, so each key must be
+//! looked up.
 
 mod change;
 mod chosen;
@@ -55,20 +52,21 @@ pub use positions::{Positions, Share};
 /// How many nodes [`Plan::least`] accounts for in one pass.
 const BATCH: usize = 16;
 
-/// One node takes over the keys of a range from another.
+/// The transfer of a range of keys from one node to another.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Move<I> {
-    /// Which keys: those with these positions.
+    /// The positions of the keys.
     pub positions: Positions,
-    /// Who has them, and is the right one to copy from.
+    /// The old owner, which is the right node to copy from.
     pub from: I,
-    /// Who will have them.
+    /// The new owner.
     pub to: I,
 }
 
-/// The way from one placement to another of the same nodes, or of others. They need not be of the same kind.
+/// The data movement from one placement to another. They may differ in their nodes and in their
+/// kind.
 ///
 /// ```
 /// use core::num::NonZeroU16;
@@ -99,15 +97,15 @@ pub struct Plan<Old, New, const K: usize = 1> {
 }
 
 impl<Old, New> Plan<Old, New> {
-    /// The way from `old` to `new`, either of them owned or lent.
+    /// The plan from `old` to `new`, each of which may be owned or borrowed.
     #[inline]
     #[must_use]
     pub const fn new(old: Old, new: New) -> Self {
         Self { old, new }
     }
 
-    /// The same for data that is kept `K` times, on the first `K` different nodes that the placements offer. [`Chosen`] lets
-    /// you say which.
+    /// The same plan for `K` replicas, on the first `K` distinct nodes that the placements offer.
+    /// Use [`Chosen`] to choose them differently.
     #[inline]
     #[must_use]
     pub fn copies<const K: usize>(self) -> Plan<Old, New, K> {
@@ -117,9 +115,11 @@ impl<Old, New> Plan<Old, New> {
 }
 
 impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, K> {
-    /// What to copy, in order of position. Neighbouring ranges with the same owners, before and after, are one.
+    /// The ranges to copy, in order of position. Adjacent ranges with the same old and new owners
+    /// are merged.
     ///
-    /// With several copies up to `K` moves have the same positions. Nobody may drop anything of them before all are done.
+    /// With several copies, up to `K` moves have the same positions. No node may drop that range
+    /// until all of them are done.
     pub fn moves(&self) -> impl Iterator<Item = Move<Old::Node>> {
         self.changes()
             .flat_map(|change| (0..K).map_while(move |index| change.moved(index)))
@@ -132,14 +132,15 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
         })
     }
 
-    /// Everybody who has what `moving` is about, the best to copy from first. Take the first that is up.
+    /// All nodes that hold the data of `moving`, with the best source first. Use the first one that
+    /// is up.
     pub fn sources(&self, moving: Move<Old::Node>) -> impl Iterator<Item = Old::Node> {
         let before = self.old.holders::<K>(Key::at(moving.positions.first));
         let others = before.iter().filter(move |node| *node != moving.from);
         iter::once(moving.from).chain(others)
     }
 
-    /// How much moves.
+    /// The share of the data that moves.
     #[must_use]
     pub fn moved(&self) -> Share {
         self.moves().fold(Share::default(), |sum, moving| {
@@ -147,7 +148,7 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
         })
     }
 
-    /// The least that had to move for each node to have as much as it has in the new placement, by whatever way.
+    /// The minimum that must move to give each node its share in the new placement.
     #[must_use]
     pub fn least(&self) -> Share {
         let mut least = Share::default();
@@ -174,13 +175,13 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
         }
     }
 
-    /// The next move at `position` or after it, of the first place that is passed on there.
+    /// The move of the first replica, for the next change at or after `position`.
     pub(crate) fn move_from(&self, position: u32) -> Option<Move<Old::Node>> {
         self.changes_from(position)
             .find_map(|change| change.moved(0))
     }
 
-    /// The move of the place with this index; the owners are the same in all of `positions`.
+    /// The move of the replica with this index. The owners must be the same throughout `positions`.
     pub(crate) fn move_at(&self, positions: Positions, index: usize) -> Option<Move<Old::Node>> {
         let (holders, _) = self.piece(positions.first);
         let (before, after) = holders?;
@@ -226,7 +227,8 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
         }
     }
 
-    /// The owners before and after at `position` if they are not the same nodes, and up to where that is so.
+    /// The old and new holders at `position` if they differ, and the last position of their common
+    /// range.
     #[expect(clippy::type_complexity, reason = "it is taken apart at once")]
     fn piece(
         &self,
@@ -239,7 +241,7 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
             .old
             .piece_end(position)
             .min(self.new.piece_end(position));
-        // A piece that ends before it begins would never let us arrive.
+        // Guarantee progress even if a placement returns an end before `position`.
         (
             (!before.are(after)).then_some((before, after)),
             end.max(position),

@@ -1,30 +1,26 @@
 //! Rendezvous hashing (highest random weight, HRW): the node with the highest score, or bid, owns
 //! the key.
 //!
-//! # The problem
+//! When a node leaves, its keys should spread over all others, and no other key should move.
+//! `hash % count` moves nearly all keys, and a ring needs a sorted table of many points for even
+//! shares.
 //!
-//! A handful of nodes share the keys. When one leaves, its keys should spread over all others, and no other key should move.
-//! `hash % count` moves nearly all of them, and a ring needs a sorted table of many points for even shares.
+//! Here each node's bid for a key is a hash of the node's identifier and the key `[Thaler98]`, and
+//! the highest bid wins. Removing a node moves only its own keys, and a new node takes exactly the
+//! keys for which it bids highest. The result depends only on the set of nodes, not on their order.
 //!
-//! # What works
-//!
-//! Each node draws a number for the key, made of both names alone: its bid `[Thaler98]`. The highest bid wins. A node that leaves
-//! takes only its own bids away, and a new one wins exactly the keys for which it bids most. Anyone who knows the set of nodes
-//! finds the same winner, in whatever order the list is.
+//! | you have | use |
+//! |---|---|
+//! | up to a few dozen equal nodes | [`Rendezvous`] |
+//! | nodes with different capacities | [`WeightedRendezvous`] |
 //!
 //! # Bounds
 //!
-//! The memory is the list of the nodes, and may be a constant. Each question looks at all of them, which is fast for a dozen
-//! and slow for a thousand: there a table is better, such as [`maglev`](crate::maglev).
+//! The only memory is the list of nodes, which may be a constant. Each lookup scans all of them,
+//! which is fast for a dozen and slow for a thousand. For that many, use a table such as
+//! [`maglev`](crate::maglev).
 //!
-//! | you have | take |
-//! |---|---|
-//! | up to some dozens of equal nodes | [`Rendezvous`] |
-//! | some that take more keys than others | [`WeightedRendezvous`] |
-//!
-//! # What it does not do
-//!
-//! Nodes with names of letters need a number: see [`Identifier`].
+//! A node with a textual name needs a numeric [`Identifier`].
 
 mod logarithm;
 mod weighted;
@@ -38,8 +34,8 @@ use crate::{Identifier, Key, Placement, Refused, basis, hash};
 
 /// Rendezvous (HRW) hashing over equal nodes: the node with the highest bid owns the key.
 ///
-/// A change is a new value over a changed list. Only keys of a node that went, or that a new one wins, have another owner then.
-/// Answers do not depend on the order of the list; `==` does.
+/// To change the nodes, create a new value. Only the keys of a removed node, and those that a new
+/// node wins, change owner. The results do not depend on the order of the list, but `==` does.
 ///
 /// ```
 /// use hashring::{Key, Placement, Refused, rendezvous::Rendezvous};
@@ -48,7 +44,7 @@ use crate::{Identifier, Key, Placement, Refused, basis, hash};
 /// let key = Key::of(b"user:42");
 /// let owner = all.owner(key);
 ///
-/// // Whoever comes second serves the key when the owner is gone.
+/// // The second offer owns the key once the owner is removed.
 /// let mut offers = all.offers(key);
 /// assert_eq!(offers.next(), Some(owner));
 /// let others: Vec<u8> = all.nodes().filter(|node| *node != owner).collect();
@@ -64,18 +60,19 @@ pub struct Rendezvous<I, M> {
 }
 
 impl<I: Identifier, M: AsRef<[I]>> Rendezvous<I, M> {
-    /// The nodes of this list, in any order. It is compared with itself for duplicates, which takes time in proportion to the
-    /// square of its length.
+    /// Creates the placement from nodes in any order. The check for duplicates takes quadratic
+    /// time.
     ///
     /// # Errors
     ///
-    /// [`Refused::NoNodes`] if the list is empty, [`Refused::Duplicate`] if two nodes in it have the same number.
+    /// [`Refused::NoNodes`] if the list is empty, [`Refused::Duplicate`] if two nodes in it have
+    /// the same number.
     pub fn new(nodes: M) -> Result<Self, Refused<I>> {
         let first = first_of(nodes.as_ref(), |node| *node)?;
         Ok(Self { first, nodes })
     }
 
-    /// The list, to change it and to build the next placement from it.
+    /// Returns the list, so that it can be changed for the next placement.
     pub fn into_nodes(self) -> M {
         self.nodes
     }
@@ -91,7 +88,8 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Rendezvous<I, M> {
         let (mut highest, mut owner) = (0, self.first);
         for node in self.nodes.as_ref() {
             let bid = auction.bid(*node);
-            // Which bid is the highest so far cannot be predicted: a branch would cost more than all the rest.
+            // The comparison is unpredictable, and a mispredicted branch would cost more than the
+            // rest of the loop.
             let higher = bid >= highest;
             highest = select_unpredictable(higher, bid, highest);
             owner = select_unpredictable(higher, *node, owner);
@@ -104,7 +102,7 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Rendezvous<I, M> {
         self.nodes.as_ref().iter().copied()
     }
 
-    /// All nodes by falling bid, each once. Each step looks at all of them again and needs no memory.
+    /// Each node once, by descending bid. Each step rescans the list and needs no memory.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
         let auction = Auction::new(key);
         let mut last = None;
@@ -129,10 +127,11 @@ impl Auction {
         Self(hash::mix64(key.hash()))
     }
 
-    /// For one key no two nodes bid the same, since every step here can be undone: there are no ties.
+    /// A node's bid. Every step is invertible, so two nodes never tie for a key.
     ///
-    /// These are the two multiplications of [`hash::mix64`]. Its last shift would not change which bid is the highest, and the
-    /// first one is done on the identifier alone, where it costs nothing if that has 32 bits.
+    /// These are the two multiplications of [`hash::mix64`]. Its last shift would not change which
+    /// bid is highest. Its first shift is applied to the identifier alone, where it is free for
+    /// identifiers of up to 32 bits.
     #[inline]
     fn bid<I: Identifier>(self, node: I) -> u64 {
         let number: u64 = node.into();

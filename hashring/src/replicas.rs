@@ -1,44 +1,42 @@
 //! Zone- and rack-aware replica placement: preference lists, with fallbacks for hinted handoff.
 //!
-//! # The problem
+//! Machines fail together: a rack loses its switch, or a zone its power. Using the next few nodes
+//! of a placement as replicas eventually puts all copies of some key in one rack. Skipping nodes
+//! that are down is no better, because every brief failure then moves data away and back.
 //!
-//! Data that must survive the loss of a node has to be on several, and machines fail together: a rack loses its switch, a
-//! zone its power. Taking the next few nodes that the placement names puts all copies into one rack sooner or later. Leaving
-//! out the nodes that are down is no better: every short failure then moves data about, and moves it back.
+//! So a key's *preference list* `[DeCandia07 §4.3]` ignores which nodes are up. Each next replica
+//! is the first offer of the [`Placement`] in the zone with the fewest replicas so far, and within
+//! it in the rack with the fewest. That is the widest possible spread: no other choice has fewer
+//! pairs in one zone or, with as few of those, fewer pairs in one rack.
 //!
-//! # The idea
-//!
-//! The *preference list* of a key `[DeCandia07 §4.3]` is made without a look at who is up. From the offers of a
-//! [`Placement`] the next node taken is always the first in the least crowded zone, and there in the least crowded rack.
-//! That is the widest spread: no other choice of as many nodes has fewer pairs in one zone nor, among those with as few,
-//! fewer pairs in one rack.
-//!
-//! A node that is down stays in the list, and another one acts for it `[DeCandia07 §4.6]`. Who acts for whom is told, so that
-//! whoever acts can keep a hint and hand the data back. The other nodes of the list notice nothing.
+//! A node that is down stays in the list, and a fallback node stands in for it `[DeCandia07 §4.6]`.
+//! The result says which node each fallback replaces, so that it can store a hint and hand the data
+//! back. The other nodes of the list are unaffected.
 //!
 //! # Bounds
 //!
-//! Memory: the caller's slice, an entry for each replica. Time: a few offers for each replica while there are zones enough;
-//! beyond that, and for each stand-in, a look at every node and at most one pass over the offers. Each node looked at costs a
-//! call of `place` for it and for each node chosen before.
+//! The only memory is the caller's slice, with one entry per replica. While there are enough zones,
+//! each replica takes a few offers. Beyond that, and for each fallback, it takes a scan of all
+//! nodes and at most one pass over the offers. Examining a node calls `place` for it and for each
+//! node already chosen.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! Zones count alike, however many nodes they have: the few nodes of a small zone get more copies each than those of a
-//! large one. How many replicas must answer is a question for a quorum.
+//! All zones count equally, so each node of a small zone gets more copies than a node of a large
+//! one. How many replicas must respond is up to your quorum.
 
 use core::fmt;
 
 use crate::{Key, Placement};
 
-/// How many offers are looked at before all nodes are asked whether it is worth while to look further.
+/// The number of offers to try before scanning all nodes to see whether any can still qualify.
 const AHEAD: usize = 16;
 
-/// The nodes that could serve a key, and where they are.
+/// The candidate replicas of a key, with their failure domains.
 ///
-/// `place` tells where a node is: the numbers of the parts that fail together, the largest first, such as `[zone, rack]`.
-/// Racks of different zones may have the same number. Where all nodes are alike it is `|_| []`. It must give the same
-/// answer whenever it is asked.
+/// `place` returns a node's failure domains, largest first, such as `[zone, rack]`. Racks in
+/// different zones may have the same number. Use `|_| []` if there are no failure domains. It must
+/// always return the same result for a node.
 ///
 /// ```
 /// use hashring::{Key, Placement, basis, replicas::Candidates};
@@ -70,15 +68,15 @@ pub struct Candidates<'a, P, F> {
     place: F,
 }
 
-/// There are not as many zones as replicas. The caller asked for too many, or the cluster is too small for what it must
-/// survive: ask for `zones`, or take [`Candidates::preferred`], which uses zones again.
+/// There are fewer zones than replicas. Request at most `zones` replicas, add zones, or use
+/// [`Candidates::preferred`], which reuses zones.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct TooFewZones {
-    /// How many replicas were asked for.
+    /// The number of replicas requested.
     pub replicas: usize,
-    /// How many zones there are; how many nodes, if they have no places.
+    /// The number of zones, or of nodes if there are no failure domains.
     pub zones: usize,
 }
 
@@ -86,7 +84,7 @@ impl<'a, P: Placement, F, const LEVELS: usize> Candidates<'a, P, F>
 where
     F: Fn(P::Node) -> [u32; LEVELS],
 {
-    /// The nodes that `placement` offers for `key`, each at its `place`.
+    /// The nodes that `placement` offers for `key`, with the failure domains that `place` gives.
     #[inline]
     #[must_use]
     pub const fn new(placement: &'a P, key: Key, place: F) -> Self {
@@ -97,23 +95,23 @@ where
         }
     }
 
-    /// The preference list: as many different nodes as there are `slots`, spread as widely as possible, the owner first.
-    /// Fewer only if there are fewer nodes.
+    /// Fills `slots` with the preference list: distinct nodes, spread as widely as possible,
+    /// starting with the owner.
     ///
-    /// The list for fewer slots is the beginning of the list for more, so the number of replicas can be raised or lowered
-    /// without moving those that stay.
+    /// The result is shorter only if there are fewer nodes. A shorter list is a prefix of a longer
+    /// one, so changing the number of replicas does not move those that stay.
     #[must_use]
     pub fn preferred<'s>(&self, slots: &'s mut [P::Node]) -> &'s [P::Node] {
         let taken = self.choose(slots, [usize::MAX; LEVELS]);
         slots.get(..taken).unwrap_or(&[])
     }
 
-    /// The preference list if no two of its nodes are in one zone, which is the first number of their places. It is then the
-    /// same as [`preferred`](Self::preferred).
+    /// As [`preferred`](Self::preferred), but requires each node to be in a different zone, which
+    /// is the first failure domain.
     ///
     /// # Errors
     ///
-    /// [`TooFewZones`]: there are more `slots` than zones. What stands in the slots is then of no meaning.
+    /// [`TooFewZones`] if there are more `slots` than zones. Their contents are then unspecified.
     pub fn apart<'s>(&self, slots: &'s mut [P::Node]) -> Result<&'s [P::Node], TooFewZones> {
         let zones = self.choose(slots, [0; LEVELS]);
         match slots.len() {
@@ -122,14 +120,17 @@ where
         }
     }
 
-    /// Who acts for each node of the list `preferred` while only those that `is_up` names can: the node itself, or a
-    /// stand-in, or `None` if nobody is left. A stand-in should keep what it takes with a hint whose it is, and hand it back
-    /// when that node returns.
+    /// Fills `acting` with the node that serves each entry of `preferred`, given which nodes are
+    /// up.
     ///
-    /// A stand-in is up, is not in the list, and acts for one node only. It is as far from the others as possible, so mostly in
-    /// the zone of the node it acts for. Where two nodes are down the first in the list has the first choice.
+    /// That is the node itself, a fallback, or `None` if no node is left. A fallback should store
+    /// its data with a hint, and hand it back when the preferred node returns.
     ///
-    /// Of two slices of different lengths the end of the longer one is left alone.
+    /// A fallback is up, is not in `preferred`, and replaces only one node. It is as far from the
+    /// other replicas as possible, so it is usually in the zone of the node that it replaces. Nodes
+    /// earlier in the list get their fallbacks first.
+    ///
+    /// If the slices differ in length, the rest of the longer one is ignored.
     pub fn acting(
         &self,
         preferred: &[P::Node],
@@ -143,8 +144,8 @@ where
             if is_up(*node) {
                 continue;
             }
-            // While its place is empty it crowds nobody. The nodes after it count even if they are down, so that who acts for
-            // this one does not depend on them.
+            // Empty the slot, so that its node does not count as a neighbour. Later nodes count
+            // even if they are down, so that this fallback does not depend on their state.
             if let Some(slot) = acting.get_mut(index) {
                 *slot = None;
             }
@@ -155,11 +156,12 @@ where
         }
     }
 
-    /// Fills the slots for as long as there is a node in no more company than `crowd_limit`. How many it filled.
+    /// Fills the slots while some node's [`crowd`](Self::crowd) is within `crowd_limit`, and
+    /// returns the number filled.
     fn choose(&self, slots: &mut [P::Node], crowd_limit: [usize; LEVELS]) -> usize {
         let mut offers = self.placement.offers(self.key);
-        // The least company that a node can have now. It only grows, and so do those of the nodes passed over: as long as it is
-        // the same the search goes on where it was.
+        // The minimum crowd of any node. Crowds only grow, so while this minimum is unchanged,
+        // skipped offers stay unsuitable and the search can continue where it was.
         let mut least = [0; LEVELS];
         for count in 0..slots.len() {
             let Some((taken, [slot, ..])) = slots.split_at_mut_checked(count) else {
@@ -190,7 +192,8 @@ where
         slots.len()
     }
 
-    /// The first of the least crowded nodes that are up and have nothing to do with this key yet.
+    /// The first offer with the minimum crowd among the nodes that are up and not yet used for this
+    /// key.
     fn stand_in(
         &self,
         preferred: &[P::Node],
@@ -206,7 +209,7 @@ where
         offers.find(|node| is_able(node) && self.crowd(*node, others()) == least)
     }
 
-    /// The least company among `others` that any node has for which `is_able` holds.
+    /// The minimum crowd, relative to `others`, of the nodes for which `is_able` holds.
     fn least_crowd<O: Iterator<Item = P::Node>>(
         &self,
         is_able: impl Fn(&P::Node) -> bool,
@@ -216,7 +219,8 @@ where
         able.map(|node| self.crowd(node, others())).min()
     }
 
-    /// How many of `others` are in the same zone as `node`, how many of them in the same rack, and so on.
+    /// How many of `others` are in the same zone as `node`, how many of them in the same rack, and
+    /// so on.
     fn crowd(&self, node: P::Node, others: impl Iterator<Item = P::Node>) -> [usize; LEVELS] {
         let place = (self.place)(node);
         let mut crowd = [0; LEVELS];

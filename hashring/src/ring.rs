@@ -1,17 +1,16 @@
 //! Consistent hashing on a ring with virtual nodes, which are called points here.
 //!
-//! # The problem
-//!
-//! With `hash(key) % nodes` nearly every key moves when one node comes or goes, and caches and shards start from nothing. If
-//! keys and nodes are hashed onto the same circle, and each key belongs to the next node, then a node that goes leaves its keys
-//! to its successor and all others stay `[Karger97]`. But one point for each node divides the circle very unevenly, and all the
-//! keys of a lost node fall on one other. So each node has many points.
+//! With `hash(key) % nodes`, nearly every key moves when a node joins or leaves. On a ring, keys
+//! and nodes are hashed onto the same circle, and each key belongs to the next node. A node that
+//! leaves passes its keys to its successor, and all other keys stay `[Karger97]`. One point per
+//! node would divide the circle unevenly, and would move all keys of a lost node to one other. So
+//! each node has many points.
 //!
 //! # How many points
 //!
-//! The more points, the more even the load. With so many for each node, the busiest of equal nodes has at most 1.10 times the
-//! average load, for nine in ten sets of nodes; with 160 it has up to so much. The memory is that of [`slots`], with identifiers
-//! of up to 32 bits.
+//! More points give a more even load. With the number per node in the table, the busiest of equal
+//! nodes has at most 1.10 times the average load, for nine in ten sets of nodes. The last column is
+//! that factor with 160 points. The memory is that of [`slots`], with identifiers of up to 32 bits.
 //!
 //! | nodes | points | memory | with 160 |
 //! |---|---|---|---|
@@ -24,15 +23,16 @@
 //!
 //! # Bounds
 //!
-//! A key is looked up in a few comparisons that lie side by side in memory, however many nodes there are: the points are in a
-//! hash table that keeps their order `[Amble74]`. A node comes or goes in time for its own points, not for those of all.
-//! Whatever the identifiers, a look-up takes no more than a binary search, and a change no more than moving all points once for
-//! each that comes or goes.
+//! The points are stored in an order-preserving hash table `[Amble74]`, so a lookup compares a few
+//! adjacent slots, for any number of nodes. Adding or removing a node takes time proportional to
+//! its own points. Even with adversarial identifiers, a lookup takes at most a binary search, and a
+//! change moves all points at most once per point added or removed.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! It is not compatible with the rings of others: that is [`ketama`](crate::ketama). It does not know which nodes are alive: take
-//! the next of [`offers`](Placement::offers), or let [`replicas`](crate::replicas) choose.
+//! It is not compatible with the rings of other programs; use [`ketama`](crate::ketama) for that.
+//! It does not know which nodes are up, so fall back to the next of [`offers`](Placement::offers),
+//! or use [`replicas`](crate::replicas).
 
 mod order;
 mod point;
@@ -49,8 +49,8 @@ use table::Table;
 
 /// A consistent-hashing ring in the memory `M`: an array, a `Vec` or a borrowed slice.
 ///
-/// Two rings are equal if they have the same nodes with the same weights and the same number of points for each share, whatever
-/// happened before. All machines that share keys need the same number.
+/// Two rings are equal if they have the same nodes, weights and points per unit of weight,
+/// regardless of their history. All machines must use the same number of points per unit of weight.
 ///
 /// ```
 /// use core::num::NonZeroU16;
@@ -85,22 +85,25 @@ where
     table: Table<I, M>,
 }
 
-/// How many slots of memory a ring with `points` points should have: two for each.
+/// The recommended number of slots for a ring with `points` points: two per point.
 ///
-/// One more slot than points is the least that works. Between that and this, look-ups and changes take longer; beyond it, they
-/// gain nothing. Leave room for the nodes that will come.
+/// The minimum is one more slot than points, with slower lookups and changes. More than the
+/// recommended number gains nothing. Leave room for future nodes.
 #[must_use]
 pub const fn slots(points: usize) -> usize {
     points.saturating_mul(2).saturating_add(1)
 }
 
 impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
-    /// The ring with these [`points`](Self::points), and no others, in their order: for a table that was worked out when the
-    /// program was built, and stays in flash. `points` is the number for each share that they were made with.
+    /// Wraps a sorted list of [`points`](Self::points), for example one that was computed at build
+    /// time and stays in flash.
     ///
-    /// `None` if these are not all the points of some nodes, in order. Looks each of them up once.
+    /// `points` is the number per unit of weight with which the list was made. Returns `None`
+    /// unless the list is exactly the points of some nodes, in order, which is checked with one
+    /// lookup per point.
     ///
-    /// Such a table has no gaps. It takes half of the memory, and a look-up takes a short binary search.
+    /// Such a table has no gaps. It takes half the memory, and a lookup takes a short binary
+    /// search.
     #[must_use]
     pub fn stored(memory: M, points: NonZeroU16) -> Option<Self> {
         let table = Table::sorted(memory)?;
@@ -123,27 +126,28 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
         self.table.points()
     }
 
-    /// How many points each share of a node's weight has.
+    /// The number of points per unit of weight.
     #[inline]
     #[must_use]
     pub const fn points_per_share(&self) -> NonZeroU16 {
         self.points
     }
 
-    /// How many points there are.
+    /// The number of points.
     #[must_use]
     pub fn point_count(&self) -> usize {
         self.table.len()
     }
 
-    /// Whether `node` is there.
+    /// Whether `node` is on the ring.
     #[must_use]
     pub fn contains(&self, node: I) -> bool {
         let position = Positions::of(node.into()).at(0);
         self.table.contains(Point::new(position, node))
     }
 
-    /// The weight with which `node` is there; `None` if it is not. One look-up for each share.
+    /// The weight of `node`, or `None` if it is not on the ring. This takes one lookup per unit of
+    /// weight.
     #[must_use]
     pub fn weight(&self, node: I) -> Option<u32> {
         let positions = Positions::of(node.into());
@@ -158,7 +162,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
             .filter(|weight| *weight > 0)
     }
 
-    /// How many points a node of this weight has.
+    /// The number of points for a node of this weight.
     fn replicas(points: NonZeroU16, node: Weighted<I>) -> Result<u32, Refused<I>> {
         match node.weight.checked_mul(u32::from(points.get())) {
             Some(0) => Err(Refused::ZeroWeight(node.node)),
@@ -167,7 +171,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
         }
     }
 
-    /// How many slots are needed for so many points more.
+    /// The number of slots needed after adding `replicas` points.
     fn needed(slots: usize, replicas: u32) -> Result<usize, Refused<I>> {
         let replicas = usize::try_from(replicas).ok();
         let needed = replicas.and_then(|replicas| slots.checked_add(replicas));
@@ -176,14 +180,14 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
 }
 
 impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M> {
-    /// The ring of these nodes, in any order, with `points` points for each share of their weights.
+    /// Builds a ring of these nodes, in any order, with `points` points per unit of weight.
     ///
-    /// [`slots`] says how large the memory should be. What it holds does not matter, and is lost.
+    /// [`slots`] gives the recommended size of `memory`, whose contents are overwritten.
     ///
     /// # Errors
     ///
-    /// [`Refused::NoNodes`], [`Refused::Duplicate`], [`Refused::ZeroWeight`], [`Refused::Overweight`], or [`Refused::NoRoom`] with
-    /// the least memory that works.
+    /// [`Refused::NoNodes`], [`Refused::Duplicate`], [`Refused::ZeroWeight`],
+    /// [`Refused::Overweight`], or [`Refused::NoRoom`] with the minimum size.
     pub fn new(
         memory: M,
         points: NonZeroU16,
@@ -195,7 +199,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M> {
             let node = node.into();
             let replicas = Self::replicas(points, node);
             needed = replicas.and_then(|replicas| Self::needed(needed?, replicas));
-            // Points for which there is no room are counted and not computed: a large weight has billions of them.
+            // Points that do not fit are counted but not computed, because a large weight has
+            // billions.
             let has_room = needed.ok()? <= slot_count;
             Some((node.node, if has_room { replicas.ok()? } else { 0 }))
         });
@@ -213,12 +218,12 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M> {
         }
     }
 
-    /// Adds a node. Keys move to it, and nowhere else.
+    /// Adds a node. Keys move only to it.
     ///
     /// # Errors
     ///
-    /// [`Refused::Duplicate`], [`Refused::ZeroWeight`], [`Refused::Overweight`], or [`Refused::NoRoom`] with the least memory that
-    /// works. The ring is as it was.
+    /// [`Refused::Duplicate`], [`Refused::ZeroWeight`], [`Refused::Overweight`], or
+    /// [`Refused::NoRoom`] with the minimum size. The ring is unchanged.
     pub fn insert(&mut self, node: impl Into<Weighted<I>>) -> Result<(), Refused<I>> {
         let node = node.into();
         let replicas = Self::replicas(self.points, node)?;
@@ -235,11 +240,11 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M> {
         Ok(())
     }
 
-    /// Takes a node away. Its keys move to the others, and no other key moves.
+    /// Removes a node. Only its keys move.
     ///
     /// # Errors
     ///
-    /// [`Refused::Unknown`], or [`Refused::NoNodes`] if there is no other node. The ring is as it was.
+    /// [`Refused::Unknown`], or [`Refused::NoNodes`] if it is the last node. The ring is unchanged.
     pub fn remove(&mut self, node: I) -> Result<(), Refused<I>> {
         let weight = self.weight(node).ok_or(Refused::Unknown(node))?;
         let replicas = Self::replicas(self.points, Weighted::new(node, weight))?;
@@ -262,7 +267,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Placement for Ring<I, M> {
         self.table.node(key.position())
     }
 
-    /// In the order of their first points. Looks at every point.
+    /// In the order of their first points. This scans all points.
     fn nodes(&self) -> impl Iterator<Item = I> {
         self.table
             .points()
@@ -270,7 +275,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Placement for Ring<I, M> {
             .map(|point| point.node)
     }
 
-    /// The nodes of the points from the key on, once round.
+    /// The nodes of all points, clockwise from the key.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
         self.table
             .points_from(key.position())
@@ -279,7 +284,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Placement for Ring<I, M> {
 }
 
 impl<I: Identifier, M: AsRef<[Point<I>]>> Ranged for Ring<I, M> {
-    /// The position of the next point. The piece after the last point and the first piece have the same owner.
+    /// The position of the next point. The range after the last point has the same owner as the
+    /// first range.
     fn piece_end(&self, position: u32) -> u32 {
         self.table.next_position(position).unwrap_or(u32::MAX)
     }
@@ -292,7 +298,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> fmt::Debug for Ring<I, M> {
     }
 }
 
-/// The first points of a node.
+/// The first `replicas` points of a node.
 fn points_of<I: Identifier>(node: I, replicas: u32) -> impl Iterator<Item = Point<I>> {
     let positions = Positions::of(node.into());
     (0..replicas).map(move |replica| Point::new(positions.at(replica), node))

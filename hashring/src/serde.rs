@@ -61,7 +61,8 @@ impl<I, M: Serialize, B> Serialize for Partitions<I, M, B> {
     }
 }
 
-/// As [`Partitions::stored`]: nothing shows that a table which was read follows from its members.
+/// As [`Partitions::stored`]. The basis is `History`, because a deserialized table need not follow
+/// from its members.
 impl<'de, I, M> Deserialize<'de> for Partitions<I, M, crate::basis::History>
 where
     I: Identifier,

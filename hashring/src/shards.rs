@@ -1,30 +1,29 @@
 //! Range sharding: ranges of ordered keys that can be split and merged.
 //!
-//! # The problem
+//! Hashing spreads keys evenly but scatters adjacent ones, so a range scan must query every node.
+//! Keys that are stored in order can be scanned, but good split points cannot be known in advance.
+//! So the boundaries are data: a map from ranges to owners that changes as ranges grow and shrink,
+//! and of which clients may have stale copies.
 //!
-//! Hashed keys are spread evenly, but neighbours end up on different nodes: to read all orders of one day every node has to
-//! be asked. Keys kept in their own order can be scanned, but no rule says beforehand where to divide them, since nobody knows
-//! which parts will grow. So the borders are data: a map from ranges to owners, which is changed as the ranges grow and
-//! shrink, and of which clients have old copies.
+//! [`Shards`] starts with one shard for all keys. A [split](Shards::split) adds a boundary and a
+//! [merge](Shards::merge) removes one, so there are never gaps or overlaps.
 //!
-//! # The idea
-//!
-//! [`Shards`] begins with one shard for all keys. A [split](Shards::split) adds a border, a [merge](Shards::merge) takes one
-//! away, and so there is never a gap nor an overlap. Every shard has a generation, and each change gives a higher one to
-//! whatever it touches. So for one key an equal generation means the same range and the same owner: a client sends the
-//! generation that it knows with each request, and the owner refuses what is old. A change names the generation it is meant
-//! for as well, so that one that comes twice, or too late, does nothing.
+//! Every shard has a generation, which each change to it increases. So for a given key, an equal
+//! generation means the same range and owner. A client sends its generation with each request, and
+//! the owner rejects stale ones. A change also names the generation that it expects, so a duplicate
+//! or late change has no effect.
 //!
 //! # Bounds
 //!
-//! Memory: `N` borders, with an owner and a generation each. A question is a binary search; a split or a merge moves the
-//! borders after it by one.
+//! The map holds `N` boundaries, each with an owner and a generation. A lookup is a binary search,
+//! and a split or merge shifts the later boundaries by one.
 //!
-//! # What it does not do
+//! # Limits
 //!
-//! It does not move data, nor agree on changes: let one node make them, or apply them from a replicated log. It does not say
-//! when to split: do so above some size, and merge two shards that have less than half of it together, then none is split and
-//! merged for ever. Keys that only ever grow, such as times, all go to the last shard: put something else before them.
+//! It neither moves data nor agrees on changes, so make changes on one node or apply them from a
+//! replicated log. It does not decide when to split. Split above some size, and merge two shards
+//! only if together they are below half of that, so that they do not oscillate. Monotonic keys,
+//! such as timestamps, all go to the last shard, so prefix them with something else.
 
 mod change;
 mod restore;
@@ -37,10 +36,11 @@ use heapless::Vec;
 pub use change::RefusedChange;
 pub use restore::NotWhole;
 
-/// The owners of all keys, by ranges, with up to `N` borders between them.
+/// A map from key ranges to owners, with up to `N` boundaries.
 ///
-/// `K` is whatever has an order, such as `u64`, `[u8; 16]` or `heapless::String<32>`; questions may come with what it borrows
-/// as, such as `&str`. `I` names an owner: a node, a replicated group, or a few nodes in an array.
+/// `K` is any ordered type, such as `u64`, `[u8; 16]` or `heapless::String<32>`. Lookups also take
+/// its borrowed forms, such as `&str`. `I` is an owner: a node, a replicated group or an array of
+/// nodes.
 ///
 /// ```
 /// use hashring::shards::{RefusedChange, Shards};
@@ -52,7 +52,7 @@ pub use restore::NotWhole;
 /// shards.assign(&1000, 2, shards.shard(&1000).generation)?;
 /// assert_eq!((*shards.owner(&999), *shards.owner(&1000)), (1, 2));
 ///
-/// // A client that still has the old map is told so, and so is who repeats a change.
+/// // A stale client sees another generation, and a repeated change is rejected.
 /// let generation = shards.shard(&1234).generation;
 /// assert_ne!(generation, cached.generation);
 /// assert_eq!(shards.split(1000, cached.generation), Err(RefusedChange::Stale { generation }));
@@ -61,9 +61,9 @@ pub use restore::NotWhole;
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Shards<K, I, const N: usize> {
-    /// The shard of the lowest keys, which is always there.
+    /// The shard of the lowest keys, which always exists.
     first: Owned<I>,
-    /// The others, by their lowest key.
+    /// The other shards, sorted by their first key.
     later: Vec<(K, Owned<I>), N>,
 }
 
@@ -74,25 +74,25 @@ struct Owned<I> {
     generation: u64,
 }
 
-/// A range of keys and who has it.
+/// A range of keys and its owner.
 ///
-/// The map gives it with borrowed keys; [`cloned`](Shard::cloned) makes one to keep or to send.
+/// The map returns it with borrowed keys. Use [`cloned`](Shard::cloned) to keep or send it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Shard<K, I> {
-    /// The lowest key that belongs to it; `None` if there is no lower border.
+    /// The inclusive start, or `None` if it is unbounded.
     pub start: Option<K>,
-    /// The lowest key that does not belong to it any more; `None` if there is no upper border.
+    /// The exclusive end, or `None` if it is unbounded.
     pub end: Option<K>,
-    /// Who has it.
+    /// The owner.
     pub owner: I,
     /// Grows with every change of the range or of the owner.
     pub generation: u64,
 }
 
 impl<K: Ord, I, const N: usize> Shards<K, I, N> {
-    /// One shard with all keys, of `owner`, with the generation 0.
+    /// A single shard of generation 0, in which `owner` has all keys.
     #[must_use]
     pub const fn new(owner: I) -> Self {
         Self {
@@ -104,7 +104,7 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
         }
     }
 
-    /// Who has `key`.
+    /// The owner of `key`.
     #[inline]
     #[must_use]
     pub fn owner<Q: Ord + ?Sized>(&self, key: &Q) -> &I
@@ -123,12 +123,12 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
         self.at(self.index(key))
     }
 
-    /// All shards, by their keys. There is at least one.
+    /// All shards in key order. There is at least one.
     pub fn iter(&self) -> impl Iterator<Item = Shard<&K, &I>> {
         (0..=self.later.len()).map(|index| self.at(index))
     }
 
-    /// The shards to ask for the keys of `range`, by their keys. None if the range is empty.
+    /// The shards that overlap `range`, in key order. There are none if the range is empty.
     pub fn overlapping<Q: Ord + ?Sized>(
         &self,
         range: impl RangeBounds<Q>,
@@ -155,7 +155,7 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
         (from..).take(count).map(|index| self.at(index))
     }
 
-    /// How many borders are at or below `key`: the number of its shard.
+    /// The index of the key's shard, which is the number of boundaries at or below `key`.
     #[inline]
     fn index<Q: Ord + ?Sized>(&self, key: &Q) -> usize
     where
@@ -191,7 +191,7 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
 }
 
 impl<K: Clone, I: Clone> Shard<&K, &I> {
-    /// The same with keys and owner of its own.
+    /// A copy with owned keys and owner.
     #[must_use]
     pub fn cloned(&self) -> Shard<K, I> {
         Shard {

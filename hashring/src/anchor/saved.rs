@@ -5,14 +5,14 @@ use core::fmt;
 use super::{Anchor, Place};
 use crate::{Identifier, hash};
 
-/// A piece of a saved [`Anchor`]: there is one for each place.
+/// One entry of a saved [`Anchor`]. There is one for each bucket.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Saved<I> {
-    /// This place is free. These come first, in the order in which the places were freed.
+    /// A free bucket. These come first, in the order in which they were freed.
     Free(u16),
-    /// A node, in the order of the places that are not free.
+    /// The node of a working bucket. These come in bucket order.
     Node(I),
 }
 
@@ -21,12 +21,12 @@ pub enum Saved<I> {
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum NotRestored {
-    /// The memory that was lent is too small: this many places are needed.
+    /// The memory is too small.
     NoRoom {
-        /// How many places would do.
+        /// The number of buckets needed.
         needed: usize,
     },
-    /// This is not what [`Anchor::saved`] gave: it was damaged, or a part is missing.
+    /// The input is not the output of [`Anchor::saved`]. It is corrupt or incomplete.
     Damaged,
 }
 
@@ -44,7 +44,7 @@ impl fmt::Display for NotRestored {
 impl core::error::Error for NotRestored {}
 
 impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
-    /// All that later answers depend on, to go into a snapshot together with [`applied`](Self::applied).
+    /// The complete state, to store in a snapshot together with [`applied`](Self::applied).
     pub fn saved(&self) -> impl Iterator<Item = Saved<I>> {
         let free = (self.working..self.capacity).rev();
         free.filter_map(|slot| self.place(slot))
@@ -52,9 +52,10 @@ impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
             .chain(crate::Placement::nodes(self).map(Saved::Node))
     }
 
-    /// The same number on two machines whose tables are the same, and different ones otherwise, but for a chance of 1 in 2^64.
-    /// Compare it now and then, at the same [`applied`](Self::applied): nothing else shows that a change was lost or came in another
-    /// order.
+    /// A hash of the table. Different tables have the same hash with a probability of 2^-64.
+    ///
+    /// Compare it between machines periodically, at the same [`applied`](Self::applied) index.
+    /// Nothing else reveals that a change was lost or reordered.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         self.saved().fold(u64::from(self.capacity), |sum, piece| {
@@ -67,8 +68,9 @@ impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
 }
 
 impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
-    /// The anchor that was [`saved`](Self::saved) when `applied` was the index of its last change. It has as many places as it had,
-    /// even if `memory` has room for more.
+    /// Restores a table from its [`saved`](Self::saved) state and the index of its last change.
+    ///
+    /// It keeps its number of buckets, even if `memory` is larger.
     ///
     /// ```
     /// use hashring::anchor::{Anchor, Change, Place, Saved};
@@ -84,7 +86,8 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
     ///
     /// # Errors
     ///
-    /// [`NotRestored::NoRoom`] if there are fewer places than before, [`NotRestored::Damaged`] if no anchor can have been saved so.
+    /// [`NotRestored::NoRoom`] if `memory` has too few buckets, and [`NotRestored::Damaged`] if
+    /// `saved` is not a valid state.
     pub fn restore(memory: M, applied: u64, saved: &[Saved<I>]) -> Result<Self, NotRestored> {
         let capacity = u16::try_from(saved.len()).map_err(|_| NotRestored::Damaged)?;
         if memory.as_ref().len() < saved.len() {

@@ -1,4 +1,4 @@
-//! The nodes, what is in flight, and a policy that chooses.
+//! The balancer: the node table, the requests in flight and the policy.
 
 use core::time::Duration;
 
@@ -11,10 +11,10 @@ use super::node::{Node, Open, place};
 use super::policy::{Lesson, Outcome, Policy};
 use crate::{Identifier, Key, Refused, Weighted, list};
 
-/// A request on its way, to be given back to [`Balancer::end`] when it is over.
+/// A request in flight. Pass it to [`Balancer::end`] when it completes.
 ///
-/// There is one for each pick and it cannot be copied, so no request ends twice. One that is dropped counts as in flight
-/// until its node leaves or [`Balancer::abandon_requests`] is called.
+/// It cannot be copied, so no request ends twice. A dropped request counts as in flight until its
+/// node is removed or [`Balancer::abandon_requests`] is called.
 #[derive(PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "the node counts as busy until the request has ended"]
@@ -25,7 +25,7 @@ pub struct Request<I> {
 }
 
 impl<I: Identifier> Request<I> {
-    /// Where to send it.
+    /// The node to send the request to.
     #[inline]
     #[must_use]
     pub const fn node(&self) -> I {
@@ -35,14 +35,15 @@ impl<I: Identifier> Request<I> {
 
 /// Chooses a node for each request, among up to `NODES_MAX`.
 ///
-/// - Questions and commands about nodes: [`insert`](Self::insert), [`remove`](Self::remove),
-///   [`set_weight`](Self::set_weight), [`suspend`](Self::suspend), [`resume`](Self::resume), at any time.
-/// - For each request: [`pick`](Self::pick), then [`end`](Self::end).
+/// - Manage nodes at any time with [`insert`](Self::insert), [`remove`](Self::remove),
+///   [`set_weight`](Self::set_weight), [`suspend`](Self::suspend) and [`resume`](Self::resume).
+/// - For each request, call [`pick`](Self::pick) and then [`end`](Self::end).
 ///
-/// The same calls give the same answers on every machine. `now` is the time since any fixed moment; one that runs back counts
-/// as the latest seen. Two advancing times in a row that are both more than about 10 s back mean that
-/// the clock was corrected, as after a reading far in the future. The balancer then continues from
-/// there: ejections and slow starts end, and the policy's notes return to their default.
+/// The balancer is deterministic. `now` is the time since any fixed origin, and a time that goes
+/// back counts as the latest one seen. Two advancing times in a row that are both more than about
+/// 10 s back mean that the clock was corrected, as after a reading far in the future. The balancer
+/// then continues from there: ejections and slow starts end, and the policy's per-node state is
+/// reset.
 ///
 /// ```
 /// use core::time::Duration;
@@ -65,17 +66,17 @@ impl<I: Identifier> Request<I> {
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Balancer<I: Identifier, P: Policy<I>, const NODES_MAX: usize> {
-    /// In the order of identifiers.
+    /// Sorted by identifier.
     nodes: Vec<Node<I, P::Note>, NODES_MAX>,
     policy: P,
     rules: Rules,
-    /// The place after the one that was picked last.
+    /// The index after that of the last pick.
     turn: usize,
-    /// How many nodes have ever come.
+    /// The next incarnation number for a node.
     stays: u32,
     /// The latest time, in nanoseconds.
     now: u64,
-    /// The same in units of 1,024 ns, which stand in for microseconds and need no division.
+    /// The same time in units of 1,024 ns, which approximate microseconds without a division.
     clock: Latest,
 }
 
@@ -94,11 +95,11 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         }
     }
 
-    /// From now on `node` gets requests, after a slow start if the [`Caution`] asks for one.
+    /// Adds a node, with a slow start if the [`Caution`] has one.
     ///
     /// # Errors
     ///
-    /// [`Refused::ZeroWeight`], [`Refused::Duplicate`] and [`Refused::NoRoom`]; nothing has changed then.
+    /// [`Refused::ZeroWeight`], [`Refused::Duplicate`] or [`Refused::NoRoom`]; nothing changed.
     pub fn insert(
         &mut self,
         node: impl Into<Weighted<I>>,
@@ -127,7 +128,8 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         Ok(())
     }
 
-    /// `node` gets no more requests. Those on their way to it may end whenever they do, even if it has come back meanwhile.
+    /// Removes a node. Its requests in flight may still be ended at any time, even after it was
+    /// added again.
     ///
     /// # Errors
     ///
@@ -139,12 +141,12 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         Ok(())
     }
 
-    /// From now on `node` has `weight` shares.
+    /// Changes the weight of a node.
     ///
     /// # Errors
     ///
-    /// [`Refused::Unknown`] and [`Refused::ZeroWeight`]; nothing has changed then. A node that is to have no requests for a
-    /// while is [suspended](Self::suspend).
+    /// [`Refused::Unknown`] or [`Refused::ZeroWeight`]; nothing changed. To stop a node's requests
+    /// for a while, [suspend](Self::suspend) it.
     pub fn set_weight(&mut self, node: I, weight: u32) -> Result<(), Refused<I>> {
         if weight == 0 {
             return Err(Refused::ZeroWeight(node));
@@ -153,7 +155,7 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         Ok(())
     }
 
-    /// `node` is down, or is to be left alone: no requests until it is [resumed](Self::resume).
+    /// Stops sending requests to `node` until it is [resumed](Self::resume).
     ///
     /// # Errors
     ///
@@ -163,7 +165,7 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         Ok(())
     }
 
-    /// `node` gets requests again, as if it had just come; an ejection ends too.
+    /// Makes `node` available again, as if it had just been added. This also ends an ejection.
     ///
     /// # Errors
     ///
@@ -175,9 +177,10 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         Ok(())
     }
 
-    /// No request to `node` counts as in flight any more. Call it when a [`Request`] was dropped, for
-    /// example with a future that was cancelled. The node's other requests may still end, which
-    /// changes nothing.
+    /// Resets the node's count of requests in flight.
+    ///
+    /// Call it when a [`Request`] was dropped, for example with a cancelled future. The node's
+    /// other requests may still be ended, which changes nothing.
     ///
     /// # Errors
     ///
@@ -190,10 +193,10 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         Ok(())
     }
 
-    /// The node that gets the next request. Policies that keep a key at its node look at `key`; for the others any will do.
+    /// Chooses the node for a request. Only policies with key affinity use `key`.
     ///
-    /// `None` only if there are no nodes, or if all of them are suspended. Nodes that were ejected for their failures are
-    /// asked again when nobody else is left.
+    /// Returns `None` only if there are no nodes, or all are suspended. Ejected nodes are used if
+    /// no other node is available.
     #[inline]
     pub fn pick(&mut self, now: Duration, key: Key) -> Option<Request<I>> {
         let now = self.advance(now);
@@ -209,7 +212,7 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         })
     }
 
-    /// The request is over. If its node has left, nothing happens.
+    /// Reports the outcome of a request. This does nothing if its node was removed.
     #[inline]
     pub fn end(&mut self, request: Request<I>, now: Duration, outcome: Outcome) {
         let now = self.advance(now);
@@ -246,19 +249,19 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         &self.policy
     }
 
-    /// The policy, for changes: a placement has to learn of nodes that come and go.
+    /// The policy, for example to update its placement when the nodes change.
     #[must_use]
     pub const fn policy_mut(&mut self) -> &mut P {
         &mut self.policy
     }
 
-    /// The latest time seen, in nanoseconds, if it is `now` or was before.
+    /// The later of `now` and the latest time seen, in nanoseconds.
     #[inline]
     fn latest(&self, now: Duration) -> u64 {
         self.now.max(nanos(now).min(LATEST))
     }
 
-    /// Takes a reading of the clock, and returns the time that counts, in nanoseconds.
+    /// Records a clock reading, and returns the resulting current time in nanoseconds.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     fn advance(&mut self, now: Duration) -> u64 {

@@ -1,29 +1,34 @@
-//! The node that has the key, unless it is busy.
+//! Consistent hashing with bounded loads.
 
 use super::node::Open;
 use super::policy::Policy;
 use crate::{Identifier, Key, Placement};
 
-/// Each key stays at its node of a [`Placement`] as long as that has room: consistent hashing with bounded loads
-/// `[Mirrokni18]`, over live requests.
+/// Sends each key to its owner in a [`Placement`] unless that node is overloaded.
 ///
-/// Nodes that cache want the same keys again; a key that everybody asks for would drown its node. Here no node takes more
-/// than its share of what is in flight and a given excess, rounded up. A key whose node is full goes to the next of its
-/// [`offers`](Placement::offers), the same ones each time, so that few nodes have to know it.
+/// This is consistent hashing with bounded loads `[Mirrokni18]`, applied to requests in flight.
+/// Nodes that cache benefit from getting the same keys, but a hot key would overload its owner. So
+/// no node takes more than its share of the requests in flight plus a given excess, rounded up. A
+/// key whose owner is full goes to the next of its [`offers`](Placement::offers). That order is
+/// fixed, so few nodes have to cache the key.
 ///
-/// All shares together are more than all requests, so some node always has room. If the placement does not know it, because it
-/// was told later than the balancer, whoever has room takes the key.
+/// The limits add up to more than all requests, so some node always has room. If the placement does
+/// not know that node yet, because it was updated later than the balancer, any node with room takes
+/// the key.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct BoundedLoad<P> {
-    /// Who has which key. Its nodes are to be those of the balancer; one that only one side knows does no harm.
+    /// The placement. It should have the balancer's nodes, but a node that only one of them knows
+    /// is harmless.
     pub placement: P,
     excess_percent: u16,
 }
 
 impl<P: Placement> BoundedLoad<P> {
-    /// No node takes more than its share and `excess_percent` of it. 25 is usual: less is more even, more keeps more keys at
-    /// their node.
+    /// Limits each node to its share plus `excess_percent`.
+    ///
+    /// 25 is a common value. A lower one balances more evenly, and a higher one keeps more keys on
+    /// their owner.
     #[must_use]
     pub const fn new(placement: P, excess_percent: u16) -> Self {
         Self {
@@ -50,9 +55,9 @@ impl<P: Placement> Policy<P::Node> for BoundedLoad<P> {
     }
 }
 
-/// How much there is to share with the new request, and among how much.
+/// The total load, including the new request, and the total capacity.
 struct Room {
-    /// In hundredths of a request, with the excess.
+    /// In hundredths of a request, including the excess.
     requests: u128,
     capacity: u128,
 }
@@ -73,7 +78,8 @@ impl Room {
         }
     }
 
-    /// Whether the node has fewer requests than its share: a whole number is below a share if it is below the share rounded up.
+    /// Whether the node is below its limit. An integer is below the exact limit if and only if it
+    /// is below the limit rounded up.
     fn is_at<I: Identifier>(&self, open: &Open<'_, I, ()>, place: usize) -> bool {
         open.at(place).is_some_and(|node| {
             u128::from(node.in_flight()) * 100 * self.capacity

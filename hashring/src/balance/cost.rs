@@ -1,24 +1,25 @@
-//! What one more request would cost.
+//! Cost functions for load-aware policies.
 
 use super::health::REQUEST;
 use super::policy::Lesson;
 
-/// By what [`Least`](super::Least) and [`TwoChoices`](super::TwoChoices) compare nodes. The lower cost for each share of the
-/// weight wins.
+/// The measure by which [`Least`](super::Least) and [`TwoChoices`](super::TwoChoices) compare
+/// nodes. The lowest cost per unit of weight wins.
 pub trait Cost {
-    /// What is remembered of each node. A new node has the default.
+    /// The state kept for each node. A new node starts with the default.
     type Note: Default;
 
-    /// What one more request would cost at a node with this `load`, in 256ths of a request. Any unit will do.
+    /// The cost, in any unit, of one more request at a node whose `load` is given in 1/256 of a
+    /// request.
     fn cost(&self, note: &Self::Note, load: u64, now_nanos: u64) -> u64;
 
-    /// A request has ended at the node with this note.
+    /// Updates a node's state after one of its requests has ended.
     fn learn(&mut self, note: &mut Self::Note, lesson: Lesson) {
         let _ = (note, lesson);
     }
 }
 
-/// The number of requests in flight, with the new one.
+/// The number of requests in flight, including the new one.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct InFlight;
@@ -32,7 +33,7 @@ impl Cost for InFlight {
     }
 }
 
-/// A cost and what it is shared among.
+/// The ratio of a cost to a capacity.
 #[derive(Clone, Copy)]
 pub(super) struct Price {
     pub(super) cost: u64,
@@ -40,13 +41,13 @@ pub(super) struct Price {
 }
 
 impl Price {
-    /// Above any other.
+    /// Greater than any other ratio.
     pub(super) const INFINITE: Self = Self {
         cost: 1,
         capacity: 0,
     };
 
-    /// Whether a share costs less here, without a division.
+    /// Whether this ratio is lower, by cross-multiplication.
     #[inline]
     pub(super) fn is_below(self, other: Self) -> bool {
         u128::from(self.cost) * u128::from(other.capacity)

@@ -1,28 +1,29 @@
-//! What counts less the longer ago it was.
+//! Exponential decay in fixed-point arithmetic.
 
 use core::time::Duration;
 
 use crate::bits::low;
 
-/// One of the whole, in the fixed point in which fractions are counted here.
+/// 1.0, with 32 fractional bits.
 const ONE: u64 = 1 << 32;
 
-/// 0.1699 in 16 bits. The line through 1 and 1/2 lies above the curve of halving; a parabola of this height makes up for it.
+/// 0.1699 with 16 fractional bits: the coefficient of the parabola that corrects the chord from 1
+/// to 1/2, which lies above the decay curve.
 const BULGE: u64 = 11_132;
 
-/// A value fades by half in each half-life.
+/// Exponential decay with a given half-life.
 ///
-/// That is the exponential decay of a moving average, counted in halvings: the whole ones are shifts, and within one the
-/// curve is a parabola, which is off by less than 0.3 %.
+/// Whole half-lives are shifts. Within one, the curve is approximated by a parabola, with an error
+/// below 0.3 %.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct HalfLife {
-    /// Halvings per nanosecond, of which 2^64 are one. So no question needs a division.
+    /// Half-lives per nanosecond, with 64 fractional bits, so that decaying needs no division.
     rate: u64,
 }
 
 impl HalfLife {
-    /// With a half-life of zero nothing is left after a nanosecond or a few dozen.
+    /// With a half-life of zero, any value decays to zero within a few dozen nanoseconds.
     pub(super) const fn new(half_life: Duration) -> Self {
         let nanos = match nanos(half_life) {
             0 => 1,
@@ -44,7 +45,7 @@ impl HalfLife {
     }
 }
 
-/// A time in nanoseconds. They last for 584 years; after that it stands still.
+/// Converts to nanoseconds, saturating at 584 years.
 #[inline]
 pub(super) const fn nanos(time: Duration) -> u64 {
     time.as_secs()

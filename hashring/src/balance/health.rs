@@ -1,51 +1,54 @@
-//! How far a node is trusted: not at all, a little while it is new, less after a failure.
+//! Passive health tracking: ejection, slow start and the penalty for failures.
 
 use core::time::Duration;
 
 use super::fade::{HalfLife, nanos};
 
-/// A load of one request. Smaller parts are what is left of failures.
+/// The load of one request. Fractions of it come from decayed failures.
 pub(super) const REQUEST: u64 = 256;
 
-/// What a node can take for each share of its weight once it is trusted. During a slow start it is a part of this.
+/// A node's full capacity per unit of weight. During a slow start it has a fraction of this.
 const TRUSTED: u64 = 256;
 
-/// With how much a slow start begins: a tenth.
+/// The capacity at the beginning of a slow start: a tenth.
 const NEWCOMER: u64 = 26;
 
-/// An ejection lasts at most this many doublings of the first one: 256 times as long.
+/// The ejection time doubles at most this often, to 256 times its initial value.
 const DOUBLINGS_MAX: u32 = 8;
 
-/// Until when a node is closed that the caller has suspended.
+/// The `closed_until` of a node that the caller has suspended.
 const SUSPENDED: u64 = u64::MAX;
 
-/// The latest time there is: suspended nodes are closed even then.
+/// The maximum time. Suspended nodes are unavailable even then.
 pub(super) const LATEST: u64 = SUSPENDED - 1;
 
-/// How careful a [`Balancer`](super::Balancer) is with nodes that fail and with nodes that are new.
+/// How a [`Balancer`](super::Balancer) treats failing and new nodes: failure penalty, ejection and
+/// slow start.
 ///
-/// The default suits requests that take milliseconds. A time of zero switches off what it belongs to.
+/// The defaults suit requests that take milliseconds. A time of zero disables its mechanism.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Caution {
-    /// A failed request counts as one in flight that fades by half in each such time. 1 s by default.
+    /// A failed request counts as one in flight that decays with this half-life. The default is 1
+    /// s.
     ///
-    /// A node that fails at once has nothing in flight, and to whoever looks for the least loaded one it is the best of
-    /// all. This takes the advantage away.
+    /// Otherwise a node that fails fast would have nothing in flight, and would look like the least
+    /// loaded one.
     pub failure_half_life: Duration,
-    /// After so many failures in a row a node is ejected: it gets no requests for a while. 5 by default.
+    /// The number of consecutive failures after which a node is ejected for a while. The default is
+    /// 5.
     pub failures_max: u32,
-    /// For how long at first, 1 s by default. Each ejection without a success since the last one is twice as long, up to 256
-    /// times this.
+    /// The duration of the first ejection. The default is 1 s. It doubles with each further
+    /// ejection without a success in between, up to 256 times this value.
     pub ejection_time: Duration,
-    /// How long it takes until a node that has come, or come back, gets its full share. It begins with a tenth. Zero by
-    /// default; caches and compilers that have to warm up need it.
+    /// The time in which a new or returning node ramps up from a tenth to its full share. The
+    /// default is zero. Set it for nodes that have to warm up a cache or a JIT compiler.
     pub slow_start_time: Duration,
 }
 
 impl Caution {
-    /// All nodes are treated alike, whatever they do.
+    /// No failure penalty, no ejection and no slow start.
     pub const NONE: Self = Self {
         failure_half_life: Duration::ZERO,
         failures_max: u32::MAX,
@@ -65,7 +68,7 @@ impl Default for Caution {
     }
 }
 
-/// A [`Caution`] in the units in which it is applied.
+/// A [`Caution`], converted to internal units.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Rules {
@@ -93,24 +96,24 @@ impl Rules {
     }
 }
 
-/// What is known of a node. All times in nanoseconds.
+/// The health of a node. All times are in nanoseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Health {
-    /// No requests before this moment.
+    /// The node gets no requests before this time.
     closed_until: u64,
-    /// The full share from this moment on.
+    /// The end of the slow start.
     trusted_at: u64,
-    /// What failures had added to the load when the last one came.
+    /// The failure penalty as of the last failure.
     failure_load: u64,
     failed_at: u64,
-    /// Since the last success.
+    /// The failures since the last success.
     failures: u32,
     ejections: u32,
 }
 
 impl Health {
-    /// That of a node which comes, or comes back, at `now`. What it did before is forgotten.
+    /// The state of a node that is added or resumed at `now`, without any history.
     pub(super) fn new(now: u64, rules: &Rules) -> Self {
         Self {
             closed_until: now,
@@ -122,7 +125,8 @@ impl Health {
         }
     }
 
-    /// Forgets all that was timed by a clock that turned out wrong. A suspension stays.
+    /// Discards all state that was timed by a clock that turned out to be wrong. A suspension
+    /// stays.
     pub(super) fn forget(&mut self) {
         if !self.is_suspended() {
             self.closed_until = 0;
@@ -138,7 +142,7 @@ impl Health {
         self.closed_until == SUSPENDED
     }
 
-    /// Whether requests may be sent as of `horizon`.
+    /// Whether the node is available at the time `horizon`.
     #[inline]
     pub(super) fn is_open(&self, horizon: u64) -> bool {
         self.closed_until <= horizon
@@ -170,13 +174,13 @@ impl Health {
         }
     }
 
-    /// Whether a request that began then says anything new. Those sent before an ejection was over do not: a hundred of
-    /// them that fail together are one reason to eject, not a hundred.
+    /// Whether the outcome of a request that started at `began` counts. Requests from before the
+    /// end of an ejection do not, so that a hundred that fail together cause one ejection.
     fn is_told_by(&self, began: u64) -> bool {
         self.closed_until <= began
     }
 
-    /// What failures add to the load now.
+    /// The failure penalty, decayed to `now`.
     #[inline]
     pub(super) fn failures_left(&self, now: u64, rules: &Rules) -> u64 {
         match self.failure_load {
@@ -187,7 +191,7 @@ impl Health {
         }
     }
 
-    /// The part of its weight that the node can take now, of 256.
+    /// The fraction of its weight that the node can take now, in units of 1/256.
     #[inline]
     pub(super) fn trust(&self, now: u64, rules: &Rules) -> u64 {
         match self.trusted_at.saturating_sub(now) {
@@ -199,7 +203,7 @@ impl Health {
 
 #[cold]
 fn slow_start(missing: u64, time: u64) -> u64 {
-    // A 256th of the time, so that the result is below 256.
+    // Divide the slow start into 256 steps, so that the result is below 256.
     let step = (time / TRUSTED).max(1);
     TRUSTED.saturating_sub(missing / step).max(NEWCOMER)
 }

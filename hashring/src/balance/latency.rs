@@ -1,4 +1,4 @@
-//! How long a node takes, with a long memory for bad times.
+//! The peak-EWMA latency cost.
 
 use core::time::Duration;
 
@@ -7,18 +7,19 @@ use super::fade::HalfLife;
 use super::health::REQUEST;
 use super::policy::Lesson;
 
-/// What a node that has not answered yet is taken to need, once it has something to do: a second.
+/// The latency assumed for a node that has requests in flight but has never responded: 1 s.
 const UNKNOWN_NANOS: u64 = 1_000_000_000;
 
-/// The latency to be expected, times the requests in flight with the new one: about how long the new one will wait.
+/// Peak EWMA: the expected latency times the requests in flight, including the new one.
 ///
-/// This is the "peak-EWMA" of Finagle, Linkerd and Tower. A node that becomes slow is believed at once, one that becomes fast
-/// only by and by: an answer that took longer than expected *is* the new estimate, a faster one pulls it down, the more the
-/// longer ago the last answer was.
+/// This approximates the new request's wait, and is the cost that Finagle, Linkerd and Tower use. A
+/// response that is slower than expected replaces the estimate at once. A faster one lowers it
+/// gradually, by more if the previous response is older. Failures never lower it.
 ///
-/// A node that is avoided gives no answers, and would be avoided for ever. So while it has nothing to do, its estimate fades
-/// too. As soon as one request is on its way, the old estimate holds again until there is an answer: one request tries it,
-/// not a flood. A new node is tried in the same way. Failures never lower an estimate.
+/// A node that is avoided gives no responses, and would be avoided forever. So the estimate of an
+/// idle node decays too. Once a request is in flight, the undecayed estimate applies until a
+/// response arrives, so that the node is probed by one request and not flooded. A new node is
+/// probed in the same way.
 #[doc(alias = "PeakEwma")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -27,8 +28,10 @@ pub struct PeakLatency {
 }
 
 impl PeakLatency {
-    /// The weight of what was learned halves in each `half_life`. A hundred times the usual latency is a good start; longer
-    /// means fewer requests that try a slow node again.
+    /// Creates the cost with the `half_life` of its moving average.
+    ///
+    /// A hundred times the usual latency is a good start. A longer half-life probes slow nodes less
+    /// often.
     #[must_use]
     pub const fn new(half_life: Duration) -> Self {
         Self {
@@ -37,7 +40,7 @@ impl PeakLatency {
     }
 }
 
-/// How long a node takes. By default that is unknown.
+/// A node's latency estimate, which is initially unknown.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Latency {
@@ -47,7 +50,7 @@ pub struct Latency {
 }
 
 impl Latency {
-    /// The estimate when the last request ended; `None` before the first answer.
+    /// The estimate as of the last completed request, or `None` before the first response.
     #[must_use]
     pub const fn estimate(&self) -> Option<Duration> {
         match self.estimate {
@@ -70,7 +73,7 @@ impl Cost for PeakLatency {
                 .left(estimate, now_nanos.saturating_sub(latency.learned_at)),
             (estimate, _) => estimate,
         };
-        // Beyond 2^64, which is a minute for each of a billion requests, all are equally bad.
+        // Costs saturate at 2^64, and nodes that reach it count as equally bad.
         expected.saturating_mul(load.saturating_add(REQUEST))
     }
 

@@ -1,14 +1,15 @@
-//! The best of all nodes.
+//! The least-cost policy.
 
 use super::cost::{Cost, InFlight, Price};
 use super::node::{Node, Open};
 use super::policy::{Lesson, Policy};
 use crate::{Identifier, Key};
 
-/// The node with the least [cost](Cost) for its weight. With [`InFlight`], the default, this is "least connections".
+/// The node with the least [cost](Cost) for its weight. With [`InFlight`], the default, this is
+/// "least connections".
 ///
-/// Among equals it is the turn of the next one, so an idle set of nodes is used evenly. A pick looks at every node; with
-/// hundreds of them [`TwoChoices`](super::TwoChoices) is cheaper.
+/// Ties are broken in round-robin order, so idle nodes are used evenly. A pick scans all nodes, so
+/// with hundreds of them [`TwoChoices`](super::TwoChoices) is cheaper.
 #[doc(alias = "LeastConnections")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -17,7 +18,7 @@ pub struct Least<C = InFlight> {
 }
 
 impl<C: Cost> Least<C> {
-    /// The least by this cost.
+    /// Creates the policy with this cost function.
     #[must_use]
     pub const fn new(cost: C) -> Self {
         Self { cost }
@@ -38,7 +39,7 @@ impl<I: Identifier, C: Cost> Policy<I> for Least<C> {
     }
 }
 
-/// The place of the cheapest open node, among equals of the one whose turn is next.
+/// The index of the cheapest available node, with ties broken in round-robin order.
 #[inline]
 pub(super) fn least<I: Identifier, C: Cost>(
     cost: &C,

@@ -1,38 +1,38 @@
-//! The nodes, as a policy sees them.
+//! The view of the nodes that a policy gets.
 
 use super::health::{Health, LATEST, REQUEST, Rules};
 use crate::Identifier;
 
-/// A node and what is known of it.
+/// A node and its state in the balancer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Node<I, T> {
     pub(super) id: I,
     pub(super) weight: u32,
     pub(super) in_flight: u32,
-    /// Which of the nodes that ever came this is: one that left and came back is another.
+    /// The incarnation number, which changes if the node is removed and added again.
     pub(super) stay: u32,
     pub(super) health: Health,
-    /// What the policy remembers of it.
+    /// The policy's state for this node.
     pub note: T,
 }
 
 impl<I: Identifier, T> Node<I, T> {
-    /// Who it is.
+    /// The node's identifier.
     #[inline]
     #[must_use]
     pub const fn id(&self) -> I {
         self.id
     }
 
-    /// How much it can take, relative to the others.
+    /// The node's capacity, relative to the others.
     #[inline]
     #[must_use]
     pub const fn weight(&self) -> u32 {
         self.weight
     }
 
-    /// How many requests were sent to it and have not ended.
+    /// The number of its requests that have not ended.
     #[inline]
     #[must_use]
     pub const fn in_flight(&self) -> u32 {
@@ -45,25 +45,26 @@ impl<I: Identifier, T> Node<I, T> {
     }
 }
 
-/// The nodes that may get a request now. There is at least one.
+/// The open nodes: those that are available for a request now. There is at least one.
 ///
-/// A node is called by its place here, which counts from 0 in the order of identifiers and includes the closed ones. Places
-/// hold for one pick.
+/// Nodes are addressed by index, in the order of their identifiers and counting closed nodes too.
+/// An index is valid for one pick.
 #[derive(Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Open<'a, I, T> {
     nodes: &'a mut [Node<I, T>],
-    /// The place after the one that was picked last.
+    /// The index after that of the last pick.
     turn: usize,
     now: u64,
-    /// A node is open if it is closed until this moment at most.
+    /// A node is open if it is closed until this time at the latest.
     horizon: u64,
     rules: &'a Rules,
 }
 
 impl<'a, I: Identifier, T> Open<'a, I, T> {
-    /// `None` if every node is suspended. If all others are ejected, all others are open: it is more likely then that the
-    /// fault is not theirs, and somebody has to be asked.
+    /// Returns `None` if all nodes are suspended. If all the unsuspended nodes are ejected, they
+    /// all count as open: the fault is then probably elsewhere, and the request has to go
+    /// somewhere.
     #[inline]
     pub(super) fn new(
         nodes: &'a mut [Node<I, T>],
@@ -87,7 +88,7 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
         })
     }
 
-    /// The time of this pick, in nanoseconds since the moment that the caller has chosen.
+    /// The time of this pick, in nanoseconds since the caller's origin.
     #[inline]
     #[must_use]
     pub const fn now_nanos(&self) -> u64 {
@@ -102,7 +103,7 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
         self.nodes.len()
     }
 
-    /// The node at this place, if it is open.
+    /// The node with this index, if it is open.
     #[inline]
     #[must_use]
     pub fn at(&self, place: usize) -> Option<&Node<I, T>> {
@@ -120,7 +121,7 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
         self.at(place).map(|_| place)
     }
 
-    /// All open nodes with their places, from the one whose turn it is: the next after the one that was picked last.
+    /// The open nodes with their indexes, in round-robin order, starting after the last pick.
     #[inline]
     pub fn in_turn(&self) -> impl Iterator<Item = (usize, &Node<I, T>)> {
         let (before, from) = self
@@ -132,8 +133,8 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
             .filter(|(_, node)| node.health.is_open(self.horizon))
     }
 
-    /// The place, the [capacity](Self::capacity) and the note of all nodes, in the order of places. Closed nodes have no
-    /// capacity.
+    /// The index, the [capacity](Self::capacity) and the policy state of every node, in index
+    /// order. A closed node has a capacity of zero.
     #[inline]
     pub fn shares(&mut self) -> impl Iterator<Item = (usize, u64, &mut T)> {
         let (now, horizon, rules) = (self.now, self.horizon, self.rules);
@@ -146,14 +147,15 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
         })
     }
 
-    /// What the node has to do, in 256ths of a request: those in flight, and what is left of its failures.
+    /// The node's load in 1/256 of a request: its requests in flight plus its failure penalty.
     #[inline]
     #[must_use]
     pub fn load(&self, node: &Node<I, T>) -> u64 {
         u64::from(node.in_flight) * REQUEST + node.health.failures_left(self.now, self.rules)
     }
 
-    /// What the node can take, in 256ths of a share: its weight, or less during a slow start. At least 1.
+    /// The node's capacity in 1/256 of a unit of weight. It is reduced during a slow start, but is
+    /// at least 1.
     #[inline]
     #[must_use]
     pub fn capacity(&self, node: &Node<I, T>) -> u64 {
@@ -161,7 +163,7 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
     }
 }
 
-/// Where the node is in the order of identifiers, or where it would be.
+/// The index of the node, or the index at which it would be inserted.
 #[inline]
 pub(super) fn place<I: Identifier, T>(nodes: &[Node<I, T>], id: I) -> Result<usize, usize> {
     nodes.binary_search_by(|node| node.id.cmp(&id))

@@ -1,4 +1,4 @@
-//! What a policy has to decide.
+//! The interface of a load-balancing policy.
 
 use super::node::Open;
 use crate::{Identifier, Key};
@@ -8,31 +8,31 @@ use crate::{Identifier, Key};
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Outcome {
-    /// The node did its work. That it said no, as for a key that does not exist, is work done.
+    /// The node handled the request. A negative result, such as "key not found", counts too.
     Answered,
-    /// The node did not do its work: an error of its own, no connection, no answer in time.
+    /// The node failed: an internal error, a connection failure or a timeout.
     Failed,
-    /// Nobody waits for it any more. That says nothing about the node.
+    /// The caller cancelled the request, which says nothing about the node.
     Abandoned,
 }
 
-/// What a policy learns from a request that was answered or has failed.
+/// The feedback that a policy gets from a request that succeeded or failed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Lesson {
     /// Whether it failed.
     pub has_failed: bool,
-    /// From the pick to the end, in nanoseconds.
+    /// The time from the pick to the end, in nanoseconds.
     pub latency_nanos: u64,
-    /// When it ended, in nanoseconds since the moment that the caller has chosen.
+    /// When it ended, in nanoseconds since the caller's origin.
     pub now_nanos: u64,
 }
 
-/// Which of the open nodes gets a request: the one thing in which balancers differ.
+/// Chooses which of the open nodes gets a request.
 ///
-/// Counting what is in flight, leaving out who is down and keeping the order are done by the
-/// [`Balancer`](super::Balancer), so most policies are a few lines. This one would take whoever is next:
+/// The [`Balancer`](super::Balancer) counts requests in flight, excludes unavailable nodes and
+/// keeps the round-robin position, so most policies take a few lines. This one is round robin:
 ///
 /// ```
 /// use hashring::{Identifier, Key, balance::{Open, Policy}};
@@ -48,14 +48,16 @@ pub struct Lesson {
 /// }
 /// ```
 pub trait Policy<I: Identifier> {
-    /// What is remembered of each node. A new node has the default.
+    /// The state kept for each node. A new node starts with the default.
     type Note: Default;
 
-    /// The place of the node that gets the request for `key`. `None` leaves the request without a node, and there is always
-    /// one: the policies here never do.
+    /// The index of the node that gets the request for `key`.
+    ///
+    /// `None` leaves the request without a node although one is open. The built-in policies never
+    /// return it.
     fn choose(&mut self, open: &mut Open<'_, I, Self::Note>, key: Key) -> Option<usize>;
 
-    /// A request has ended at the node with this note.
+    /// Updates a node's state after one of its requests has ended.
     fn learn(&mut self, note: &mut Self::Note, lesson: Lesson) {
         let _ = (note, lesson);
     }

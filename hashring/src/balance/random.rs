@@ -1,4 +1,4 @@
-//! Numbers that look random and are the same for the same seed.
+//! A seeded pseudorandom number generator.
 
 use crate::bits::{halves, part};
 use crate::hash::{STEP, mix64};
@@ -13,14 +13,14 @@ impl Random {
         Self(seed)
     }
 
-    /// Two numbers below `count` that differ, each pair as often as any other. `count` is 2 or more.
+    /// A uniformly random pair of distinct numbers below `count`, which must be at least 2.
     #[inline]
     pub(super) fn pair(&mut self, count: u32) -> (u32, u32) {
         self.0 = self.0.wrapping_add(STEP);
         let (first, other) = halves(mix64(self.0));
         let first = part(count, first);
         let other = part(count.saturating_sub(1), other);
-        // The second is drawn from what the first has left over.
+        // The second number is drawn from the remaining values, so skip over the first.
         (first, other + u32::from(other >= first))
     }
 }

@@ -1,13 +1,13 @@
-//! One after the other.
+//! The round-robin policy.
 
 use super::node::Open;
 use super::policy::Policy;
 use crate::{Identifier, Key};
 
-/// Each node in turn, in the order of identifiers. Weights do not count; for them there is
-/// [`SmoothRoundRobin`](super::SmoothRoundRobin).
+/// Picks each node in turn, in the order of their identifiers.
 ///
-/// A node that comes or goes does not disturb the turn of the others.
+/// It ignores weights; use [`SmoothRoundRobin`](super::SmoothRoundRobin) for those. Adding or
+/// removing a node does not disturb the rotation of the others.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct RoundRobin;

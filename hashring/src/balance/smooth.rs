@@ -1,30 +1,32 @@
-//! In turn by weight, without bursts.
+//! Smooth weighted round robin.
 
 use super::node::Open;
 use super::policy::Policy;
 use crate::{Identifier, Key};
 
-/// Each node as often as its weight says, and evenly spread: with the weights 5, 1 and 1 it is a a b a c a a, not
-/// a a a a a b c. The method is that of nginx.
+/// nginx's smooth weighted round robin: picks nodes in proportion to their weights, without bursts.
 ///
-/// Every node is owed its weight at each pick. Whoever is owed most gets the request and pays for it with the weights of all,
-/// so the sum of all debts stays 0. In any row of as many picks as the weights sum up to, each node comes exactly as often as
-/// its weight.
+/// With the weights 5, 1 and 1, the order is a a b a c a a, not a a a a a b c.
 ///
-/// Weights may change and nodes may come and go in between. What a node is owed is kept as a number of *requests*, which is the
-/// debt over the sum of the weights: left alone, a debt from the time of weights of 1000 would be a thousand picks in a row when
-/// they are 1.
+/// At each pick, every node gains its weight as credit. The node with the most credit gets the
+/// request and loses the total weight, so the credits always sum to 0. In any run of as many picks
+/// as the total weight, each node is picked exactly as often as its weight.
 ///
-/// A pick looks at all nodes three times.
+/// Weights and nodes may change at any time. Credits are then rescaled to the new total weight, so
+/// that they keep their value in *requests*. Otherwise credit earned with weights of 1,000 would
+/// become a burst of 1,000 picks with weights of 1.
+///
+/// A pick makes three passes over the nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct SmoothRoundRobin {
-    /// What all open nodes could take at the last pick. There is room for eight million nodes of the largest weight.
+    /// The total capacity of the open nodes at the last pick. It can hold eight million nodes of
+    /// the maximum weight.
     total: i64,
 }
 
 impl<I: Identifier> Policy<I> for SmoothRoundRobin {
-    /// What the node is owed, in 256ths of a share.
+    /// The node's credit, in 1/256 of a unit of weight.
     type Note = i64;
 
     fn choose(&mut self, open: &mut Open<'_, I, i64>, _: Key) -> Option<usize> {
@@ -50,8 +52,8 @@ impl<I: Identifier> Policy<I> for SmoothRoundRobin {
 }
 
 impl SmoothRoundRobin {
-    /// Keeps what each node is owed in requests now that the sum of the weights is another, and makes up for those who left:
-    /// what they were owed, or had too much, is shared by the rest.
+    /// Rescales the credits to a new total weight, and spreads the credit of removed nodes over the
+    /// rest, so that the sum is 0 again.
     #[cold]
     fn settle<I: Identifier>(&mut self, open: &mut Open<'_, I, i64>, total: i64) {
         let (old, new) = (i128::from(self.total.max(1)), i128::from(total));

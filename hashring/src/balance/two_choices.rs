@@ -1,4 +1,4 @@
-//! The better of two.
+//! The power-of-two-choices policy.
 
 use super::cost::{Cost, InFlight};
 use super::least::{least, price};
@@ -7,13 +7,15 @@ use super::policy::{Lesson, Policy};
 use super::random::Random;
 use crate::{Identifier, Key};
 
-/// How many pairs are drawn before all nodes are looked at.
+/// The number of pairs to try before falling back to a scan of all nodes.
 const DRAWS: u32 = 8;
 
-/// Two nodes at random, and of these the one with the lower [cost](Cost) for its weight `[Mitzenmacher01]`.
+/// Power of two choices: picks two nodes at random, and takes the one with the lower [cost](Cost)
+/// for its weight `[Mitzenmacher01]`.
 ///
-/// Nearly as even as asking all, for the price of asking two, however many there are. With one random choice the busiest of
-/// 100 nodes has 16 requests or more when the average one has 10; with two it has 13 at most.
+/// It balances almost as well as a full scan, in constant time. With 100 nodes and an average of 10
+/// requests each, one random choice gives the busiest node 16 or more, and two choices give it at
+/// most 13.
 #[doc(alias = "P2C")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -23,7 +25,8 @@ pub struct TwoChoices<C = InFlight> {
 }
 
 impl<C: Cost> TwoChoices<C> {
-    /// The better of two by this cost. Give each balancer another `seed`, and the same one to repeat what it did.
+    /// Creates the policy. Use a different `seed` for each balancer, or the same one to replay a
+    /// run.
     #[must_use]
     pub const fn new(cost: C, seed: u64) -> Self {
         Self {

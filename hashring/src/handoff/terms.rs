@@ -45,7 +45,7 @@ impl Slots {
     }
 }
 
-/// Who owns a slot. Of two claims, the greater one is the later one.
+/// The owner of a slot at some generation. A greater claim is a newer one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -56,7 +56,7 @@ pub struct Claim {
     pub owner: u16,
 }
 
-/// Adjacent slots of which a shard knows the same.
+/// Adjacent slots with the same state at one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -97,7 +97,7 @@ impl Move {
     }
 }
 
-/// How far a move is at its source.
+/// The phase of a move at its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -106,11 +106,11 @@ pub enum Phase {
     Frozen,
     /// Committed: the target has to take the slots.
     Given,
-    /// Aborted: the target has to drop its pieces.
+    /// Aborted: the target has to drop its chunks.
     Thawed,
 }
 
-/// How far a move is at its target.
+/// The progress of a move at its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -119,28 +119,28 @@ pub struct Transfer {
     pub of: Move,
     /// The bytes that have arrived.
     pub received: u64,
-    /// The bytes of all pieces.
+    /// The total size of all chunks, in bytes.
     pub total: u64,
 }
 
 impl Transfer {
-    /// Whether all pieces have arrived.
+    /// Whether all chunks have arrived.
     #[must_use]
     pub const fn is_complete(&self) -> bool {
         self.received == self.total
     }
 }
 
-/// What a target remembers of one source.
+/// A target's state for one source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Inbound {
     /// The source.
     pub source: u16,
-    /// Its moves up to this number are over.
+    /// The number up to which its moves have ended.
     pub closed: u64,
-    /// The move whose pieces the target holds.
+    /// The move whose chunks the target holds.
     pub open: Option<Transfer>,
 }
 
@@ -149,7 +149,7 @@ pub struct Inbound {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Access {
-    /// It only looks.
+    /// It only reads.
     Read,
     /// It may change data.
     Write,
@@ -162,9 +162,9 @@ pub enum Access {
 pub enum Route {
     /// At this shard.
     Here,
-    /// That is known once a move is decided: ask again.
+    /// The owner depends on a move that is not decided yet. Retry.
     Wait,
-    /// At that shard, or at one that it names.
+    /// At that shard, or at one to which it redirects.
     Elsewhere(u16),
     /// Nowhere: the slot has no owner yet, or its data was lost.
     Down,
@@ -187,17 +187,17 @@ pub enum Applied {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum StepError {
-    /// The slots, the shards or the lengths make no sense.
+    /// The slots, the shards or the lengths are invalid.
     Invalid,
-    /// Another move is under way: finish it first.
+    /// Another move is in progress. Finish it first.
     Busy,
     /// This shard does not hold all of the slots.
     NotHeld,
-    /// The move is over, or is not in the phase for this step: look at the state again.
+    /// The move has ended, or is not in the phase for this step. Check the state again.
     Stale,
-    /// Earlier pieces are missing.
+    /// Earlier chunks are missing.
     Incomplete,
-    /// There is no room for another source, or a counter is at its end.
+    /// There is no room for another source, or a counter would overflow.
     Exhausted,
 }
 

@@ -1,16 +1,16 @@
-//! CRC-32, to agree with programs that place keys by it.
+//! CRC-32, for compatibility with programs that place keys by it.
 
-/// The polynomial of Ethernet, its lowest power in the highest bit.
+/// The Ethernet polynomial, in reflected bit order.
 const POLYNOMIAL: u32 = 0xedb8_8320;
 
-/// What half a byte leaves behind after the 32 bits that begin at its place: one row for each of the eight half bytes of a
-/// word. So a word takes eight look-ups that do not wait for each other, in 512 bytes.
+/// Each nibble's contribution to the CRC of a 32-bit word, with one row per nibble position. A word
+/// takes eight independent lookups, and the table takes 512 bytes.
 static HALF_BYTES: [[u32; 16]; 8] = half_bytes();
 
 /// The CRC-32 of Ethernet, zip and PNG, which nginx hashes keys with.
 ///
-/// Its 32 bits are a [position](crate::Key::position): `Key::at(crc32(bytes))` is the key that
-/// [`ketama`](crate::ketama) takes. For anything else [`xx64`](super::xx64) is faster and spreads better.
+/// Its result is a [position](crate::Key::position), so `Key::at(crc32(bytes))` is the key for
+/// [`ketama`](crate::ketama). For any other use, [`xx64`](super::xx64) is faster and more uniform.
 ///
 /// ```
 /// use hashring::hash::crc32;
@@ -23,7 +23,7 @@ pub const fn crc32(bytes: &[u8]) -> u32 {
     crc32_on(0, bytes)
 }
 
-/// The CRC-32 of what has the CRC-32 `before`, followed by `bytes`.
+/// Continues the CRC-32 `before` with `bytes`.
 #[must_use]
 pub(crate) const fn crc32_on(before: u32, bytes: &[u8]) -> u32 {
     let mut crc = !before;
@@ -33,7 +33,7 @@ pub(crate) const fn crc32_on(before: u32, bytes: &[u8]) -> u32 {
         rest = after;
     }
     while let Some((byte, after)) = rest.split_first() {
-        // The highest byte of a word is the one that 8 bits are left to pass over.
+        // Put the byte at the top of a word, where it has only 8 bit steps left.
         crc = (crc >> 8) ^ after_word((crc ^ *byte as u32) << 24);
         rest = after;
     }

@@ -1,9 +1,9 @@
 //! FNV-1a, for bytes.
 
-/// The 64-bit FNV-1a `[Fowler91]`: one multiplication for each byte and nothing else.
+/// The 64-bit FNV-1a `[Fowler91]`, which takes one multiplication per byte.
 ///
-/// Its low bits are spread well, its high bits badly for short keys, and a [`Key`](crate::Key) is placed by its high bits: make
-/// one with `Key::number(fnv1a64(bytes))`.
+/// Its high bits are poorly distributed for short keys, and a [`Key`](crate::Key) is placed by its
+/// high bits. So create the key with `Key::number(fnv1a64(bytes))`.
 ///
 /// ```
 /// use hashring::hash::fnv1a64;

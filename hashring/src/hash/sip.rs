@@ -1,12 +1,12 @@
-//! SipHash-2-4, for keys that strangers choose.
+//! SipHash-2-4, for keys from untrusted clients.
 
 use crate::bits::low;
 
-/// SipHash-2-4 with 64 bits of result `[Aumasson12]`: without the 16 bytes of `secret` nobody can tell which keys fall
-/// together.
+/// SipHash-2-4 with a 64-bit result `[Aumasson12]`. Its output cannot be predicted without
+/// `secret`.
 ///
-/// Take it when strangers choose the keys, so that they cannot pile up keys on one node. All machines that must agree need
-/// the same secret, drawn at random once. Where it changes, every key moves.
+/// Use it for keys from untrusted clients, so that they cannot concentrate keys on one node. All
+/// machines need the same secret, generated at random once. Changing it moves every key.
 ///
 /// ```
 /// use hashring::{Key, hash::sip24};
@@ -24,7 +24,8 @@ pub const fn sip24(secret: &[u8; 16], bytes: &[u8]) -> u64 {
         state = state.with(u64::from_le_bytes(*word));
         rest = after;
     }
-    // The last word has what is left, at most seven bytes, and above them the lowest byte of the length.
+    // The last word holds the remaining bytes, at most seven, and the low byte of the length at the
+    // top.
     let mut last = (bytes.len() as u64) << 56;
     let mut shift = 0_u32;
     while let Some((byte, after)) = rest.split_first() {

@@ -6,10 +6,10 @@ const P3: u64 = 0x1656_67b1_9e37_79f9;
 const P4: u64 = 0x85eb_ca77_c2b2_ae63;
 const P5: u64 = 0x27d4_eb2f_1656_67c5;
 
-/// XXH64 `[Collet12]`, the 64-bit function of the xxHash family (not XXH3): fast, and spread evenly over all 64 bits.
+/// XXH64 `[Collet12]`, the 64-bit xxHash (not XXH3). It is fast, and uniform in all 64 bits.
 ///
-/// Different seeds give different functions, for instance one for each of several independent draws. A seed is no secret:
-/// for keys that strangers choose take [`sip24`](super::sip24).
+/// Different seeds give independent hash functions. A seed does not protect against attacks, so use
+/// [`sip24`](super::sip24) for keys from untrusted clients.
 ///
 /// ```
 /// use hashring::hash::xx64;
@@ -45,7 +45,8 @@ pub const fn xx64(seed: u64, bytes: &[u8]) -> u64 {
     hash ^ (hash >> 32)
 }
 
-/// Takes in all whole stripes of 32 bytes, in four lanes that do not wait for each other, and returns what is left.
+/// Hashes all complete 32-byte stripes in four independent lanes, and returns the remaining bytes
+/// too.
 const fn stripes(seed: u64, bytes: &[u8]) -> (u64, &[u8]) {
     let mut rest = bytes;
     let mut a = seed.wrapping_add(P1).wrapping_add(P2);

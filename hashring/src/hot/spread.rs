@@ -1,19 +1,22 @@
-//! How many nodes share a hot key, and which of them answers.
+//! How many nodes serve a hot key, and which of them serves a read.
 
 use super::HotKeys;
 use crate::{Identifier, Key, hash};
 
 impl<const N: usize> HotKeys<N> {
-    /// How many of `nodes` nodes should serve `key`, if `width` do so now: the first of its
-    /// [preference list](crate::replicas::Candidates::preferred). 1 is right for a key that was never spread.
+    /// How many of `nodes` nodes should serve `key`, given its current `width`.
     ///
-    /// A power of two, or all nodes. It is doubled until no node has more of the requests for this key than a node's fair share
-    /// of all requests, and halved while each would have half of that at most. So it does not go to and fro with every
-    /// count. Only requests that were surely for this key speak for more nodes.
+    /// They are the first nodes of its [preference list](crate::replicas::Candidates::preferred).
+    /// Pass a `width` of 1 for a key that is not spread yet.
+    ///
+    /// The result is a power of two, or all nodes. The width doubles until each node's requests for
+    /// this key are at most a node's fair share of all requests. It halves only while each would
+    /// then have at most half of that share, and this hysteresis keeps it from oscillating. The
+    /// decision uses the key's guaranteed count, `requests_min`.
     #[must_use]
     pub fn width(&self, key: Key, nodes: usize, width: usize) -> usize {
         let total = u128::from(self.total());
-        // In shares of a node, times the total.
+        // The key's load in fair shares of a node, multiplied by `total`.
         let heat = u128::from(self.requests(key).requests_min).saturating_mul(nodes as u128);
         let power = width.min(nodes).max(1).checked_next_power_of_two();
         let mut width = power.unwrap_or(nodes);
@@ -27,11 +30,11 @@ impl<const N: usize> HotKeys<N> {
     }
 }
 
-/// Who of `nodes` answers a read of `client`, which may be the number of a client, a connection or a request. `None` only if
-/// there are no nodes.
+/// The node of `nodes` that serves the reads of `client`, or `None` if `nodes` is empty.
 ///
-/// The clients are spread evenly, and one client always asks the same node. If a node is added, only clients that go to it
-/// change; if one leaves, only its own do `[Thaler98]`.
+/// `client` may identify a client, a connection or a request. Clients are spread evenly, and each
+/// always gets the same node. Adding a node moves only the clients that go to it, and removing one
+/// moves only its own `[Thaler98]`.
 ///
 /// ```
 /// use hashring::hot::reader;

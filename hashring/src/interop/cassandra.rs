@@ -60,7 +60,7 @@ pub fn owner<Node>(ring: &[(i64, Node)], token: i64) -> Option<&Node> {
 #[derive(Default)]
 struct Murmur3 {
     lanes: [u64; 2],
-    /// The block that is being filled, with zeros behind its bytes.
+    /// The current block, padded with zeros.
     block: [[u8; 8]; 2],
     len: usize,
 }

@@ -19,7 +19,7 @@ pub fn slot(key: &[u8]) -> u16 {
     crc16(hash_tag(key).unwrap_or(key)) % SLOTS
 }
 
-/// What stands between the key's first `{` and the next `}`, unless that is empty.
+/// The bytes between the key's first `{` and the next `}`, unless they are empty.
 #[must_use]
 pub fn hash_tag(key: &[u8]) -> Option<&[u8]> {
     let mut bytes = key.iter();

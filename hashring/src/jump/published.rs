@@ -1,14 +1,14 @@
-//! Jump consistent hashing as others have it.
+//! Jump consistent hashing as published, for compatibility with other programs.
 
 use core::num::NonZeroU32;
 
 use crate::{Key, Placement, basis};
 
-/// Numbered nodes where programs in other languages have to agree: jump consistent hashing as published `[Lamping14]`.
+/// Jump consistent hashing as published `[Lamping14]`, for compatibility with other programs.
 ///
-/// For the same 64 bits and the same count it gives the same number as the published program, which is what most libraries
-/// and databases with a "jump hash" run. Give it the key as they do: [`Key::new`] of their hash. The count may be larger than
-/// the 2^31 - 1 that a signed number holds.
+/// For the same 64-bit hash and count, it gives the same result as the published code, which most
+/// libraries and databases with a "jump hash" use. Pass their hash of the key to [`Key::new`]. The
+/// count may exceed their limit of 2^31 - 1.
 ///
 /// ```
 /// use core::num::NonZeroU32;
@@ -20,9 +20,9 @@ use crate::{Key, Placement, basis};
 ///
 /// # Without floats
 ///
-/// The published program divides numbers of 53 bits and rounds twice. A division of integers says where the next jump goes
-/// unless the quotient is so close to a whole number that the rounding could have crossed it; only then both roundings are
-/// done as a processor with floats does them.
+/// The published code uses double precision and rounds twice. An integer division gives the same
+/// next jump unless the quotient is so close to an integer that rounding could cross it. Only then
+/// are the two floating-point roundings emulated.
 #[doc(alias = "JumpHash")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
@@ -38,7 +38,7 @@ impl Jump {
         Self(count)
     }
 
-    /// How many nodes there are.
+    /// The number of nodes.
     #[inline]
     #[must_use]
     pub const fn count(self) -> NonZeroU32 {
@@ -77,13 +77,15 @@ const fn upper_31(state: u64) -> u32 {
     (state >> 33) as u32
 }
 
-/// The whole part of `from * (2^31 / divisor)`, both results rounded to 53 bits, for `from` up to 2^32 and `divisor` up to 2^31.
+/// The integer part of `from * (2^31 / divisor)`, with both operations rounded to 53 bits. `from`
+/// is at most 2^32, and `divisor` at most 2^31.
 #[inline]
 fn next_jump(from: u64, divisor: NonZeroU32) -> u64 {
     let divisor = u64::from(divisor.get());
     let product = from << 31;
     let (next, rest) = (product / divisor, product % divisor);
-    // Two roundings change the quotient by at most a part in 2^52, and so `divisor` times it by less than this.
+    // The two roundings have a relative error of at most 2^-52. Multiplied by `divisor`, it is
+    // below this.
     let error = (from >> 21) + 1;
     if rest >= error && rest + error <= divisor {
         next
@@ -92,11 +94,11 @@ fn next_jump(from: u64, divisor: NonZeroU32) -> u64 {
     }
 }
 
-/// The same in the steps of the published program.
+/// The same, emulating the floating-point steps of the published code.
 #[cold]
 fn next_jump_rounded(from: u64, divisor: u64) -> u64 {
-    // 2^31 / divisor is `quotient / 2^(21 + bits)`, with 53 bits before the rounding. The division is in two steps, because
-    // 2^(52 + bits) has more than 64 bits.
+    // 2^31 / divisor is `quotient / 2^(21 + bits)`, with 53 bits before the rounding. The division
+    // is in two steps, because 2^(52 + bits) has more than 64 bits.
     let bits = u64::BITS - (divisor - 1).leading_zeros();
     let first = (52 + bits).min(62);
     let second = 52 + bits - first;
@@ -108,7 +110,8 @@ fn next_jump_rounded(from: u64, divisor: u64) -> u64 {
 
     let product = u128::from(from) * u128::from(quotient);
     let excess = (u128::BITS - product.leading_zeros()).saturating_sub(53);
-    // Half of the last place that stays, less one if that place is even, so that a tie goes to the even neighbour.
+    // Round to nearest, ties to even: add half a unit in the last place, minus one if that place is
+    // even.
     let half = (1 << excess) >> 1;
     let odd = (product >> excess) & 1;
     let rounded = match excess {

@@ -54,7 +54,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Memcach
             let share = (digests * u64::from(server.weight)).checked_div(total);
             share.unwrap_or(0).saturating_mul(4)
         };
-        // There a key that lies exactly on a point belongs to the next point.
+        // In uhashring, a key that lies exactly on a point belongs to the next point.
         let positions = |name| positions(name).map(|position| position.wrapping_sub(1));
         Self::with(memory, servers, count, identity, positions)
     }

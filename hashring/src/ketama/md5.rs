@@ -1,6 +1,7 @@
-//! MD5, to agree with programs that place servers and keys by it. Nothing here depends on its being secure, which it is not.
+//! MD5, for compatibility with programs that place servers and keys by it. It is not used for
+//! security.
 
-/// The sines of 1, 2, .. 64 without their sign, times 2^32 and rounded down: one row for each round.
+/// The constants `floor(2^32 * abs(sin(i)))` for `i` from 1 to 64, with one row per round.
 const SINES: [[u32; 16]; 4] = [
     [
         0xd76a_a478,
@@ -76,7 +77,7 @@ const SINES: [[u32; 16]; 4] = [
     ],
 ];
 
-/// The MD5 (RFC 1321) of these parts, one after the other, as its four words.
+/// The MD5 (RFC 1321) of the concatenated parts, as four words.
 pub(super) fn md5<const PARTS: usize>(parts: [&[u8]; PARTS]) -> [u32; 4] {
     let length = parts
         .iter()
@@ -84,7 +85,7 @@ pub(super) fn md5<const PARTS: usize>(parts: [&[u8]; PARTS]) -> [u32; 4] {
     let mut state = [0x6745_2301, 0xefcd_ab89, 0x98ba_dcfe, 0x1032_5476];
     let mut block = [0; 64];
     let mut filled = 0;
-    // After the message come a one, zeros until eight bytes are left of a block, and the length in bits.
+    // The padding is a 1 bit, zeros up to the last eight bytes of a block, and the length in bits.
     for byte in parts.into_iter().flatten().chain(&[0x80]) {
         if let Some(slot) = block.get_mut(filled) {
             *slot = *byte;
@@ -132,8 +133,8 @@ fn after_block(state: [u32; 4], block: &[u8; 64]) -> [u32; 4] {
     ]
 }
 
-/// Sixteen steps. They take the words from `FIRST` on, each time `STRIDE` further, and turn by the numbers of
-/// bits in `turns`, four in succession.
+/// One round of 16 steps. They take the words from `FIRST` on in strides of `STRIDE`, and cycle
+/// through the four rotation amounts.
 #[expect(
     clippy::indexing_slicing,
     reason = "the remainders are below 16 and 4, which the compiler sees"

@@ -5,10 +5,11 @@ use super::{Program, Ring, Server};
 use crate::ring::Point;
 use crate::{Identifier, Refused};
 
-/// How many digests a server has if all weights are alike. Each gives four points.
+/// The number of digests per server if all weights are equal. Each gives four points.
 pub(super) const DIGESTS: u64 = 40;
 
-/// Marks the [`Ring`] of [`Ring::memcached`], and those of the other clients that hash keys with MD5.
+/// Marks the [`Ring`] of [`Ring::memcached`], and those of the other clients that hash keys with
+/// MD5.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Memcached {}
@@ -23,43 +24,47 @@ impl Program for Memcached {
 }
 
 impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Memcached> {
-    /// The ring that clients of memcached make of these servers:
+    /// Builds the ring that these memcached clients use:
     ///
-    /// - libmemcached with `MEMCACHED_BEHAVIOR_KETAMA_WEIGHTED`, which it turns on by itself once a weight is above 1,
+    /// - libmemcached with `MEMCACHED_BEHAVIOR_KETAMA_WEIGHTED`, which it turns on by itself once a
+    ///   weight is above 1,
     /// - pylibmc with `behaviors={"ketama_weighted": True}`,
-    /// - twemproxy with `distribution: ketama` and `hash: md5`. For its default hash take [`Ring::twemproxy`]. With another one,
-    ///   ask for the [`owner`](crate::Placement::owner) of [`Key::at`](crate::Key::at) that hash.
+    /// - twemproxy with `distribution: ketama` and `hash: md5`. For its default hash, use
+    ///   [`Ring::twemproxy`]. For any other, pass that hash to [`Key::at`](crate::Key::at) and call
+    ///   [`owner`](crate::Placement::owner).
     ///
-    /// The original libketama rounds differently. Another ring is also that of `MEMCACHED_BEHAVIOR_KETAMA`, or
-    /// `behaviors={"ketama": True}`: 100 points for each server.
+    /// The original libketama rounds differently. `MEMCACHED_BEHAVIOR_KETAMA`, or
+    /// `behaviors={"ketama": True}`, also gives a different ring, with 100 points per server.
     ///
     /// # Keys
     ///
     /// The key is what the client hashes, which may be less than what it sends:
     ///
-    /// - libmemcached leaves out the prefix that was set with `MEMCACHED_CALLBACK_PREFIX_KEY`, unless
-    ///   `MEMCACHED_BEHAVIOR_HASH_WITH_PREFIX_KEY` is on. A prefix that the application itself puts in front, as `key_prefix` in
-    ///   calls of pylibmc, is part of the key.
-    /// - twemproxy with a `hash_tag` takes only what stands between its two characters.
+    /// - libmemcached leaves out the prefix that was set with `MEMCACHED_CALLBACK_PREFIX_KEY`,
+    ///   unless `MEMCACHED_BEHAVIOR_HASH_WITH_PREFIX_KEY` is on. A prefix that the application
+    ///   itself puts in front, as `key_prefix` in calls of pylibmc, is part of the key.
+    /// - twemproxy with a `hash_tag` hashes only the text between its two characters.
     ///
     /// # Names
     ///
-    /// The name is host and port, `10.0.0.1:11212` or `cache.example:11212`, as the client has been told. Port 11211 may be
-    /// written or left out. For servers of twemproxy that have a name of their own it is that.
+    /// The name is the host and port as configured in the client, such as `10.0.0.1:11212` or
+    /// `cache.example:11212`. Port 11211 is optional. If a twemproxy server has a name of its own,
+    /// use that.
     ///
     /// # Weights
     ///
-    /// Only their ratio counts. These programs compute the number of points of a server with fractions of 24 bits and round
-    /// down, so that of 25 servers with the same weight each has 156 points instead of 160. So does this ring, with integers.
+    /// Only their ratio matters. These programs compute a server's number of points in single
+    /// precision and round down, so each of 25 equal servers has 156 points instead of 160. This
+    /// ring emulates that with integers.
     ///
     /// # Errors
     ///
-    /// Mistakes of the caller. Nothing has been written to the memory.
+    /// The input is invalid, and the memory is unchanged.
     ///
     /// - [`Refused::NoNodes`]: there are no servers.
     /// - [`Refused::Duplicate`]: this server has the identifier or the name of another one.
-    /// - [`Refused::ZeroWeight`]: this server has so little of the whole weight that it gets no point.
-    /// - [`Refused::NoRoom`]: the memory has room for fewer points than the ring has, and one.
+    /// - [`Refused::ZeroWeight`]: this server's share of the total weight is too small for a point.
+    /// - [`Refused::NoRoom`]: the memory must hold one more point than the ring has.
     /// - [`Refused::Overweight`]: no memory could be large enough.
     pub fn memcached(memory: M, servers: &[Server<'_, I>]) -> Result<Self, Refused<I>> {
         Self::with(
@@ -102,7 +107,7 @@ pub(super) fn positions(name: &[u8]) -> impl Iterator<Item = u32> {
     })
 }
 
-/// The digits of a number, and where they begin.
+/// The decimal digits of a number, right-aligned, and the index of the first.
 fn decimal(number: u32) -> ([u8; 10], usize) {
     let mut digits = [b'0'; 10];
     let mut first = digits.len();
@@ -118,7 +123,8 @@ fn decimal(number: u32) -> ([u8; 10], usize) {
     (digits, first)
 }
 
-/// A number of 24 bits times a power of two, rounded after each step as a processor rounds single precision.
+/// An emulated single-precision float: a 24-bit significand and an exponent, rounded after each
+/// step.
 #[derive(Clone, Copy)]
 struct Single {
     /// From 2^23 to 2^24 - 1, or 0.
@@ -131,7 +137,7 @@ impl Single {
         Self::rounded(number, 0)
     }
 
-    /// `digits` times 2 to the power of `exponent`, rounded to the nearest; half way to the even one.
+    /// `digits * 2^exponent`, rounded to nearest with ties to even.
     const fn rounded(digits: u64, exponent: i32) -> Self {
         let length = u64::BITS - digits.leading_zeros();
         let Some(excess) = length.checked_sub(24) else {
@@ -153,19 +159,19 @@ impl Single {
         Self::rounded(self.digits * other.digits, self.exponent + other.exponent)
     }
 
-    /// Nothing over nothing is nothing.
+    /// Divides. Dividing by zero gives zero.
     const fn over(self, other: Self) -> Self {
         let dividend = self.digits << 27;
         let Some(quotient) = dividend.checked_div(other.digits) else {
             return other;
         };
-        // The last digit says whether others follow.
+        // Append a sticky bit that says whether the quotient is inexact.
         let inexact = quotient * other.digits != dividend;
         let exponent = self.exponent - other.exponent - 28;
         Self::rounded((quotient << 1) | inexact as u64, exponent)
     }
 
-    /// For less than 2^64.
+    /// The integer part, which must be below 2^64.
     const fn floor(self) -> u64 {
         let places = self.exponent.unsigned_abs();
         match self.exponent {

@@ -7,7 +7,7 @@ use crate::hash::{crc32, crc32_on};
 use crate::ring::Point;
 use crate::{Identifier, Refused};
 
-/// How many points a server has for each unit of its weight.
+/// The number of points per unit of weight.
 const POINTS: u64 = 160;
 
 /// Marks the [`Ring`] of [`Ring::nginx`].
@@ -24,14 +24,16 @@ impl Program for Nginx {
 }
 
 impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Nginx> {
-    /// The ring that nginx makes of an `upstream` with `hash .. consistent` and these servers.
+    /// Builds the ring of an nginx `upstream` with `hash .. consistent` and these servers.
     ///
-    /// The key is what the variables after `hash` come to, for instance the path with its query for `$request_uri`.
+    /// The key is the value of the variables after `hash`, such as the path and query for
+    /// `$request_uri`.
     ///
     /// # Names
     ///
-    /// The name is what stands after `server`, up to the space: `10.0.0.1:8080`, `10.0.0.1`, `[::1]:8080`, `cache.example` or
-    /// `unix:/run/cache.sock`. nginx places the name, not the address behind it, so
+    /// The name is the first word after `server`: `10.0.0.1:8080`, `10.0.0.1`, `[::1]:8080`,
+    /// `cache.example` or `unix:/run/cache.sock`. nginx hashes the name, not the address that it
+    /// resolves to, so
     ///
     /// - `10.0.0.1` and `10.0.0.1:80` are different servers,
     /// - a name with several addresses is one server, and nginx uses the addresses in turn.
@@ -40,19 +42,20 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Nginx> 
     ///
     /// # Servers that are down
     ///
-    /// Give all servers but those marked `backup`, also those marked `down`: their points stay where they are. If the owner of a
-    /// key is down or does not answer, nginx goes on to the next server of [`offers`](crate::Placement::offers). After 20 points in
-    /// vain it takes any server in turn; it does so at once if the key is empty.
+    /// Pass all servers except those marked `backup`. Include those marked `down`, because they
+    /// keep their points. If a key's owner is down or does not respond, nginx tries the next server
+    /// of [`offers`](crate::Placement::offers). After 20 unsuccessful points it falls back to round
+    /// robin, which it uses from the start for an empty key.
     ///
     /// # Errors
     ///
-    /// Mistakes of the caller. Nothing has been written to the memory.
+    /// The input is invalid, and the memory is unchanged.
     ///
     /// - [`Refused::NoNodes`]: there are no servers.
-    /// - [`Refused::Duplicate`]: this server has the identifier or the name of another one. What nginx has twice is one
-    ///   server with the larger weight.
-    /// - [`Refused::ZeroWeight`]: this server has the weight 0, which nginx refuses as well.
-    /// - [`Refused::NoRoom`]: the memory has room for fewer than 160 points for each unit of weight, and one.
+    /// - [`Refused::Duplicate`]: this server has the identifier or the name of another one. Pass a
+    ///   server that nginx lists twice only once, with the larger weight.
+    /// - [`Refused::ZeroWeight`]: this server has the weight 0, which nginx rejects too.
+    /// - [`Refused::NoRoom`]: the memory must hold 160 points per unit of weight, plus one.
     /// - [`Refused::Overweight`]: no memory could be large enough.
     pub fn nginx(memory: M, servers: &[Server<'_, I>]) -> Result<Self, Refused<I>> {
         let count = |server: &Server<'_, I>| u64::from(server.weight) * POINTS;
@@ -60,7 +63,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Nginx> 
     }
 }
 
-/// Each position is the CRC-32 of the host, a zero, the port and the position before, lowest byte first.
+/// Each position is the CRC-32 of the host, a zero byte, the port and the previous position in
+/// little-endian order.
 fn positions(name: &[u8]) -> impl Iterator<Item = u32> {
     let (host, port) = host_and_port(name);
     let server = crc32_on(crc32_on(crc32(host), &[0]), port);
@@ -68,7 +72,7 @@ fn positions(name: &[u8]) -> impl Iterator<Item = u32> {
     successors(Some(after(0)), move |position| Some(after(*position)))
 }
 
-/// The port is the digits after the last colon if nothing follows them, and no part of it is checked.
+/// Splits off the port, which is the trailing digits after a colon. Nothing is validated.
 fn host_and_port(name: &[u8]) -> (&[u8], &[u8]) {
     if let Some((scheme, path)) = name.split_first_chunk::<5>()
         && scheme.eq_ignore_ascii_case(b"unix:")

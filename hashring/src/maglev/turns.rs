@@ -1,4 +1,4 @@
-//! How the nodes fill the table: in turns.
+//! Populating the table, in which the nodes take turns.
 
 use core::mem::swap;
 
@@ -7,14 +7,14 @@ use crate::bits::halves;
 use crate::partitions::cut;
 use crate::{Identifier, Refused, Weighted, list};
 
-/// What is remembered of a node while the table is filled: its place in the list, the two numbers of its [`Walk`],
-/// and the weight that it has saved up.
+/// A node's state while the table is populated: its index in the list, the two fields of its
+/// [`Walk`], and its credit.
 type Turn = [u32; WORDS];
 
 /// The words of a [`Turn`].
 pub(super) const WORDS: usize = 4;
 
-/// Fills `table`, or leaves it as it is if the answer is no.
+/// Populates `table`, or leaves it unchanged on an error.
 pub(super) fn fill<I: Identifier, N: Copy + Into<Weighted<I>>>(
     nodes: &[N],
     table: &mut [I],
@@ -38,7 +38,7 @@ pub(super) fn fill<I: Identifier, N: Copy + Into<Weighted<I>>>(
     Ok(())
 }
 
-/// The sum of the weights, if `entries` are enough for them.
+/// Checks that `entries` are enough for the weights, and returns their sum.
 fn check<I: Identifier, N: Copy + Into<Weighted<I>>>(
     nodes: &[N],
     entries: u32,
@@ -79,8 +79,8 @@ fn line_up<I: Identifier, N: Copy + Into<Weighted<I>>>(
     Ok(())
 }
 
-/// Sorts the turns by the names of their nodes, as Shell did. The sort of the standard library is larger than all of
-/// this module, and panics if an order contradicts itself.
+/// Shellsorts the turns by node identifier. The standard library's sort has more code than this
+/// whole module, and can panic on an inconsistent order.
 fn sort<K: Ord>(turns: &mut [Turn], name: impl Fn(&Turn) -> K) {
     let mut gap = turns.len();
     while gap > 1 {
@@ -98,7 +98,7 @@ fn sort<K: Ord>(turns: &mut [Turn], name: impl Fn(&Turn) -> K) {
     }
 }
 
-/// One node takes entries for what it has saved up; `left` are free before, and as many as the result after.
+/// Lets one node claim entries for its credit. Takes and returns the number of free entries.
 #[inline]
 fn take_turn<I: Identifier, N: Copy + Into<Weighted<I>>>(
     nodes: &[N],
@@ -117,7 +117,8 @@ fn take_turn<I: Identifier, N: Copy + Into<Weighted<I>>>(
         next: *next,
         step: *step,
     };
-    // An entry costs the average weight. To stay with whole numbers, both sides are multiplied by the number of nodes.
+    // An entry costs the average weight. Both are multiplied by the number of nodes to stay in
+    // integers.
     let mut credit = u64::from(*saved) + u64::from(weight) * nodes.len() as u64;
     while credit >= u64::from(weights) && left > 0 {
         credit -= u64::from(weights);
@@ -134,7 +135,7 @@ fn take_turn<I: Identifier, N: Copy + Into<Weighted<I>>>(
     left
 }
 
-/// Marks an entry as taken, if it is not yet.
+/// Marks an entry as taken, and returns whether it was free.
 #[inline]
 fn take(taken: &mut [u32], entry: usize) -> bool {
     let bit = 1 << (entry % 32);

@@ -1,17 +1,16 @@
-//! The order in which a node wants the entries of a table.
+//! A node's permutation of the table's entries.
 
 use crate::bits::{halves, part};
 use crate::partitions::cut;
 use crate::{Identifier, Key};
 
-/// A walk over all entries of a table: from a first one on, always the same number of entries further. It meets every
-/// entry once before it comes back, because the length of its step has no divisor in common with the length of the
-/// table.
+/// A permutation with a starting offset and a fixed step. It visits every entry once, because the
+/// step is coprime with the table's length.
 #[derive(Clone, Copy)]
 pub(super) struct Walk {
-    /// The entry it comes to next, below `entries`.
+    /// The next entry, below `entries`.
     pub(super) next: u32,
-    /// From 1 on, and below `entries` if that is more than 1.
+    /// At least 1, and below `entries` if that is more than 1.
     pub(super) step: u32,
 }
 
@@ -21,7 +20,7 @@ impl Walk {
         let (first, step) = halves(draw(node));
         let shorter = entries.saturating_sub(1);
         let mut step = 1 + part(shorter, step);
-        // The number before the length has no divisor in common with it, so the search ends.
+        // `entries - 1` is coprime with `entries`, so the search terminates.
         while step < shorter && common_divisor(entries, step) > 1 {
             step += 1;
         }
@@ -44,11 +43,11 @@ impl Walk {
     }
 }
 
-/// Of the entries of `node`, the one that its walk meets first.
+/// The first entry in the permutation of `node` that it owns.
 pub(super) fn home<I: Identifier>(node: I, table: &[I]) -> Option<usize> {
     let entries = cut::count(table);
     let has = |entry: &usize| table.get(*entry) == Some(&node);
-    // Nearly always the very first, and then the length of the step need not be found.
+    // That is nearly always the very first one, which avoids computing the step.
     let first = part(entries, halves(draw(node)).0);
     Some(cut::index(first)).filter(has).or_else(|| {
         let mut walk = Walk::new(node, entries);
@@ -58,7 +57,7 @@ pub(super) fn home<I: Identifier>(node: I, table: &[I]) -> Option<usize> {
     })
 }
 
-/// What the walk of a node follows from: not the same as the key that is called like the node.
+/// The hash that seeds a node's permutation. It differs from the key with the same number.
 fn draw<I: Identifier>(node: I) -> u64 {
     Key::number(node.into()).again(1).hash()
 }

@@ -1,13 +1,13 @@
-//! A migration that was stopped, as a placement to go on from.
+//! A stopped migration as a placement.
 
 use crate::plan::Holders;
 use crate::{Key, Placement, Ranged, basis};
 
-/// Who has the keys after a migration was stopped on its way: up to some position the new placement's owners, from there on
-/// the old one's.
+/// The ownership after a migration was stopped: the new placement up to some position, and the old
+/// one from there on.
 ///
-/// It is a placement like others, so there is a [`Plan`](crate::plan::Plan) from it to wherever you want to go instead: back
-/// to the old placement, or on to one without the node that died.
+/// It is an ordinary placement, so a [`Plan`](crate::plan::Plan) can lead from it to any other,
+/// such as the old placement or one without a node that has died.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Midway<Old, New> {
@@ -31,7 +31,7 @@ impl<Old, New> Midway<Old, New> {
 
 impl<Old: Placement, New: Placement<Node = Old::Node>> Placement for Midway<Old, New> {
     type Node = Old::Node;
-    /// It depends on how far the migration had come.
+    /// It depends on the progress at which the migration stopped.
     type Basis = basis::History;
 
     fn owner(&self, key: Key) -> Old::Node {
@@ -57,7 +57,7 @@ impl<Old: Placement, New: Placement<Node = Old::Node>> Placement for Midway<Old,
             .chain(self.nodes())
     }
 
-    /// Nobody else has the data, also where there are fewer nodes than copies.
+    /// Only that placement's holders have the data, even if there are fewer nodes than copies.
     fn holders<const K: usize>(&self, key: Key) -> Holders<Old::Node, K> {
         match self.has_moved(key.position()) {
             true => self.new.holders(key),
@@ -69,7 +69,7 @@ impl<Old: Placement, New: Placement<Node = Old::Node>> Placement for Midway<Old,
 impl<Old: Ranged, New: Ranged<Node = Old::Node>> Ranged for Midway<Old, New> {
     fn piece_end(&self, position: u32) -> u32 {
         if self.has_moved(position) {
-            // `moved` is above `position`, so not 0; at 2^32 the last position is the end.
+            // `moved > position`, so it is not 0. It is at most 2^32, so `moved - 1` fits.
             let last = u32::try_from(self.moved.saturating_sub(1)).unwrap_or(u32::MAX);
             return self.new.piece_end(position).min(last);
         }

@@ -5,27 +5,28 @@ use core::iter;
 use crate::plan::{Holders, Plan};
 use crate::{Key, Ranged};
 
-/// Who has a key now. Writes go to all of [`nodes`](Route::nodes) and are acknowledged when all of them have it; reads ask
-/// all of them, and the newest version counts.
+/// The current owner or owners of a key.
 ///
-/// Where each key has several copies, `I` is [`Holders`], and "have it" means that enough of them do.
+/// A write is acknowledged once all [`nodes`](Route::nodes) have it. A read consults all of them,
+/// and the newest version wins. With several copies, `I` is [`Holders`], and each set needs a
+/// quorum.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Route<I> {
-    /// This node alone. The key does not move, has not begun to, or has arrived.
+    /// A single owner. The key does not move, has not started to, or has finished.
     One(I),
     /// The key is moving.
     Both {
-        /// Who has had it.
+        /// The old owner.
         old: I,
-        /// Who will have it.
+        /// The new owner.
         new: I,
     },
 }
 
 impl<I: Copy> Route<I> {
-    /// Whom to write to, and whom to ask: one node or two, the old one first.
+    /// The nodes to write to and read from, with the old owner first.
     pub fn nodes(self) -> impl Iterator<Item = I> {
         let (first, second) = match self {
             Self::One(node) => (node, None),
@@ -35,21 +36,22 @@ impl<I: Copy> Route<I> {
     }
 }
 
-/// How far a migration has come: all that must survive a restart, and all that others who route keys must be told.
+/// The progress of a migration, which must be persisted and sent to all routers.
 ///
-/// It only grows. Of two, the one with the larger numbers is the newer. The default is a migration that has not begun.
+/// It only grows, so the value with the larger numbers is the newer one. The default is a migration
+/// that has not started.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Progress {
-    /// All below this position have moved: 0 to 2^32.
+    /// All positions below this have moved. It ranges from 0 to 2^32.
     pub moved: u64,
-    /// From here on no position has begun to move: 0 to 2^32.
+    /// No position from this one on has started to move. It ranges from 0 to 2^32.
     pub opened: u64,
 }
 
 impl Progress {
-    /// The end of all positions.
+    /// One past the last position.
     pub(super) const END: u64 = 1 << 32;
 
     /// Whether everything has moved.
@@ -59,7 +61,7 @@ impl Progress {
         self.moved >= Self::END
     }
 
-    /// Who has `key` when the migration along `plan` has come this far.
+    /// The owner or owners of `key` at this point of the migration along `plan`.
     pub fn route<Old, New>(self, plan: &Plan<Old, New>, key: Key) -> Route<Old::Node>
     where
         Old: Ranged,
@@ -73,7 +75,7 @@ impl Progress {
         )
     }
 
-    /// Who has `key` when the migration along `plan` has come this far, and each key has up to `K` copies.
+    /// The replicas of `key` at this point of the migration along `plan`, with up to `K` copies.
     pub fn holders<Old, New, const K: usize>(
         self,
         plan: &Plan<Old, New, K>,
@@ -91,7 +93,7 @@ impl Progress {
         )
     }
 
-    /// Who has `key` now, of those who had it before the migration and those who will have it after.
+    /// Chooses the old owner, the new owner or both, by the position of `key`.
     fn choose<I: Copy>(
         self,
         key: Key,

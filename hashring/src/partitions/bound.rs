@@ -1,19 +1,19 @@
-//! How many partitions a node may have, and who gets one while that holds.
+//! The limit on a node's partitions, and assignment within that limit.
 
 use crate::{Identifier, Key, Placement, Refused, Weighted, list};
 
-/// The nodes, and how many more partitions each may get; if it has too many, how many it has to give up, below zero.
+/// The number of further partitions that each node may take. It is negative if the node must give
+/// some up.
 ///
-/// The bound of each node is its share of all partitions or more, and the shares of all nodes are all partitions. So
-/// if a partition is without a node, somebody is below his bound, whatever the weights: there is always a place for
-/// it.
+/// Each node's bound is at least its share, and the shares add up to all partitions. So while a
+/// partition is unassigned, some node is below its bound, for any weights.
 pub(super) struct Room<'a, N> {
     nodes: &'a [N],
     left: &'a mut [i64],
 }
 
 impl<'a, N: Copy> Room<'a, N> {
-    /// No node has a partition yet.
+    /// Starts with no partitions assigned.
     pub(super) fn new<I: Identifier>(
         nodes: &'a [N],
         partitions: u32,
@@ -36,7 +36,7 @@ impl<'a, N: Copy> Room<'a, N> {
         Ok(Self { nodes, left })
     }
 
-    /// How many more `node` may get, unless it is a stranger.
+    /// The remaining quota of `node`, or `None` if it is not listed.
     pub(super) fn left<I: Identifier>(&mut self, node: I) -> Option<&mut i64>
     where
         N: Into<Weighted<I>>,
@@ -63,7 +63,7 @@ impl<'a, N: Copy> Room<'a, N> {
         Some(node)
     }
 
-    /// For when the source does not know all of the nodes, and those that it knows are full.
+    /// The fallback for when the source does not know all nodes, and those that it knows are full.
     fn first_with_room<I: Identifier>(&self) -> Option<I>
     where
         N: Into<Weighted<I>>,
@@ -74,15 +74,15 @@ impl<'a, N: Copy> Room<'a, N> {
     }
 }
 
-/// What a partition is placed as.
+/// The key under which a partition is placed.
 pub(super) const fn key(partition: u32) -> Key {
     Key::number(partition as u64)
 }
 
-/// `partitions * weight / weights` and so many percent more, rounded up.
+/// `partitions * weight / weights` plus `excess_percent`, rounded up.
 ///
-/// The product of all would need 81 bits, so the percents are taken of the whole part of the share and of the rest
-/// apart.
+/// The full product would need 81 bits, so the percentage is applied separately to the share's
+/// integer part and to its remainder.
 fn bound(partitions: u32, weight: u32, weights: u32, excess_percent: u16) -> u32 {
     let weights = u64::from(weights.max(1));
     let percent = 100 + u64::from(excess_percent);

@@ -1,4 +1,4 @@
-//! Where the owners differ, and who they are.
+//! A range whose owners differ between two placements.
 
 use super::{Holders, Move, Positions};
 
@@ -11,7 +11,7 @@ pub(super) struct Change<I, const K: usize> {
 }
 
 impl<I: Copy + PartialEq, const K: usize> Change<I, K> {
-    /// The newcomer with this index takes the place of the node with this index among those that go.
+    /// Pairs the joining node with this index with the leaving node with the same index.
     pub(super) fn moved(&self, index: usize) -> Option<Move<I>> {
         let to = self.after.without(self.before).nth(index)?;
         let from = self.dropped(index).or_else(|| self.before.iter().next())?;

@@ -1,15 +1,16 @@
-//! Copies placed by a rule of your own.
+//! Replicas that are placed by a custom rule.
 
 use core::fmt;
 
 use super::Holders;
 use crate::{Key, Placement, Ranged};
 
-/// A placement whose first `K` owners are chosen by a rule of yours, for a plan that knows of zones and racks.
+/// A placement whose first `K` owners are chosen by your function, for zone- and rack-aware plans.
 ///
-/// `choose(placement, key, slots)` writes who keeps `key` into the slots, the owner first. All slots hold the placement's owner
-/// beforehand, so if there are too few nodes, or too few zones, the rest can stay as it is: then there are fewer copies. The choice
-/// must depend on nothing but what the placement answers for the key, and on what is fixed.
+/// `choose(placement, key, slots)` writes the holders of `key` into `slots`, starting with the
+/// owner. All slots initially hold the placement's owner. If there are too few nodes or zones,
+/// leave the rest unchanged, which gives fewer copies. The choice must depend only on the
+/// placement's results for the key and on fixed data.
 ///
 /// ```
 /// use hashring::{Placement, plan::{Chosen, Plan}};
@@ -26,7 +27,7 @@ use crate::{Key, Placement, Ranged};
 /// # }
 /// # let (old, new) = (Ring, Ring);
 ///
-/// // The second copy is in another zone than the first: the tens of the names are the zones.
+/// // Put the second copy in another zone. A node's zone is the tens digit of its id.
 /// let apart = |ring: &&Ring, key, slots: &mut [u16; 2]| {
 ///     let [owner, second] = slots;
 ///     *second = ring.offers(key).find(|node| node / 10 != *owner / 10).unwrap_or(*owner);
@@ -45,7 +46,7 @@ where
     P: Placement,
     F: Fn(&P, Key, &mut [P::Node; K]),
 {
-    /// The owners that `choose` takes from `placement`.
+    /// Wraps `placement` with the function `choose`.
     #[inline]
     #[must_use]
     pub const fn new(placement: P, choose: F) -> Self {
@@ -81,7 +82,7 @@ where
         chosen.chain(self.placement.offers(key))
     }
 
-    /// Those that were chosen: the placement's own offers count only if there are to be more copies than the rule chooses.
+    /// The chosen nodes. The placement's own offers are used only if `COPIES` exceeds `K`.
     fn holders<const COPIES: usize>(&self, key: Key) -> Holders<P::Node, COPIES> {
         let chosen = self.chosen(key);
         let owner = chosen.first().copied();

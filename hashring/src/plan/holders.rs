@@ -1,15 +1,15 @@
-//! Who keeps a key that is stored several times.
+//! The set of nodes that store the replicas of a key.
 
-/// Up to `K` different nodes that keep a key, the owner first.
+/// Up to `K` distinct nodes that store a key, starting with the owner.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Holders<I, const K: usize>(
-    /// If there are fewer nodes, the owner stands in the places that are left.
+    /// If there are fewer nodes, the remaining slots repeat the owner.
     [I; K],
 );
 
 impl<I: Copy + PartialEq, const K: usize> Holders<I, K> {
-    /// The owner, and after it the first others that are offered.
+    /// The owner, followed by the first other nodes that are offered.
     pub(crate) fn first<O: IntoIterator<Item = I>>(owner: I, offers: impl FnOnce() -> O) -> Self {
         let mut holders = [owner; K];
         if K > 1 {
@@ -50,12 +50,12 @@ impl<I: Copy + PartialEq, const K: usize> Holders<I, K> {
             .chain(others.filter(move |node| Some(*node) != owner))
     }
 
-    /// Those that are not among `others`.
+    /// The nodes that are not in `others`.
     pub(super) fn without(self, others: Self) -> impl Iterator<Item = I> {
         self.iter().filter(move |node| !others.contains(*node))
     }
 
-    /// Whether these are the same nodes, in whatever order.
+    /// Whether both have the same nodes, in any order.
     pub(crate) fn are(self, others: Self) -> bool {
         self.without(others).next().is_none() && others.without(self).next().is_none()
     }

@@ -1,7 +1,7 @@
-//! Ranges of positions, and how much of everything they are.
+//! Ranges of positions, and their share of the key space.
 //!
-//! Positions have 32 bits, and rings, tables and partitions divide the same space into ranges. So
-//! one plan tells what moves from any of them to any other, and data can be copied by range.
+//! Rings, tables and partitions all divide the same 32-bit space of positions into ranges. So a
+//! plan can lead from any of them to any other, and data can be copied by range.
 
 use core::fmt;
 
@@ -20,21 +20,21 @@ use crate::Key;
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Positions {
-    /// The lowest.
+    /// The first position.
     pub first: u32,
-    /// The highest. If it is below `first` there are none.
+    /// The last position. The range is empty if this is below `first`.
     pub last: u32,
 }
 
 impl Positions {
-    /// Whether `key` lies here.
+    /// Whether `key` is in this range.
     #[inline]
     #[must_use]
     pub const fn contains(self, key: Key) -> bool {
         self.first <= key.position() && key.position() <= self.last
     }
 
-    /// How much of all positions this is.
+    /// This range's share of all positions.
     #[inline]
     #[must_use]
     pub const fn share(self) -> Share {
@@ -42,30 +42,30 @@ impl Positions {
     }
 }
 
-/// A part of the 2^32 positions, counted exactly. Keys are spread evenly over the positions, so it is the same part of the
-/// keys.
+/// An exact fraction of the 2^32 positions, and so of the uniformly distributed keys.
 ///
-/// It prints as percent with two decimals, `10.24 %`. With several copies of everything each copy counts: of data that is
-/// kept three times, all is `300.00 %`.
+/// It is displayed as a percentage with two decimals, such as `10.24 %`. Each replica counts
+/// separately, so all data with three copies is `300.00 %`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Share(pub(super) u64);
 
 impl Share {
-    /// How many positions.
+    /// The number of positions.
     #[inline]
     #[must_use]
     pub const fn positions(self) -> u64 {
         self.0
     }
 
-    /// This share of `total`, rounded to the nearest, halves upwards: of 1,000,000 it is parts per million, of the number of
-    /// bytes that are stored it is how many bytes to expect.
+    /// This share of `total`, rounded to nearest with ties upwards.
+    ///
+    /// Pass 1,000,000 for parts per million, or the number of stored bytes for the expected bytes.
     #[must_use]
     pub fn of(self, total: u64) -> u64 {
         let parts = u128::from(self.0) * u128::from(total);
-        // Below 2^128 even so: (2^64 - 1)^2 leaves room for 2^65.
+        // The addition cannot overflow: (2^64 - 1)^2 is almost 2^65 below 2^128.
         u64::try_from((parts + (1 << 31)) >> 32).unwrap_or(u64::MAX)
     }
 

@@ -1,9 +1,10 @@
 //! The logarithm of a bid, in integers.
 
-/// How many parts the range from one power of two to the next has: 2 to this.
+/// The table divides the range between two powers of two into `2^PARTS_LOG2` segments.
 const PARTS_LOG2: u32 = 5;
 
-/// `-log2(1 - t / 2) / t` for `t` = 0, 1/32, ..., 1, times 2^31. At 0 it is the limit, half of 1 / ln 2.
+/// `-log2(1 - t / 2) / t` for `t` = 0, 1/32, ..., 1, times 2^31. At 0 it is the limit, half of 1 /
+/// ln 2.
 const SLOPES: [u32; 33] = [
     1_549_082_005,
     1_561_311_768,
@@ -40,19 +41,19 @@ const SLOPES: [u32; 33] = [
     2_147_483_648,
 ];
 
-/// `-log2(bid / 2^64)` with 57 binary places, at least 1 of the last place.
+/// `-log2(bid / 2^64)` with 57 fractional bits. It is never zero, and never increases with `bid`.
 ///
-/// It is wrong by less than 1 in 10,000 of itself, but for a few bids so close to 0 or 2^64 that they are too short for that.
+/// The relative error is below 1 in 10,000, except for a few bids so close to 0 or 2^64 that they
+/// have too few significant bits.
 ///
-/// Higher bids never have larger logarithms.
-///
-/// Leading zeros are the whole part. For the rest a table of logarithms would be useless near the highest bids, where they are
-/// close to 0 and only their ratio counts. So the table has the logarithm divided by the distance from the next power of two,
-/// which changes little, and is interpolated.
+/// The leading zeros give the integer part. A plain table of logarithms would be useless for the
+/// highest bids, whose logarithms are close to 0 and are compared by ratio. So the table holds the
+/// logarithm divided by the distance from the next power of two, which varies little and is
+/// interpolated.
 #[inline]
 pub(super) fn logarithm(bid: u64) -> u64 {
     let zeros = (bid | 1).leading_zeros();
-    // How far below the next power of two: 63 bits for 0 to 1.
+    // The distance below the next power of two, as a fraction with 63 bits.
     let distance = !((bid | 1) << zeros);
     let slope = slope(distance);
     let (high, low) = (distance >> 32, distance & 0xffff_ffff);
@@ -60,7 +61,8 @@ pub(super) fn logarithm(bid: u64) -> u64 {
     (u64::from(zeros) << 57) + fraction + 1
 }
 
-/// At most [`logarithm`], and close to it for the highest bids: the tangent there, with 23/16 for 1 / ln 2.
+/// A lower bound on [`logarithm`] that is tight for the highest bids: the tangent there, with 23/16
+/// for 1 / ln 2.
 #[inline]
 pub(super) const fn logarithm_min(bid: u64) -> u64 {
     (!bid >> 11) * 23

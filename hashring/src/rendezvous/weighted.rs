@@ -1,4 +1,4 @@
-//! Bids of nodes that take more keys than others.
+//! Weighted rendezvous hashing.
 
 use core::hint::select_unpredictable;
 
@@ -7,11 +7,11 @@ use super::logarithm::{logarithm, logarithm_min};
 use crate::list::first_of;
 use crate::{Identifier, Key, Placement, Refused, Weighted, basis};
 
-/// Nodes with shares in proportion to their weights; the one with the highest weighted bid has the key.
+/// Rendezvous hashing in which each node's share is proportional to its weight.
 ///
-/// When a weight changes, only that node wins or loses keys. Weights cost no memory and may be anything from 1 to 2^32 - 1.
-/// With equal weights every key has the same owner as with [`Rendezvous`](super::Rendezvous), so that weights can be introduced
-/// later.
+/// Changing a weight moves keys only to or from that node. Weights cost no memory, and range from 1
+/// to 2^32 - 1. With equal weights, every key has the same owner as with
+/// [`Rendezvous`](super::Rendezvous), so weights can be introduced later.
 ///
 /// ```
 /// use hashring::{Key, Placement, Refused, Weighted, rendezvous::WeightedRendezvous};
@@ -23,11 +23,12 @@ use crate::{Identifier, Key, Placement, Refused, Weighted, basis};
 /// # Ok::<(), Refused<u8>>(())
 /// ```
 ///
-/// # How
+/// # Algorithm
 ///
-/// If `-ln(bid)` is divided by the weight, the lowest result belongs to each node with a probability in proportion to its weight
-/// `[Schindelhauer05]`, when bids go from 0 to 1. Two nodes are compared without a division: each weight is multiplied by the
-/// other's logarithm. That comes from a small table and shifts shares by less than 1 in 5,000 of themselves.
+/// With bids between 0 and 1, each node has the lowest `-ln(bid) / weight` with a probability
+/// proportional to its weight `[Schindelhauer05]`. Two nodes are compared by cross-multiplication,
+/// without a division. The logarithm comes from a small table, which changes the shares by a
+/// relative error below 1 in 5,000.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct WeightedRendezvous<I, M> {
@@ -36,13 +37,13 @@ pub struct WeightedRendezvous<I, M> {
 }
 
 impl<I: Identifier, M: AsRef<[Weighted<I>]>> WeightedRendezvous<I, M> {
-    /// The nodes of this list, in any order. It is compared with itself for duplicates, which takes time in proportion to the
-    /// square of its length.
+    /// Creates the placement from nodes in any order. The check for duplicates takes quadratic
+    /// time.
     ///
     /// # Errors
     ///
-    /// [`Refused::NoNodes`] if the list is empty, [`Refused::Duplicate`] if two nodes in it have the same number,
-    /// [`Refused::ZeroWeight`] if one has no share.
+    /// [`Refused::NoNodes`] if the list is empty, [`Refused::Duplicate`] if two nodes in it have
+    /// the same number, [`Refused::ZeroWeight`] if a weight is 0.
     pub fn new(nodes: M) -> Result<Self, Refused<I>> {
         let list = nodes.as_ref();
         let first = first_of(list, |entry| entry.node)?;
@@ -52,7 +53,7 @@ impl<I: Identifier, M: AsRef<[Weighted<I>]>> WeightedRendezvous<I, M> {
         }
     }
 
-    /// The list, to change it and to build the next placement from it.
+    /// Returns the list, so that it can be changed for the next placement.
     pub fn into_nodes(self) -> M {
         self.nodes
     }
@@ -67,7 +68,7 @@ impl<I: Identifier, M: AsRef<[Weighted<I>]>> Placement for WeightedRendezvous<I,
         let auction = Auction::new(key);
         let (mut highest, mut owner) = (Bid::NONE, self.first);
         for entry in self.nodes.as_ref() {
-            // Few bids come near the highest one so far, so most logarithms need not be known exactly.
+            // Few bids come close to the highest so far, so a cheap bound avoids most logarithms.
             let plain = auction.bid(entry.node);
             if highest.surely_beats(entry.weight, plain) {
                 continue;
@@ -89,7 +90,7 @@ impl<I: Identifier, M: AsRef<[Weighted<I>]>> Placement for WeightedRendezvous<I,
         self.nodes.as_ref().iter().map(|entry| entry.node)
     }
 
-    /// All nodes by falling weighted bid, each once. Each step looks at all of them again and needs no memory.
+    /// Each node once, by descending weighted bid. Each step rescans the list and needs no memory.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
         let auction = Auction::new(key);
         let mut last: Option<Bid> = None;
@@ -114,12 +115,12 @@ impl<I: Identifier, M: AsRef<[Weighted<I>]>> Placement for WeightedRendezvous<I,
 struct Bid {
     weight: u32,
     logarithm: u64,
-    /// Decides between equal ratios. No two nodes have the same.
+    /// The unweighted bid, which is unique and breaks ties.
     plain: u64,
 }
 
 impl Bid {
-    /// Any other beats it.
+    /// A bid that every other one beats.
     const NONE: Self = Self {
         weight: 0,
         logarithm: 1,
@@ -143,7 +144,7 @@ impl Bid {
         (this > that) | ((this == that) & (self.plain > other.plain))
     }
 
-    /// Whether this beats a bid even if that had a lower logarithm than it has.
+    /// Whether this bid wins even against the lower bound of the other's logarithm.
     #[inline]
     fn surely_beats(self, weight: u32, plain: u64) -> bool {
         u128::from(self.weight) * u128::from(logarithm_min(plain))

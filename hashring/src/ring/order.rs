@@ -1,23 +1,23 @@
-//! Sorting points whose positions are spread evenly.
+//! An in-place radix sort for points, whose positions are uniformly distributed.
 //!
-//! The sort of the standard library takes more program memory than the rest of a ring, and panics if an order contradicts
-//! itself. Here the positions themselves say where a point belongs: it goes to one of 32 parts by its highest five bits, then
-//! within the part by the next five, until few are left together. They, and points at the same position, are sorted by
-//! insertion.
+//! The standard library's sort has more code than the rest of the ring, and can panic on an
+//! inconsistent order. This one distributes the points into 32 buckets by their top five bits, and
+//! repeats that within each bucket until few are left. Insertion sort then orders those, and points
+//! with equal positions.
 
 use core::mem::swap;
 
 use super::Point;
 
-/// How many points are sorted by insertion.
+/// The maximum size of a bucket that is left to insertion sort.
 const FEW: usize = 16;
 
-/// How many bits of a position are looked at together, and how many parts that makes.
+/// The bits per digit, and the resulting number of buckets.
 const DIGIT: u32 = 5;
 const PARTS: usize = 1 << DIGIT;
 
-/// Sorts the points. Takes as many steps as there are points, at most seven times; for points at the same position as many as
-/// the square of their number.
+/// Sorts the points in at most seven linear passes. Points with equal positions take quadratic
+/// time.
 pub(super) fn sort<I: Copy + Ord>(points: &mut [Point<I>]) {
     let mut known = 0;
     while known < u32::BITS {
@@ -44,7 +44,7 @@ pub(super) fn sort<I: Copy + Ord>(points: &mut [Point<I>]) {
     insertion_sort(points);
 }
 
-/// Orders the points by the digit of their positions that begins at the bit `shift`.
+/// Distributes the points into buckets by the digit of their positions at the bit `shift`.
 fn divide<I: Copy>(points: &mut [Point<I>], shift: u32) {
     let digit = |point: &Point<I>| (point.position >> shift) as usize % PARTS;
     let mut lens = [0; PARTS];
@@ -54,14 +54,14 @@ fn divide<I: Copy>(points: &mut [Point<I>], shift: u32) {
         }
     }
     let mut rest = points;
-    // What is left of each part to be filled.
+    // The unfilled rest of each bucket.
     let mut parts = lens.map(|len| rest.split_off_mut(..len).unwrap_or_default());
     for part in 0..PARTS {
         while let Some(free) = parts
             .get_mut(part)
             .and_then(|part| part.split_off_first_mut())
         {
-            // Whoever stands here goes where it belongs, and who stood there next, until one belongs here.
+            // Follow the cycle: swap each displaced point into its bucket, until one belongs here.
             let mut moving = *free;
             while let Some(there) = parts
                 .get_mut(digit(&moving))

@@ -1,4 +1,4 @@
-//! A point on the circle, and where the points of a node are.
+//! Virtual nodes, and how their positions are computed.
 
 use crate::bits::halves;
 use crate::hash;
@@ -10,9 +10,9 @@ use crate::hash;
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Point<I> {
-    /// Where: among the [positions](crate::Key::position) of keys.
+    /// Its position, in the same space as the [positions](crate::Key::position) of keys.
     pub position: u32,
-    /// Whose.
+    /// The node that owns it.
     pub node: I,
 }
 
@@ -25,11 +25,11 @@ impl<I> Point<I> {
     }
 }
 
-/// Where the points of one node are.
+/// The positions of one node's points.
 ///
-/// A point has a number, its replica. Number and node are not written one after the other and hashed, which makes the first
-/// point of node 11 the eleventh of node 1: the node decides in which order all positions come, and the replica counts in it.
-/// So no two points of a node coincide.
+/// Points are numbered by replica. Hashing the concatenated node and replica numbers would make
+/// point 1 of node 11 collide with point 11 of node 1. Instead, the node selects a permutation of
+/// all positions, and the replica indexes into it. So no two points of a node coincide.
 #[derive(Clone, Copy)]
 pub(super) struct Positions {
     inner: u32,
@@ -47,8 +47,7 @@ impl Positions {
     }
 }
 
-/// Every bit of the result depends on every bit of `number`, and different numbers give different results: each step can be
-/// taken back.
+/// A bijection in which every output bit depends on every input bit.
 const fn mix32(number: u32) -> u32 {
     let mixed = (number ^ (number >> 16)).wrapping_mul(0x85eb_ca6b);
     let mixed = (mixed ^ (mixed >> 13)).wrapping_mul(0xc2b2_ae35);

@@ -1,19 +1,21 @@
-//! Points in order, found without a search.
+//! An ordered hash table of points, with lookups in expected constant time.
 //!
-//! A sorted array of points needs a binary search, which waits for memory as often as it halves, and moves half of its
-//! points when one comes or goes. But positions are spread evenly, so the place of a point can be guessed from its
-//! position: this is a hash table whose hash function keeps the order `[Amble74]`.
+//! In a sorted array, each step of a binary search waits for memory, and each change moves half of
+//! the points. Positions are uniformly distributed, so a point's slot can instead be computed from
+//! its position. This is a hash table with an order-preserving hash function `[Amble74]`.
 //!
-//! Of the slots, the first `homes` divide the positions evenly. A point stands in the slot of its position, its home, or as
-//! soon after it as the points before it allow. A slot that is left over, a gap, holds a copy of the next point. So all slots
-//! are sorted, and the point that follows a position is the first one from its home on that is not smaller: mostly in the
-//! same cache line. What comes and goes moves its neighbours up to the next gap, no further.
+//! The first `homes` slots divide the positions evenly. A point is stored in the slot of its
+//! position, its *home*, or as soon after it as the smaller points allow. An unused slot, a *gap*,
+//! holds a copy of the next point. So all slots are sorted, and a position's successor is the first
+//! slot from its home on that is not smaller, which is usually in the same cache line. An insertion
+//! or removal shifts points only as far as the next gap.
 //!
-//! After the last point stand copies of the first one's node at the greatest position, one at least: there the circle closes.
+//! The last point is followed by at least one sentinel, with the first point's node at the maximum
+//! position. That closes the ring.
 //!
-//! Positions that are not spread evenly fill the end of the table. Then `homes` is lowered, down to 0 if need be, which is a
-//! sorted array without gaps. So there is room whenever there is one slot more than points, and whatever the positions, no
-//! look-up takes more than a fixed number of steps and one binary search.
+//! Skewed positions can fill the end of the table. Then `homes` is reduced, if necessary to 0,
+//! which gives a sorted array without gaps. So the points fit whenever there is one more slot than
+//! points, and no lookup takes more than a constant number of steps plus one binary search.
 
 use core::hash::{Hash, Hasher};
 use core::mem::replace;
@@ -21,36 +23,37 @@ use core::mem::replace;
 use super::order::sort;
 use super::{Point, Refused};
 
-/// How many slots from the home on are compared at once, without a branch for each.
+/// The number of slots from the home on that are compared at once, without branches.
 const WINDOW: usize = 4;
 
-/// How many slots are searched first if that was not enough; then four times as many, and so on.
+/// The number of slots searched next if that was not enough. It then grows by factors of four.
 const NEAR: usize = 32;
 
-/// Points in the slots of `M`. There is always one.
+/// The points, stored in the slots of `M`. There is always at least one.
 #[derive(Clone)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Table<I, M> {
     slots: M,
-    /// How many slots are the home of a position. Less than there are slots.
+    /// The number of home slots, which is less than the number of slots.
     homes: u32,
-    /// How many points there are.
+    /// The number of points.
     len: usize,
-    /// One more than the slot of the last point. Less than there are slots, or the same in a table that came sorted.
+    /// One past the slot of the last point. It is less than the number of slots, except in a table
+    /// from `sorted`.
     end: usize,
     /// The node of the first point.
     first: I,
 }
 
 impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
-    /// The table of points that fill the slots in order, each once; `None` if they do not.
+    /// Wraps slots that hold strictly increasing points without gaps, or returns `None`.
     pub(crate) fn sorted(slots: M) -> Option<Self> {
         let points = slots.as_ref();
         let first = points.first()?.node;
         if !points.is_sorted_by(|point, next| point < next) {
             return None;
         }
-        // As many homes as there can be if no point is to stand before its own.
+        // Use the largest number of homes for which no point is before its home.
         let homes = (1..).zip(points).map(|(places, point)| {
             let beyond = u64::from(point.position) + 1;
             (places << 32) / beyond
@@ -65,17 +68,16 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
         })
     }
 
-    /// How many points there are.
     pub(crate) fn len(&self) -> usize {
         self.len
     }
 
-    /// How many points could be there.
+    /// The maximum number of points.
     pub(crate) fn len_max(&self) -> usize {
         self.slots.as_ref().len().saturating_sub(1)
     }
 
-    /// The node of the first point that is not before `position`, or of the first of all if there is none.
+    /// The node of the first point at or after `position`, wrapping around.
     #[inline]
     pub(crate) fn node(&self, position: u32) -> I {
         match self.slots.as_ref().get(self.find(position)) {
@@ -84,7 +86,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
         }
     }
 
-    /// The slot that answers for `position`.
+    /// The slot that holds the successor of `position`.
     #[inline]
     pub(crate) fn find(&self, position: u32) -> usize {
         let home = home(position, self.homes);
@@ -103,13 +105,12 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
         home + count_before(slots, |slot| slot.position < position)
     }
 
-    /// The position of the first point that is not before `position`; `None` if there is none.
+    /// The position of the first point at or after `position`, if there is one.
     pub(crate) fn next_position(&self, position: u32) -> Option<u32> {
         let place = self.find(position);
         self.live().get(place).map(|point| point.position)
     }
 
-    /// Whether the point is there.
     pub(crate) fn contains(&self, point: Point<I>) -> bool {
         self.live().get(self.place(point)) == Some(&point)
     }
@@ -119,7 +120,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
         real(self.live(), None)
     }
 
-    /// All points in order, from the first one that is not before `position`, once round.
+    /// All points, clockwise from the first one at or after `position`.
     pub(crate) fn points_from(&self, position: u32) -> impl Iterator<Item = Point<I>> {
         let live = self.live();
         let (before, after) = live
@@ -134,7 +135,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
         slots.get(..self.end).unwrap_or(slots)
     }
 
-    /// The first slot from the home of `point` on that does not hold a smaller one: where the point is, or belongs.
+    /// The slot where `point` is or belongs: the first from its home on that is not smaller.
     fn place(&self, point: Point<I>) -> usize {
         let home = home(point.position, self.homes);
         match self.live().get(home..) {
@@ -145,8 +146,8 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
 }
 
 impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
-    /// The table of these points, in any order. If some come more than once, one of each is kept, and the node of one of
-    /// them is returned with the table.
+    /// Builds a table from points in any order. Duplicates are stored once, and the node of one of
+    /// them is returned too.
     pub(crate) fn new(
         mut slots: M,
         points: impl Iterator<Item = Point<I>>,
@@ -185,7 +186,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         Ok((table, twice))
     }
 
-    /// Puts the point in. `false`, and nothing has changed, if it is there already or there is no room.
+    /// Inserts a point. Returns `false` and changes nothing if it exists or does not fit.
     pub(crate) fn insert(&mut self, point: Point<I>) -> bool {
         if self.len >= self.len_max() {
             return false;
@@ -198,7 +199,8 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
             if self.put(point, place) {
                 break;
             }
-            // The points reach the end of the slots, so each home has to take more. With 0 homes there are no gaps.
+            // The points reach the end of the table, so use fewer homes. With 0 homes there are no
+            // gaps.
             let Some(homes) = fewer(self.homes) else {
                 return false;
             };
@@ -209,7 +211,8 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         true
     }
 
-    /// Takes the point out. `false`, and nothing has changed, if it is not there or is the last one.
+    /// Removes a point. Returns `false` and changes nothing if it does not exist or is the last
+    /// one.
     pub(crate) fn remove(&mut self, point: Point<I>) -> bool {
         let place = self.place(point);
         if self.len <= 1 || self.live().get(place) != Some(&point) {
@@ -217,7 +220,8 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         }
         let (homes, end, closing) = (self.homes, self.end, self.closing());
         let slots = self.slots.as_mut();
-        // Whoever is not at home moves up. A copy stays: the point that it stands for is at home, further on.
+        // Shift back the points that are not at home. A gap ends the shift, because the point that
+        // it copies is at home further on.
         let mut freed = place;
         let mut next = closing;
         for index in place + 1..end {
@@ -241,7 +245,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         true
     }
 
-    /// Once half of the slots are free again, undoes what `insert` did when they were full.
+    /// Restores the homes that `insert` gave up, once half of the slots are free again.
     fn widen(&mut self) {
         let slot_count = self.slots.as_ref().len();
         let homes = homes_max(slot_count);
@@ -251,7 +255,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         }
     }
 
-    /// Puts a new point in at its place, unless that takes the last slot.
+    /// Inserts a new point at the slot `index`, unless that would use the last slot.
     fn put(&mut self, point: Point<I>, place: usize) -> bool {
         let end = self.end;
         let gap = match self.live().get(place..) {
@@ -274,7 +278,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         true
     }
 
-    /// Moves the points that stand from the slot `from` on to the end of the slots, without gaps.
+    /// Compacts the points from the slot `from` on towards the end of the table.
     fn gather(&mut self, from: usize) {
         let slots = self.slots.as_mut();
         let mut free = slots.len();
@@ -290,7 +294,8 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         self.len = slots.len() - free;
     }
 
-    /// Moves the points from the end of the slots to their places, with `homes` or as many as there can be below.
+    /// Distributes the compacted points to their slots, with `homes` homes, or fewer if they do not
+    /// fit.
     fn spread(&mut self, homes: u32) {
         let slots = self.slots.as_mut();
         let gathered = slots.len().saturating_sub(self.len);
@@ -302,7 +307,8 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
             };
             self.homes = homes;
         }
-        // Every point moves towards the beginning, because the last one does: none is written over before it is read.
+        // Every point moves towards the start, because the last one does, so none is overwritten
+        // before it is read.
         let mut end = 0;
         for index in gathered..slots.len() {
             let Some(&point) = slots.get(index) else {
@@ -321,7 +327,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         slots.get_mut(end..).unwrap_or_default().fill(closing);
     }
 
-    /// Writes the slots after the last point again if there is another first one.
+    /// Rewrites the sentinels if the first point's node has changed.
     fn close(&mut self) {
         let slots = self.slots.as_mut();
         if let Some(&Point { node, .. }) = slots.first()
@@ -334,7 +340,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         }
     }
 
-    /// What stands after the last point.
+    /// The sentinel that follows the last point.
     fn closing(&self) -> Point<I> {
         Point::new(u32::MAX, self.first)
     }
@@ -355,14 +361,14 @@ impl<I: Copy + Ord + Hash, M: AsRef<[Point<I>]>> Hash for Table<I, M> {
     }
 }
 
-/// The slot where a point at `position` would like to stand. Less than `homes`, or 0.
+/// The home slot of `position`. It is below `homes`, or 0.
 #[inline]
 fn home(position: u32, homes: u32) -> usize {
     let home = (u64::from(position) * u64::from(homes)) >> 32;
     usize::try_from(home).unwrap_or(usize::MAX)
 }
 
-/// How many homes there are in a new table. The last slots are kept for points that do not find room at home.
+/// The number of homes in a new table. The last slots are reserved for overflow.
 fn homes_max(slot_count: usize) -> u32 {
     let spare = (slot_count / 8).clamp(1, NEAR);
     u32::try_from(slot_count.saturating_sub(spare)).unwrap_or(u32::MAX)
@@ -373,14 +379,14 @@ fn fewer(homes: u32) -> Option<u32> {
     homes.checked_sub(homes / 4 + 1)
 }
 
-/// How many slots these points take up, gaps included.
+/// The number of slots that these points take, including gaps.
 fn places<I>(sorted: &[Point<I>], homes: u32) -> usize {
     sorted
         .iter()
         .fold(0, |end, point| end.max(home(point.position, homes)) + 1)
 }
 
-/// The first slot that is a copy of the one after it.
+/// The first gap, which is a slot that equals the next one.
 fn gap<I: PartialEq>(slots: &[Point<I>]) -> Option<usize> {
     let after = slots.iter().skip(1);
     slots
@@ -389,7 +395,7 @@ fn gap<I: PartialEq>(slots: &[Point<I>]) -> Option<usize> {
         .position(|(slot, after)| slot == after)
 }
 
-/// The points among these slots, of which the last one is followed by `after`.
+/// The points in these slots without the gaps. `after` is the slot that follows them.
 fn real<I: Copy + PartialEq>(
     slots: &[Point<I>],
     after: Option<&Point<I>>,
@@ -403,7 +409,7 @@ fn real<I: Copy + PartialEq>(
     inner.map(|(slot, _)| slot).chain(last).copied()
 }
 
-/// How many slots come first for which `before` holds. It holds for none after one for which it does not.
+/// The length of the prefix for which `before` holds, by galloping search.
 fn count_before<I>(slots: &[Point<I>], before: impl Fn(&Point<I>) -> bool) -> usize {
     let mut near = NEAR;
     while let Some(slots) = slots.get(..near) {
@@ -421,7 +427,8 @@ fn write<I>(slots: &mut [Point<I>], index: usize, point: Point<I>) {
     }
 }
 
-/// Writes `point` into the slots before `place`, as far back as `stale` holds, and returns the first of them.
+/// Writes `point` into the slots before `place`, as far back as `stale` holds, and returns the
+/// first of them.
 fn replace_back<I: Copy>(
     slots: &mut [Point<I>],
     place: usize,

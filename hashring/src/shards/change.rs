@@ -1,4 +1,4 @@
-//! Splitting, merging and giving away.
+//! Splitting, merging and reassigning shards.
 
 use core::borrow::Borrow;
 use core::{fmt, mem};
@@ -6,20 +6,20 @@ use core::{fmt, mem};
 use super::{Owned, Shards};
 use crate::list;
 
-/// Why shards were not changed. They are as they were.
+/// Why a change was rejected. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RefusedChange<I> {
-    /// The shard has another generation than the change was meant for: it was changed meanwhile, perhaps by this very change.
-    /// Look at it again and decide anew.
+    /// The shard does not have the expected generation. It has changed meanwhile, possibly through
+    /// this same change. Read it again and reconsider.
     Stale {
-        /// The generation that it has.
+        /// Its current generation.
         generation: u64,
     },
-    /// There is a border at this key already.
+    /// There is already a boundary at this key.
     Border,
-    /// There is no room for another border. Merge some shards, or take a larger `N`.
+    /// There is no room for another boundary. Merge some shards, or use a larger `N`.
     Full,
     /// This is the last shard: there is none after it to merge with.
     Last,
@@ -28,13 +28,16 @@ pub enum RefusedChange<I> {
 }
 
 impl<K: Ord, I: Clone + PartialEq, const N: usize> Shards<K, I, N> {
-    /// Splits the shard that `at` belongs to, so that `at` becomes the lowest key of a new one. Both parts keep the owner.
+    /// Splits the shard that `at` belongs to, so that `at` becomes the lowest key of a new one.
+    /// Both parts keep the owner.
     ///
-    /// `generation` is that of the [shard](Self::shard) when this was decided; both parts get the one after it.
+    /// `generation` is the expected generation of the [shard](Self::shard). Both parts get the next
+    /// one.
     ///
     /// # Errors
     ///
-    /// [`Stale`](RefusedChange::Stale), [`Border`](RefusedChange::Border) or [`Full`](RefusedChange::Full). Nothing changed.
+    /// [`Stale`](RefusedChange::Stale), [`Border`](RefusedChange::Border) or
+    /// [`Full`](RefusedChange::Full). Nothing changed.
     pub fn split(&mut self, at: K, generation: u64) -> Result<(), RefusedChange<I>> {
         let index = self.index(&at);
         let next = self.next_generation(index, generation)?;
@@ -53,13 +56,13 @@ impl<K: Ord, I: Clone + PartialEq, const N: usize> Shards<K, I, N> {
 
     /// Merges the shard that `key` belongs to with the next one, which must have the same owner.
     ///
-    /// `generation` is that of the [shard](Self::shard) when this was decided; the next one may have any. The result gets a
-    /// higher one than both had.
+    /// `generation` is the expected generation of the first [shard](Self::shard), and the second
+    /// may have any. The result gets a higher generation than both.
     ///
     /// # Errors
     ///
-    /// [`Stale`](RefusedChange::Stale), [`Last`](RefusedChange::Last) or [`OtherOwner`](RefusedChange::OtherOwner). Nothing
-    /// changed.
+    /// [`Stale`](RefusedChange::Stale), [`Last`](RefusedChange::Last) or
+    /// [`OtherOwner`](RefusedChange::OtherOwner). Nothing changed.
     pub fn merge<Q: Ord + ?Sized>(
         &mut self,
         key: &Q,
@@ -77,7 +80,7 @@ impl<K: Ord, I: Clone + PartialEq, const N: usize> Shards<K, I, N> {
             return Err(RefusedChange::OtherOwner(after.by.clone()));
         }
         let next = next.max(after.generation.saturating_add(1));
-        // To the end and away: the others move down by one.
+        // Rotate the entry to the end and pop it.
         let moved = self.later.get_mut(index..).unwrap_or_default();
         if let Some((last, others)) = moved.split_last_mut() {
             others
@@ -90,10 +93,10 @@ impl<K: Ord, I: Clone + PartialEq, const N: usize> Shards<K, I, N> {
         Ok(())
     }
 
-    /// Gives the shard that `key` belongs to to `owner`, which must have its data.
+    /// Assigns the shard of `key` to `owner`, which must already have its data.
     ///
-    /// `generation` is that of the [shard](Self::shard) when this was decided; it gets the one after it, even if the owner is the
-    /// same.
+    /// `generation` is the expected generation of the [shard](Self::shard). It is incremented even
+    /// if the owner stays the same.
     ///
     /// # Errors
     ///
@@ -116,7 +119,7 @@ impl<K: Ord, I: Clone + PartialEq, const N: usize> Shards<K, I, N> {
         Ok(())
     }
 
-    /// The generation after `generation`, which must be that of the shard.
+    /// Checks that the shard has `generation`, and returns the next one.
     fn next_generation(&self, index: usize, generation: u64) -> Result<u64, RefusedChange<I>> {
         match self.owned(index).generation {
             current if current == generation => Ok(generation.saturating_add(1)),

@@ -1,4 +1,4 @@
-//! Shards from a list of them.
+//! Restoring the map from a list of shards.
 
 use core::fmt;
 
@@ -6,23 +6,25 @@ use heapless::Vec;
 
 use super::{Owned, Shard, Shards};
 
-/// Why a list of shards is no map of all keys.
+/// Why a list of shards is not a valid map.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum NotWhole {
-    /// The shard with this number, counted from 0, does not begin where the one before it ends, or ends before it begins;
-    /// or, if it is as large as the list is long, the keys at the end are missing. The list is damaged or out of order.
+    /// The shard with this index does not start where the previous one ends, or ends before it
+    /// starts. If the index is the list's length, the last keys are not covered. The list is
+    /// corrupt or out of order.
     Gap {
-        /// The number.
+        /// The index, from 0.
         shard: usize,
     },
-    /// There are more than `N` borders. Take a larger `N`.
+    /// There are more than `N` boundaries. Use a larger `N`.
     Full,
 }
 
 impl<K: Ord, I, const N: usize> Shards<K, I, N> {
-    /// The map of which [`iter`](Self::iter) gave these shards, say before a restart or on another machine.
+    /// Rebuilds the map from the output of [`iter`](Self::iter), for example after a restart or on
+    /// another machine.
     ///
     /// # Errors
     ///
