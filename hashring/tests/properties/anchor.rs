@@ -1,4 +1,4 @@
-//! A table that follows a log, against the definition: lists of who was left.
+//! `Anchor` against a model that stores the full list of working buckets for each removal.
 
 use hashring::{
     Key, Placement, Refused,
@@ -24,7 +24,7 @@ fn after(mut table: Table, changes: &[Change<u16>]) -> Table {
     table
 }
 
-/// Keeps the whole list of those who were left for each place that is free.
+/// Keeps, for each free bucket, the complete list of buckets that were working at the time.
 struct Model {
     nodes: Vec<u16>,
     left: Vec<usize>,
@@ -75,7 +75,7 @@ impl Model {
         }
     }
 
-    /// Those who were left after this place was freed: the list that the next one started from, or the present one.
+    /// The buckets that were working just after this one was freed, or `None` if it is working.
     fn left_after(&self, place: usize) -> Option<&[usize]> {
         let freed = self.freed.iter().position(|(other, _)| *other == place)?;
         Some(
@@ -115,7 +115,8 @@ fn changes() -> impl Strategy<Value = Vec<Change<u16>>> {
     prop::collection::vec(change, 0..60)
 }
 
-/// The trap of history: two machines that see the same nodes fail in different orders disagree, and only the fingerprint says so.
+/// Two machines that see the same nodes fail in different orders disagree, and only the fingerprint
+/// shows it.
 #[test]
 fn another_order_of_the_same_changes_gives_other_owners() {
     let one = after(table(16, 10), &[Change::Remove(3), Change::Remove(7)]);
@@ -156,7 +157,8 @@ fn impossible_changes_are_refused_and_leave_everything_as_it_was() {
     assert_eq!(new(&[1, 2, 3]), Some(Refused::NoRoom { needed: 3 }));
 }
 
-/// Chance makes the sum of squares about as large as there are nodes; draws that depend on each other make it larger.
+/// A chi-squared test. The statistic is about the number of nodes, and is larger if draws are
+/// correlated.
 #[test]
 fn shares_are_equal_within_what_chance_allows() {
     for (places, nodes) in [(12, 3), (64, 32), (65, 33), (200, 100), (500, 50)] {

@@ -1,4 +1,4 @@
-//! Who gets the next request: counts against naive models, and every policy in the same simulation.
+//! Load balancing: request counts against naive models, and all policies in one simulation.
 
 mod health;
 mod latency;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use hashring::balance::{Balancer, Caution, Outcome, Policy, Request};
 use hashring::{Identifier, Key, Placement, Weighted, basis, hash};
 
-/// With room for as many nodes as any test here needs.
+/// A balancer with room for the nodes of any test here.
 type Balance<P> = Balancer<u8, P, 32>;
 
 const KEY: Key = Key::at(0);
@@ -22,7 +22,7 @@ fn millis(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// With these weights for the nodes from 0 on.
+/// A balancer whose nodes are numbered from 0 and have these weights.
 fn balance<P: Policy<u8>>(policy: P, caution: Caution, weights: &[u32]) -> Balance<P> {
     let mut balance = Balancer::new(policy, caution);
     for (node, weight) in (0..).zip(weights) {
@@ -52,7 +52,7 @@ fn count(picks: &[u8], node: u8) -> usize {
     picks.iter().filter(|pick| **pick == node).count()
 }
 
-/// The node with the highest hash has the key.
+/// A naive rendezvous placement.
 #[derive(Clone)]
 struct Highest<I>(Vec<I>);
 

@@ -1,4 +1,4 @@
-//! The vectors hold here; `cargo xtask big-endian` runs them where bytes stand the other way round.
+//! The golden vectors on the host. `cargo xtask big-endian` checks them on a big-endian target.
 
 use golden::hashring::check;
 

@@ -1,11 +1,11 @@
-//! Hash functions against the answers of other programs, length by length.
+//! Hash functions against the results of other implementations, for each input length.
 
 use hashring::hash::{crc32, fnv1a64, mix64, sip24, xx64};
 use hashring::ketama::{Memcached, Program};
 use proptest::prelude::*;
 
-/// The answers of well-known programs, made by the script beside them. Up to the length 63 the third column is the table that
-/// the authors of SipHash publish.
+/// The results of well-known implementations, recorded by the script in the same folder. Up to
+/// length 63, the third column is the table that the authors of SipHash publish.
 const ANSWERS: &str = include_str!("../data/hashes.txt");
 
 /// `00 01 02 ..` and `ff fe fd ..`.
@@ -86,7 +86,7 @@ fn all_are_the_same_in_a_constant() {
 }
 
 proptest! {
-    /// Bit by bit, as the polynomial says.
+    /// Compares with a bitwise polynomial division.
     #[test]
     fn crc32_is_the_remainder_of_a_division(bytes: Vec<u8>) {
         let mut remainder = u32::MAX;

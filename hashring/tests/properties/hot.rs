@@ -1,4 +1,4 @@
-//! Hot keys against a counter for every key.
+//! `HotKeys` against exact counts.
 
 use std::collections::HashMap;
 
@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use crate::laws::keys;
 use crate::replicas::Naive;
 
-/// A counter for every key. After a fading the halves are kept, once rounded down and once up.
+/// An exact counter for every key. After a fade it keeps the half, rounded both down and up.
 #[derive(Default)]
 struct Exact {
     counts: HashMap<Key, (u64, u64)>,
@@ -30,7 +30,7 @@ impl Exact {
         }
     }
 
-    /// What is promised of any stream.
+    /// Checks the guarantees that hold for any stream.
     fn agrees<const N: usize>(&self, counted: &HotKeys<N>) -> Result<(), String> {
         let top: Vec<_> = counted.top().collect();
         let sum: u64 = top.iter().map(|hot| hot.requests_max).sum();
@@ -54,7 +54,7 @@ impl Exact {
     }
 }
 
-/// Both count the stream, with a fading after every `fade` requests.
+/// Counts the stream with both, and fades after every `fade` requests.
 fn count<const N: usize>(
     stream: impl IntoIterator<Item = Key>,
     fade: usize,
@@ -75,7 +75,7 @@ fn count<const N: usize>(
     Ok((counted, exact))
 }
 
-/// Small numbers come often, as in Zipf's law: `most` over a number drawn evenly.
+/// A Zipf-like stream: `most` divided by a uniformly random number.
 fn skewed(most: u64, requests: u64) -> impl Iterator<Item = Key> {
     (0..requests).map(move |number| Key::number(most / (hash::mix64(number) % most + 1)))
 }
@@ -91,9 +91,9 @@ fn the_hottest_keys_of_a_skewed_stream_are_found() {
 
 #[test]
 fn bounds_hold_in_hostile_streams() {
-    // One key more than there are counters, in turn: every count is taken over.
+    // Cycle through one more key than there are counters, so that every request takes one over.
     count::<8>((0..2_000).map(|number| Key::number(number % 9)), 300).unwrap();
-    // None comes again.
+    // No key repeats.
     count::<8>(keys(2_000), 1_000).unwrap();
     // A flood before the hot key, and between its requests.
     let late =
@@ -103,7 +103,7 @@ fn bounds_hold_in_hostile_streams() {
     count::<256>(skewed(100_000, 10_000), 3_000).unwrap();
 }
 
-/// All in one chain of the table.
+/// All keys fall into one hash chain.
 #[test]
 fn keys_that_agree_in_half_of_their_hash_are_told_apart() {
     let alike = |key: Key| Key::new(key.hash() << 32 | 5);
@@ -131,7 +131,7 @@ proptest! {
     }
 }
 
-/// While there is a counter for every key nothing is guessed.
+/// Counts are exact while there is a counter for every key.
 #[test]
 fn few_keys_are_counted_exactly() {
     let (counted, exact) =
@@ -142,7 +142,7 @@ fn few_keys_are_counted_exactly() {
     assert_eq!(counted.requests(Key::number(99)).requests_max, 0);
 }
 
-/// `hot` requests for one key among `all`.
+/// Counts `all` requests, of which `hot` are for one key.
 fn heated(hot: u64, all: u64) -> (HotKeys<8>, Key) {
     let mut counted = HotKeys::new();
     for number in 0..all {
@@ -175,7 +175,7 @@ fn width_follows_the_share_of_a_key() {
     );
 }
 
-/// A key whose share goes up and down around a border does not gain and lose a node each time.
+/// A key whose share oscillates around a threshold does not gain and lose nodes each time.
 #[test]
 fn width_does_not_go_to_and_fro() {
     let mut width = 1;

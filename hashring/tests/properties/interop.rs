@@ -1,4 +1,4 @@
-//! Placements beside the answers of real clients, which `data/interop.py` records.
+//! Placements against the results of real clients, which `data/interop.py` records.
 
 use std::num::NonZeroU32;
 

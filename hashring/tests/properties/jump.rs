@@ -1,4 +1,4 @@
-//! Numbered nodes: nothing moves between old ones, and `Jump` is the published program.
+//! Jump hashing: no key moves between old nodes, and `Jump` matches the published code.
 
 use std::num::NonZeroU32;
 
@@ -14,7 +14,7 @@ fn count(count: u32) -> NonZeroU32 {
     NonZeroU32::new(count).expect("there are nodes")
 }
 
-/// The published program, with its floats.
+/// The published code, with floating point.
 fn published(mut key: u64, buckets: u32) -> u32 {
     let (mut last, mut next) = (-1i64, 0i64);
     while next < i64::from(buckets) {
@@ -25,7 +25,7 @@ fn published(mut key: u64, buckets: u32) -> u32 {
     last as u32
 }
 
-/// The state of the published generator before this one.
+/// The previous state of the published generator.
 fn state_before(state: u64) -> u64 {
     let factor = 2_862_933_555_777_941_757u64;
     let inverse = (0..6).fold(factor, |inverse, _| {
@@ -43,7 +43,7 @@ fn key_that_divides(from: u64, divisor: u64) -> u64 {
         .expect("one of so many does")
 }
 
-/// Sum of the squared deviations from equal shares, in standard deviations of what chance would give.
+/// The chi-squared statistic against equal shares, in standard deviations from its mean.
 fn surprise<P: Placement>(placement: &P, keys: u64) -> f64 {
     let loads = loads(placement, keys);
     let freedom = loads.len() as f64 - 1.0;
@@ -92,7 +92,7 @@ fn busiest_of_ten_is_no_busier_than_chance_makes_it() {
     assert!(peak(&Jump::new(count(10)), 1_000_000) < 1.01);
 }
 
-/// The trap of whoever hashes with `hash % count`: the test of balance alone would not notice.
+/// `hash % count` would pass the test of balance, so check that it fails the test of movement.
 #[test]
 fn remainder_would_fail_the_test_of_moves() {
     let moved = keys(1_000).filter(|key| {
@@ -112,7 +112,7 @@ fn last_numbers_are_reached_when_there_are_very_many() {
     }
 }
 
-/// Of the tests of ClickHouse and of the library for Go that most others copied.
+/// Test vectors from ClickHouse and from the widely copied Go library.
 #[test]
 fn jump_gives_the_answers_that_others_publish() {
     for (key, nodes, owner) in [
@@ -146,7 +146,8 @@ fn jump_is_the_published_program_for_millions_of_keys() {
     }
 }
 
-/// The trap of rounding: 49 times the 49th part of a number is less than the number when floats are rounded.
+/// In floating point, `49 * (x / 49)` can be less than `x`, so exact division would give other
+/// results.
 #[test]
 fn jump_rounds_as_floats_do() {
     let mut one_less = 0;

@@ -1,4 +1,4 @@
-//! Rings against what nginx and libmemcached answered, and against their description.
+//! Ketama rings against recorded results of nginx and libmemcached, and against their descriptions.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use hashring::ring::Point;
 use hashring::{Key, Placement, Ranged, Refused};
 use proptest::prelude::*;
 
-/// What the programs themselves answered. The scripts beside the files say how they were asked.
+/// The recorded results. The scripts in the same folder show how they were obtained.
 const NGINX: &str = include_str!("../data/nginx.txt");
 const MEMCACHED: &str = include_str!("../data/memcached.txt");
 
 type Lent = Vec<Point<u32>>;
 
-/// Servers, and keys with the places of those that serve them.
+/// A list of servers, and keys with the indexes of the servers that were tried.
 struct Upstream<'a> {
     name: &'a str,
     servers: Vec<Server<'a, u32>>,
@@ -51,7 +51,8 @@ fn memcached(servers: &[Server<'_, u32>]) -> Ring<u32, Lent, Memcached> {
     Ring::memcached(vec![Point::default(); slots(servers.len())], servers).unwrap()
 }
 
-/// The servers in the order in which nginx tries them, and how many points it passed in vain before the last one.
+/// The servers in the order in which nginx tries them, and the number of points that it skips
+/// before the last one.
 fn tries(ring: &Ring<u32, Lent, Nginx>, key: &str) -> (Vec<u32>, usize) {
     let mut tried = Vec::new();
     let mut in_vain = 0;
@@ -110,7 +111,7 @@ fn clients_of_memcached_ask_the_same_server() {
     }
 }
 
-/// Otherwise the two tests above might compare nothing.
+/// Shows that the two tests above are not vacuous.
 #[test]
 fn other_weights_or_names_give_other_answers() {
     let wrong = |change: fn(&mut Server<'_, u32>)| {
@@ -128,7 +129,7 @@ fn other_weights_or_names_give_other_answers() {
     assert!(wrong(|server| server.name = &server.name[1..]) > 20);
 }
 
-/// Names of servers that have a point in common, smaller name first, and where it is.
+/// The names of two servers that have a point in common, and that point's position.
 fn neighbours() -> (String, String, u32) {
     let mut seen = BTreeMap::new();
     for number in 0.. {
@@ -145,7 +146,7 @@ fn neighbours() -> (String, String, u32) {
     unreachable!("there are more points than places")
 }
 
-/// Two servers may have a point at the same place. Sorted by place alone, the order of the list decides who keeps it.
+/// If colliding points were sorted by position alone, the order of the list would decide the owner.
 #[test]
 fn colliding_points_belong_to_the_smaller_identifier_in_any_order() {
     let (one, other, position) = neighbours();
@@ -165,7 +166,7 @@ fn colliding_points_belong_to_the_smaller_identifier_in_any_order() {
 
 #[test]
 fn addresses_as_pingora_writes_them_are_understood() {
-    // `[::1]:7777`, `:7778` and `:7779` there.
+    // In pingora these are `[::1]:7777`, `:7778` and `:7779`.
     let names = ["::1:7777", "::1:7778", "::1:7779"];
     let servers = [0, 1, 2].map(|place| Server::new(place, names[place as usize].as_bytes(), 1));
     let ring = nginx(&servers);
@@ -205,7 +206,7 @@ fn mistakes_are_refused_and_leave_the_memory_alone() {
     assert_eq!(memory, [Point::new(7, 7); 320]);
 }
 
-/// All points of the second would be those of the first, and it would never get a key.
+/// Both would have the same points, so the second would never get a key.
 #[test]
 fn server_of_memcached_with_and_without_its_usual_port_is_one() {
     let servers = [
@@ -218,7 +219,7 @@ fn server_of_memcached_with_and_without_its_usual_port_is_one() {
     assert_eq!(nginx(&servers).nodes().count(), 2);
 }
 
-/// Servers with different names and weights, in an order of no meaning.
+/// Servers with distinct names and random weights, in random order.
 fn any_servers() -> impl Strategy<Value = Vec<(u32, String, u32)>> {
     let name = "(unix:)?[a-c:0-9]{1,6}(:[0-9]{1,3})?";
     let servers = prop::collection::btree_map(name, (any::<u32>(), 1_u32..5), 1..6);
@@ -238,7 +239,7 @@ fn named(servers: &[(u32, String, u32)]) -> Vec<Server<'_, u32>> {
     named.collect()
 }
 
-/// As `hash .. consistent` is described: the positions of all points, each with its server.
+/// A direct implementation of `hash .. consistent`: each point's position with its server.
 fn naive_nginx(servers: &[(u32, String, u32)]) -> BTreeMap<u32, u32> {
     let mut points = BTreeMap::new();
     for (node, name, weight) in servers {
@@ -268,7 +269,7 @@ fn naive_nginx(servers: &[(u32, String, u32)]) -> BTreeMap<u32, u32> {
     points
 }
 
-/// How many points libmemcached gives a server, as it computes it.
+/// A server's number of points, computed in floating point as libmemcached does.
 fn fractions(weight: u32, total: u64, servers: usize) -> usize {
     let share = weight as f32 / total as f32;
     4 * (share * 160.0 / 4.0 * servers as f32 + 0.000_000_000_1).floor() as usize
@@ -308,7 +309,8 @@ proptest! {
         prop_assert!(expected.iter().all(|node| offers.contains(node)));
     }
 
-    /// Two servers, or many of which one weighs more: the programs do this with floats, the ring does it with integers.
+    /// Two or more servers, one with a different weight. The ring's integer arithmetic must match
+    /// the programs' floats.
     #[test]
     fn memcached_rounds_as_with_fractions(heavy: u32, light in 1_u32.., servers in 2_usize..70) {
         let names: Vec<String> = (0..servers).map(|number| format!("host{number}")).collect();

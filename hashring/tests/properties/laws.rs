@@ -1,15 +1,15 @@
-//! What any placement can be asked, over many keys.
+//! Statistics of any placement over many keys.
 
 use std::collections::BTreeMap;
 
 use hashring::{Key, Placement};
 
-/// The keys of the numbers from 0 on.
+/// The keys of the numbers `0..count`.
 pub(crate) fn keys(count: u64) -> impl Iterator<Item = Key> {
     (0..count).map(Key::number)
 }
 
-/// How many of the first `count` keys each node has. A node without keys is there with 0.
+/// The number of the first `count` keys that each node owns, including nodes with none.
 pub(crate) fn loads<P: Placement>(placement: &P, count: u64) -> BTreeMap<P::Node, u64> {
     let mut loads: BTreeMap<_, _> = placement.nodes().map(|node| (node, 0)).collect();
     for key in keys(count) {

@@ -1,4 +1,4 @@
-//! `Maglev` against a table that is filled as the paper tells it.
+//! `Maglev` against a direct implementation of the paper.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ fn alike(nodes: impl IntoIterator<Item = u16>) -> Nodes {
     nodes.into_iter().map(Weighted::from).collect()
 }
 
-/// The order in which a node wants the entries, written out.
+/// A node's complete permutation of the entries.
 fn wishes(node: u16, entries: usize) -> Vec<usize> {
     let draw = hash::mix64(hash::mix64(u64::from(node)) ^ hash::mix64(1));
     let ranged = |half: u64, length: usize| ((half * length as u64) >> 32) as usize;
@@ -34,14 +34,14 @@ fn wishes(node: u16, entries: usize) -> Vec<usize> {
         .collect()
 }
 
-/// The table that comes of it when the nodes take their turns in the order of their identifiers.
+/// The table when the nodes take turns in the order of their identifiers.
 fn model(nodes: &[Weighted<u16>], entries: usize) -> Vec<u16> {
     let mut nodes = nodes.to_vec();
     nodes.sort();
     in_turns(&nodes, entries)
 }
 
-/// A list of wishes for each node, crossed off in turns.
+/// The table when the nodes take turns in the given order.
 fn in_turns(nodes: &[Weighted<u16>], entries: usize) -> Vec<u16> {
     let weights: u64 = nodes.iter().map(|node| u64::from(node.weight)).sum();
     let mut lists: Vec<_> = nodes
@@ -52,7 +52,7 @@ fn in_turns(nodes: &[Weighted<u16>], entries: usize) -> Vec<u16> {
     let mut taken = vec![0; nodes.len()];
     for round in 1.. {
         for (place, node) in nodes.iter().enumerate() {
-            // After this round it has had so many turns, in whole average weights.
+            // The number of entries that the node has earned by the end of this round.
             let turns = round * u64::from(node.weight) * nodes.len() as u64 / weights;
             while taken[place] < turns {
                 taken[place] += 1;
@@ -146,7 +146,7 @@ proptest! {
         prop_assert_eq!(offers(position), offers(end));
         prop_assert_eq!(offers(end)[0], table.owner(Key::new(Key::at(end).hash() | 0xffff_ffff)));
         if let Some(next) = end.checked_add(1) {
-            // The next piece begins with the next entry.
+            // The next range starts at the next entry.
             let mut expected = offers(end);
             expected.rotate_left(1);
             prop_assert_eq!(offers(next), expected);
@@ -162,7 +162,7 @@ fn model_notices_another_order_of_turns() {
     assert_ne!(table.table(), in_turns(&nodes, 300));
 }
 
-/// Envoy's tables have as many entries as somebody configured, and hosts beyond that number get nothing.
+/// Envoy's tables have a configured length, and hosts beyond that number get no entries.
 #[test]
 fn more_nodes_than_entries_are_refused() {
     let nodes = alike(0..11);
@@ -197,7 +197,7 @@ fn length_depends_on_the_memory_alone() {
     assert!(moved < 300, "{moved} of 10,000 keys moved");
 }
 
-/// How many entries change for each that the leaving node had, in tenths and over ten nodes.
+/// The entries that change per entry of the leaving node, in tenths, averaged over ten nodes.
 fn movement(nodes: u16, entries: usize) -> usize {
     let old = build(&alike(0..nodes), entries).expect("the table is long enough");
     let (mut changed, mut had) = (0, 0);
@@ -229,7 +229,7 @@ fn movement_is_as_documented() {
     assert_eq!(measured, [[12, 11, 10], [27, 14, 16], [67, 31, 0]]);
 }
 
-/// A number of entries that can be divided by many others is as good as a prime one.
+/// A length with many divisors works as well as a prime one.
 #[test]
 fn length_need_not_be_prime() {
     let (prime, smooth) = (movement(100, 30_029), movement(100, 30_030));

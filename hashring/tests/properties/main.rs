@@ -1,4 +1,4 @@
-//! The crate against models that are naive on purpose, and against the vectors of others.
+//! Property tests against naive models, and against the test vectors of other programs.
 
 mod anchor;
 mod balance;

@@ -1,4 +1,4 @@
-//! Migrations: the machine on its own, and a store that is used while its data moves.
+//! `Migration` on its own, and in a store that serves clients while its data moves.
 
 mod cluster;
 mod copies;
@@ -18,7 +18,7 @@ fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// 10 units a second, 100 positions a piece, a minute after a failure.
+/// 10 units per second, 100 positions per chunk, and a retry delay of a minute.
 fn pace() -> Pace {
     Pace {
         rate: NonZeroU64::new(10).unwrap(),
@@ -64,12 +64,12 @@ fn pieces_are_bounded_and_no_more_than_allowed_are_on_their_way() {
 fn the_next_piece_waits_until_the_last_is_paid_for() {
     let mut migration = Migration::<_, _, 1>::new(plan(), pace());
     let first = migration.poll_piece(seconds(100)).unwrap();
-    // 50 units at 10 a second: 5 seconds from when it began, of which 2 have passed.
+    // 50 units at 10 per second take 5 s from the start of the copy, of which 2 have passed.
     migration.handle_moved(seconds(102), first, 50);
     assert_eq!(migration.poll_timeout(), Some(seconds(105)));
     assert_eq!(migration.poll_piece(seconds(104)), None);
     let second = migration.poll_piece(seconds(105)).unwrap();
-    // It took longer than it cost: no wait, and nothing is saved up for later.
+    // This copy took longer than the rate requires, so there is no wait, and no credit is saved.
     migration.handle_moved(seconds(200), second, 50);
     assert_eq!(migration.poll_timeout(), Some(seconds(110)));
     assert!(migration.poll_piece(seconds(200)).is_some());
@@ -161,7 +161,7 @@ fn time_that_runs_back_counts_as_the_latest_seen() {
     let mut migration = Migration::<_, _, 1>::new(plan(), pace());
     let first = migration.poll_piece(seconds(100)).unwrap();
     migration.handle_failed(seconds(1), first);
-    // So far back, it asks for a second reading. The pause still counts from the latest.
+    // A reading this far back asks for a second one. The delay still counts from the latest time.
     assert_eq!(migration.poll_timeout(), Some(Duration::from_millis(1_001)));
     assert_eq!(migration.poll_piece(seconds(95)), None);
     assert_eq!(migration.poll_timeout(), Some(seconds(160)));
@@ -176,7 +176,7 @@ fn reading_far_ahead_does_not_stop_the_migration() {
     assert_eq!(migration.poll_piece(seconds(1)), None);
     assert_eq!(migration.poll_piece(seconds(2)), None);
     assert_eq!(migration.poll_timeout(), Some(seconds(62)));
-    // Both pieces are paid for from the corrected time: 5 s and 100 s.
+    // Both chunks are charged from the corrected time: 5 s and 100 s.
     migration.handle_moved(seconds(3), late, 1_000);
     assert_eq!(migration.poll_timeout(), Some(seconds(107)));
     assert_eq!(migration.poll_piece(seconds(107)), Some(failed));
@@ -281,7 +281,7 @@ fn a_migration_that_was_stopped_is_a_placement_to_go_on_from() {
     assert!(midway.nodes().eq([1, 2, 3]));
     assert_eq!(midway.offers(Key::at(1000)).next(), Some(3));
 
-    // Back to where it began: only what had moved has to move back.
+    // Returning to the old placement moves back only what had moved.
     let (old, _) = midway.clone().into_parts();
     let back = Move {
         from: 3,
@@ -311,7 +311,7 @@ fn run<const K: usize>(seed: u64, routers: usize, fault: Fault) -> Result<Seen, 
     Ok(cluster.seen)
 }
 
-/// Of each key there are `K` copies.
+/// Runs the simulation with `K` copies of each key.
 fn no_acknowledged_write_is_lost<const K: usize>() {
     let mut all = Seen::default();
     for seed in harness::soak::seeds(0..SEEDS) {

@@ -1,4 +1,4 @@
-//! `Partitions` filled by bids, against plain counting.
+//! `Partitions`, filled by rendezvous hashing, against plain counting.
 
 mod bids;
 
@@ -38,7 +38,7 @@ fn load<B>(table: &Table<B>, node: u16) -> u128 {
     table.partitions_of(node).count() as u128
 }
 
-/// The bound of a node, by the formula as it stands in the documentation.
+/// A node's bound, by the formula in the documentation.
 fn bound(node: Weighted<u16>, nodes: &[Weighted<u16>], excess: u16, partitions: usize) -> u128 {
     let weights: u128 = nodes.iter().map(|node| u128::from(node.weight)).sum();
     let all = partitions as u128 * (100 + u128::from(excess)) * u128::from(node.weight);
@@ -60,7 +60,8 @@ fn excess() -> impl Strategy<Value = u16> {
 }
 
 proptest! {
-    /// The formula of [Mirrokni18], with weights, holds exactly. Another crate panics with "not enough room" here.
+    /// The formula of [Mirrokni18], with weights, holds exactly. Another crate panics with "not
+    /// enough room" here.
     #[test]
     fn no_node_has_more_than_its_bound(nodes in nodes(), excess in excess(), partitions in 1_usize..300) {
         let table = bounded(&nodes, excess, partitions).expect("there is always room");
@@ -156,7 +157,7 @@ proptest! {
     }
 }
 
-/// Without the bound somebody has more, so that the test above can fail.
+/// Without the bound some node exceeds it, which shows that the test above can fail.
 #[test]
 fn plain_table_breaks_the_bound() {
     let nodes = alike(0..10);
@@ -193,7 +194,7 @@ fn node_that_the_source_does_not_know_gets_what_is_left() {
     assert_eq!(table.owners(), [1, 1, 1, 2, 2, 2, 3, 3, 3]);
 }
 
-/// The keys of one half are all in the same half.
+/// Without rehashing, the keys of one half all fall into the same half again.
 #[test]
 fn key_that_is_placed_twice_needs_a_further_draw() {
     let halves = Partitions::stored([1_u8, 2]).expect("it is not empty");
@@ -250,7 +251,8 @@ fn list_that_makes_no_sense_is_refused() {
     );
 }
 
-/// What changes hands for each partition that the leaving node had, and the peak of the load, both in hundredths.
+/// The partitions that move per partition of the leaving node, and the peak load, both in
+/// hundredths.
 fn movement(nodes: u16, partitions: usize, excess: Option<u16>) -> (u128, u128) {
     let table = |nodes: &[Weighted<u16>]| match excess {
         Some(excess) => bounded(nodes, excess, partitions),

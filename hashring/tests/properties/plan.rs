@@ -1,4 +1,4 @@
-//! The plan against asking for every position.
+//! `Plan` against a lookup of every position.
 
 pub(crate) mod toy;
 
@@ -13,7 +13,8 @@ use proptest::prelude::*;
 use crate::laws;
 use toy::Toy;
 
-/// Every position near a border of a toy, and one in the wide middle for all that lie there. With how many each stands for.
+/// Every position near a boundary of the test placements, and one for the whole middle, each with
+/// the number of positions that it stands for.
 fn positions() -> impl Iterator<Item = (u32, u64)> {
     let middle = u64::from(u32::MAX) + 1 - 64 - 8;
     let last = (u32::MAX - 7..=u32::MAX).map(|position| (position, 1));
@@ -23,7 +24,7 @@ fn positions() -> impl Iterator<Item = (u32, u64)> {
         .chain(last)
 }
 
-/// The first `K` different nodes.
+/// The first `K` distinct offers.
 fn owners<const K: usize>(toy: &Toy, position: u32) -> Vec<u8> {
     let mut owners = Vec::new();
     for node in toy.offers(Key::at(position)) {
@@ -34,7 +35,7 @@ fn owners<const K: usize>(toy: &Toy, position: u32) -> Vec<u8> {
     owners
 }
 
-/// What changes hands at each position, asked one by one.
+/// The changes of owner, by looking up each position.
 fn differences(old: &Toy, new: &Toy) -> Vec<(u32, u8, u8)> {
     let owners = positions().map(|(position, _)| {
         let key = Key::at(position);
@@ -43,7 +44,7 @@ fn differences(old: &Toy, new: &Toy) -> Vec<(u32, u8, u8)> {
     owners.filter(|(_, from, to)| from != to).collect()
 }
 
-/// The same, as the plan tells it.
+/// The changes of owner according to the plan.
 fn planned(old: &Toy, new: &Toy) -> Vec<(u32, u8, u8)> {
     let moves: Vec<_> = Plan::new(old, new).moves().collect();
     let at = |position| {
@@ -56,7 +57,7 @@ fn planned(old: &Toy, new: &Toy) -> Vec<(u32, u8, u8)> {
     positions().flat_map(|(position, _)| at(position)).collect()
 }
 
-/// How many positions each node gains, summed: asked one by one.
+/// The total of the nodes' net gains, by looking up each position.
 fn gains<const K: usize>(old: &Toy, new: &Toy) -> u64 {
     let mut balance = BTreeMap::<u8, i64>::new();
     for (position, count) in positions() {
@@ -147,7 +148,8 @@ proptest! {
         prop_assert_eq!(leaving.moved(), leaving.least());
         prop_assert_eq!(leaving.moved(), joining.moved());
 
-        // With three copies each move passes on one place: to the newcomer, and from the leaver.
+        // With three copies, each move transfers one replica, to the joining node or from the
+        // leaving one.
         let joining = joining.copies::<3>();
         prop_assert!(joining.moves().all(|moving| moving.to == newcomer));
         prop_assert_eq!(joining.moved(), joining.least());
@@ -195,7 +197,7 @@ fn a_border_that_is_off_by_one_is_noticed() {
 
 #[test]
 fn moving_in_vain_shows_in_the_numbers() {
-    // Two nodes swap halves: everything moves, and nobody has more than before.
+    // Two nodes swap halves: everything moves, and no node gains anything.
     let old = Toy::new([(u32::MAX / 2, 1), (u32::MAX, 2)]);
     let new = Toy::new([(u32::MAX / 2, 2), (u32::MAX, 1)]);
     let plan = Plan::new(&old, &new);
@@ -205,7 +207,8 @@ fn moving_in_vain_shows_in_the_numbers() {
 
 #[test]
 fn who_gives_its_place_up_is_the_source() {
-    // Node 4 takes the place of 1; 2 and 3 stay. A write that only 1 and 2 acknowledged is on two of three afterwards.
+    // Node 4 replaces node 1. A write that only 1 and 2 acknowledged must still be on two nodes
+    // afterwards.
     let old = Toy {
         pieces: vec![(u32::MAX, vec![3, 1, 2])],
     };
@@ -225,7 +228,7 @@ fn who_gives_its_place_up_is_the_source() {
     assert!(plan.moves().eq([moving]));
     assert!(plan.drops().eq([(positions, 1)]));
 
-    // It is dead: the others have the data too.
+    // If node 1 is dead, the others have the data too.
     let source = plan.sources(moving).find(|node| *node != 1);
     assert_eq!(source, Some(3));
 }
@@ -242,7 +245,7 @@ fn a_cluster_that_is_too_small_for_its_copies_drops_nothing_when_it_grows() {
 
 #[test]
 fn copies_can_be_kept_apart() {
-    // The tens are the zones.
+    // A node's zone is its tens digit.
     let old = Toy::ring(&[11, 12, 21, 22], 16);
     let new = Toy::ring(&[11, 12, 13, 21, 22], 16);
     let apart = |ring: &&Toy, key: Key, slots: &mut [u8; 2]| {
@@ -285,7 +288,7 @@ fn shares_are_rounded_to_the_nearest() {
     assert_eq!(none.share().positions(), 0);
 }
 
-/// Says of its last piece that it ends before it begins.
+/// A faulty placement whose last range ends before it starts.
 struct Backwards;
 
 impl Placement for Backwards {

@@ -1,4 +1,4 @@
-//! Bids: who wins does not depend on the list, and nobody else's keys move.
+//! Rendezvous hashing: balance, independence of the list's order, and minimal movement.
 
 use hashring::{
     Identifier, Key, Placement, Refused, Weighted,
@@ -19,7 +19,7 @@ fn weighted(nodes: &[(u64, u32)]) -> WeightedRendezvous<u64, Vec<Weighted<u64>>>
     WeightedRendezvous::new(nodes.collect()).expect("nodes are good")
 }
 
-/// How far loads are from these shares, in standard deviations of what chance would do.
+/// The chi-squared statistic against these shares, in standard deviations from its mean.
 fn surprise<P: Placement>(placement: &P, count: u64, weight: impl Fn(P::Node) -> u32) -> f64 {
     let loads = loads(placement, count);
     let total: f64 = placement.nodes().map(|node| f64::from(weight(node))).sum();
@@ -37,7 +37,8 @@ fn busiest_of_ten_is_no_busier_than_chance_makes_it() {
     assert!(peak(&equal(&[1u8, 2, 3, 4, 5, 6, 7, 8, 9, 10]), 1_000_000) < 1.01);
 }
 
-/// A multiplication less and the low bits of an identifier alone would be heard: those that differ only at the top fail.
+/// With one multiplication fewer, only an identifier's low bits would matter, and the patterns in
+/// the high bits would fail.
 #[test]
 fn identifiers_with_a_pattern_are_as_good_as_any() {
     let patterns: [fn(u64) -> u64; 7] = [
@@ -143,7 +144,7 @@ proptest! {
         prop_assert!(moved(&weighted(&same), &equal(&nodes), 500).is_empty());
     }
 
-    /// Who is offered after the first is who would be the first without those before.
+    /// Each offer is the node that would own the key without the earlier offers.
     #[test]
     fn offers_are_the_owners_as_nodes_leave(
         mut nodes in btree_map(any::<u64>(), 1u32..20, 1..12).prop_map(|nodes| nodes.into_iter().collect::<Vec<_>>()),

@@ -1,4 +1,4 @@
-//! Preference lists against every other choice, in small clusters.
+//! Preference lists against a brute-force search, in small clusters.
 
 use std::cell::Cell;
 use std::cmp::Reverse;
@@ -9,7 +9,7 @@ use proptest::prelude::*;
 
 use crate::laws::keys;
 
-/// Rendezvous hashing in the fewest words: the nodes by a draw for each.
+/// A naive rendezvous placement.
 pub(crate) struct Naive(pub(crate) Vec<u16>);
 
 impl Naive {
@@ -40,7 +40,7 @@ impl Placement for Naive {
     }
 }
 
-/// The same with the offers that a placement makes by itself, in which nodes come again.
+/// The same with the default `offers`, in which nodes repeat.
 struct Repeating(Naive);
 
 impl Placement for Repeating {
@@ -58,7 +58,7 @@ impl Placement for Repeating {
 
 type Place = [u32; 2];
 
-/// Up to eight nodes, numbered from 0, and where each is.
+/// The zones and racks of up to eight nodes, which are numbered from 0.
 fn places() -> impl Strategy<Value = Vec<Place>> {
     prop::collection::vec([0..4_u32, 0..3_u32], 1..=8)
 }
@@ -92,7 +92,7 @@ fn pairs(nodes: &[u16], places: &[Place]) -> (usize, usize) {
     (zone, rack)
 }
 
-/// The fewest pairs that any choice of so many nodes has.
+/// The fewest pairs of any choice of `replicas` nodes.
 fn fewest_pairs(places: &[Place], replicas: usize) -> (usize, usize) {
     let chosen = |set: u32| {
         let nodes = (0..).take(places.len());
@@ -149,7 +149,7 @@ proptest! {
         prop_assert_eq!(preferred(&nodes, key, &places, replicas), preferred(&backwards, key, &places, replicas));
     }
 
-    /// Whoever leaves for good costs each key one copy at most.
+    /// Removing a node replaces at most one replica of each key.
     #[test]
     fn a_node_that_leaves_is_replaced_by_one(places in places(), key: u64, replicas in 1..=7_usize, gone in 0..8_u16) {
         let (key, nodes) = (Key::new(key), everybody(&places));
@@ -189,12 +189,12 @@ proptest! {
         prop_assert!(named.iter().all(|by| is_up(*by) && !list.contains(by)));
         named.sort_unstable();
         named.dedup();
-        // Nobody acts twice, and there is no stand-in only if nobody is left.
+        // No fallback is used twice, and one is missing only if no node is left.
         let able = nodes.0.iter().filter(|node| is_up(**node) && !list.contains(node)).count();
         prop_assert_eq!(named.len(), able.min(stand_ins.len()));
     }
 
-    /// Who acts for a node does not depend on whether those after it in the list are up.
+    /// A node's fallback does not depend on whether later nodes in the list are up.
     #[test]
     fn a_second_failure_leaves_the_first_stand_in(places in places(), key: u64, first in 0..3_usize, second in 0..3_usize) {
         prop_assume!(first < second && second < places.len().min(3));
@@ -225,7 +225,7 @@ proptest! {
     }
 }
 
-/// The check of the spread is one: the next nodes in line do not pass it.
+/// Shows that the check of the spread can fail: simply taking the next offers does not pass it.
 #[test]
 fn the_next_nodes_in_line_share_a_zone_sooner_or_later() {
     let places = [[0, 0], [0, 1], [1, 0], [1, 1], [2, 0], [2, 1]];
@@ -255,7 +255,7 @@ fn without_places_the_offers_are_taken_as_they_come() {
     }
 }
 
-/// Also if it is not asked who acts for the others.
+/// This holds even if `acting` is shorter than the list.
 #[test]
 fn who_has_a_copy_already_is_no_stand_in() {
     let nodes = Naive((0..4).collect());
@@ -271,7 +271,7 @@ fn who_has_a_copy_already_is_no_stand_in() {
     }
 }
 
-/// Offers every node many times, as a ring does, and counts the offers that were looked at.
+/// Offers every node many times, as a ring does, and counts the offers consumed.
 struct Counted(Naive, Cell<usize>);
 
 const TIMES: usize = 100;
@@ -295,13 +295,13 @@ impl Placement for Counted {
 }
 
 proptest! {
-    /// Where zones are too few the search must not go all round the ring to find out.
+    /// With too few zones, the search must not scan the whole ring to find that out.
     #[test]
     fn few_offers_are_looked_at(places in places(), key: u64, replicas in 0..=9_usize) {
         let nodes = Counted(everybody(&places), Cell::new(0));
         let list = preferred(&nodes, Key::new(key), &places, replicas);
         prop_assert_eq!(&list, &preferred(&nodes.0, Key::new(key), &places, replicas));
-        // Each node comes once in as many offers as there are nodes, and is found after 16 others at the latest.
+        // Each node appears once per round of offers, and is found after at most 16 further ones.
         prop_assert!(nodes.1.get() <= replicas * (16 + 2 * places.len()));
     }
 }

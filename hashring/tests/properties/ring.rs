@@ -1,10 +1,10 @@
-//! `Ring` against a model, and its table with points that no ring has.
+//! `Ring` against a model, and its table with adversarial points.
 
 #[path = "../../src/ring/order.rs"]
 mod order;
 mod points;
 mod rings;
-/// The table is no part of the interface, and a ring cannot give it the worst points.
+/// The table is private, and the worst-case points cannot be reached through a ring.
 #[path = "../../src/ring/table.rs"]
 mod table;
 

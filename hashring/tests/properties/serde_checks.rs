@@ -1,4 +1,4 @@
-//! Values survive `serde`, and what a constructor refuses cannot be read.
+//! Values round-trip through `serde`, and deserialization rejects what a constructor rejects.
 
 use hashring::{Maglev, Partitions, Rendezvous, Weighted, WeightedRendezvous};
 use serde::Serialize;

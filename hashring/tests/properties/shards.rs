@@ -1,4 +1,4 @@
-//! Shards against a tree of borders, and what clients rely on.
+//! `Shards` against a `BTreeMap` of boundaries, and the guarantees that clients rely on.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
@@ -11,7 +11,7 @@ const BORDERS: usize = 5;
 type Owned = (u8, u64);
 type Result = std::result::Result<(), RefusedChange<u8>>;
 
-/// The owner and the generation from each border on; `None` is below all keys.
+/// The owner and the generation from each boundary on. `None` is below all keys.
 struct Model(BTreeMap<Option<u64>, Owned>);
 
 impl Model {
@@ -92,7 +92,7 @@ enum Change {
     Assign(u64, u8),
 }
 
-/// Changes, one in eight for a generation that was never or is no more.
+/// Random changes, of which one in eight has the wrong generation.
 fn changes() -> impl Strategy<Value = Vec<(Change, bool)>> {
     let key = || (1..13_u64).prop_map(|key| key * 2);
     let change = prop_oneof![
@@ -134,7 +134,7 @@ proptest! {
     fn changes_do_what_they_do_to_a_tree(changes in changes()) {
         let mut shards = Shards::new(0);
         let mut model = Model(BTreeMap::from([(None, (0, 0))]));
-        // What a client knew of a key when it had this generation.
+        // The shard that a client saw for each key and generation.
         let mut known: HashMap<(u64, u64), Shard<u64, u8>> = HashMap::new();
         for (change, stale) in changes {
             let before = list(&shards);
@@ -154,7 +154,8 @@ proptest! {
         prop_assert_eq!(Shards::restore(list(&shards)), Ok(shards));
     }
 
-    /// Borders and bounds are even, so that there is a key between any two of them, and one before.
+    /// Boundaries and bounds are even, so that there is a key between any two of them, and one
+    /// before.
     #[test]
     fn a_scan_asks_whoever_has_a_key_of_the_range(changes in changes(), start: Option<(bool, u8)>, end: Option<(bool, u8)>) {
         let mut shards = Shards::new(0);

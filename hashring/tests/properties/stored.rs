@@ -1,4 +1,4 @@
-//! Tables that the first release saved: they are restored whole, and give the owners that they gave.
+//! Tables that the first release saved must restore completely and give the same owners.
 //!
 //! `tests/specimens/README.md` says how they were made. They never change.
 
@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 const SPECIMENS: &str = include_str!("../specimens/tables.txt");
 const POINTS: NonZeroU16 = NonZeroU16::new(5).expect("not zero");
 
-/// What was saved, by name, in bytes of postcard; and what the code saves of the same tables.
+/// The stored fixtures by name, in postcard, and the current encodings of the same tables.
 struct Shelf {
     stored: BTreeMap<&'static str, Vec<u8>>,
     made: Vec<String>,
@@ -37,7 +37,8 @@ impl Shelf {
         }
     }
 
-    /// What was saved under this name, which has to be what is saved today; without specimens, the latter.
+    /// Returns the named fixture, after checking that it equals `today`. Returns `today` if there
+    /// is none.
     fn take<T: Serialize + DeserializeOwned + PartialEq + Debug>(
         &mut self,
         name: &str,
@@ -56,7 +57,7 @@ impl Shelf {
         restored
     }
 
-    /// The owners of the first 32 keys are those of the day on which the table was saved.
+    /// Checks that the first 32 keys have the same owners as when the table was saved.
     fn compare(&mut self, name: &str, table: &impl Placement<Node = u16>) {
         let keys: [u64; 32] = core::array::from_fn(|key| key as u64);
         let owners = keys.map(|key| table.owner(Key::number(key)));
@@ -73,7 +74,7 @@ impl Shelf {
     }
 }
 
-/// Nodes that came and went: the order in which they did decides about the keys.
+/// A table after several changes, whose order determines the owners.
 fn anchor() -> Anchor<u16, [Place<u16>; 8]> {
     let mut nodes = Anchor::new([Place::unused(0); 8], &[10, 20, 30, 40, 500]).expect("room");
     for (index, change) in [

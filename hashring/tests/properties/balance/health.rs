@@ -1,4 +1,4 @@
-//! Who is left out, for how long, and that somebody is always asked.
+//! Ejection, its duration, and the fallback when all nodes are ejected.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use hashring::balance::{Caution, InFlight, Least, Outcome, Policy, RoundRobin};
 use super::simulation::{Scenario, Server, run};
 use super::{Balance, KEY, balance, count, millis, pick, picks};
 
-/// Node 0 fails until `now` passes by; the others answer. How many requests it got.
+/// Sends requests at `now`, which node 0 fails and the others answer. Returns how many node 0 got.
 fn fail<P: Policy<u8>>(balance: &mut Balance<P>, now: Duration, requests: usize) -> usize {
     let mut failures = 0;
     for _ in 0..requests {
@@ -22,7 +22,7 @@ fn fail<P: Policy<u8>>(balance: &mut Balance<P>, now: Duration, requests: usize)
     failures
 }
 
-/// The trap: whoever fails at once has nothing in flight, and is the least loaded of all.
+/// A node that fails fast has nothing in flight, and so looks like the least loaded one.
 #[test]
 fn least_connections_do_not_flood_a_node_that_fails_at_once() {
     let flood = |caution| {
@@ -92,7 +92,7 @@ fn ejection_comes_after_failures_in_a_row_and_doubles() {
             "one failure is enough after {seconds} s"
         );
     }
-    // A success, and it starts from the beginning.
+    // A success resets the failure count and the ejection time.
     now += millis(16_000);
     assert_eq!(count(&picks(&mut balance, now, 10), 0), 5);
     assert_eq!(fail(&mut balance, now, 100), 5);

@@ -1,4 +1,4 @@
-//! `PeakLatency` against the formula in floating point, and what it is for.
+//! `PeakLatency` against its formula in floating point, and its avoidance of slow nodes.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ fn estimate(balance: &Latencies) -> f64 {
         .map_or(0.0, |time| time.as_secs_f64())
 }
 
-/// Two nodes of which 0 is slow and has been left alone for `idle`.
+/// Two nodes, of which node 0 is slow and has been idle for `idle`.
 fn one_is_slow(idle: Duration) -> (Latencies, Duration) {
     let (mut balance, mut now) = (latencies(2), Duration::ZERO);
     assert_eq!(answer(&mut balance, &mut now, millis(500)), 0);
@@ -48,7 +48,7 @@ fn slow_node_is_left_at_once_and_tried_again_by_one_request() {
     let nodes: Vec<u8> = (0..20).map(|_| pick(&mut balance, now).node()).collect();
     assert_eq!(count(&nodes, 0), 0);
 
-    // The other one is busy all the time, so that only the estimate of the slow one fades.
+    // Keep the other node busy, so that only the slow node's estimate decays.
     let (mut balance, now) = one_is_slow(Duration::ZERO);
     let _busy = pick(&mut balance, now);
     let nodes: Vec<u8> = (0..20)
@@ -84,7 +84,7 @@ fn node_that_becomes_slow_is_left() {
     assert!(before > 700 && after < 30, "{before} {after}");
     let (before, after) = late(&scenario, |seed| TwoChoices::new(latency, seed));
     assert!(before > 700 && after < 60, "{before} {after}");
-    // Requests in flight alone tell it later and keep trying.
+    // The count of requests in flight alone reacts later, and keeps sending to the slow node.
     let (_, after) = late(&scenario, |seed| TwoChoices::new(InFlight, seed));
     assert!(after > 80, "{after}");
 }
@@ -102,7 +102,8 @@ fn fast_failure_does_not_make_a_node_look_fast() {
 }
 
 proptest! {
-    /// A slower answer is the estimate; a faster one pulls it down by what has faded since, within 0.3%.
+    /// A slower response replaces the estimate. A faster one lowers it by the decay since the last,
+    /// within 0.3 %.
     #[test]
     fn estimate_is_that_of_the_formula(steps in prop::collection::vec((0u64..5_000_000_000, 1u64..100_000_000), 1..40)) {
         let (mut balance, mut now) = (latencies(1), Duration::ZERO);
@@ -117,7 +118,7 @@ proptest! {
             learned = now;
             let got = estimate(&balance);
             prop_assert!((got / expected - 1.0).abs() < 0.01, "{} {}", got, expected);
-            // The error of one step, not of all.
+            // Check the error of each step, not the accumulated error.
             expected = got;
         }
     }

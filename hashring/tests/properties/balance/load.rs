@@ -1,4 +1,4 @@
-//! Policies that look at what is in flight.
+//! Policies that use the number of requests in flight.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use super::simulation::Random;
 use super::{Highest, KEY, balance, pick};
 
-/// The busiest of 100 nodes after 1000 requests that all last.
+/// The load of the busiest of 100 nodes after 1,000 requests that never end.
 fn busiest<P: Policy<u8>>(policy: P) -> u32 {
     let mut balance = Balancer::<u8, P, 100>::new(policy, Caution::NONE);
     for node in 0..100 {
@@ -85,7 +85,7 @@ fn bounded_load_keeps_a_key_at_its_owner_while_there_is_room() {
     }
 }
 
-/// What happens to a set of nodes: a request for a key, the end of a request, or a node that closes or opens.
+/// A request for a key, the end of a request, or the suspension or resumption of a node.
 type Event = (u8, u64);
 
 fn events() -> impl Strategy<Value = Vec<Event>> {
@@ -112,7 +112,8 @@ proptest! {
         }
     }
 
-    /// With the caps of the paper in floating point: the share of all requests and the new one, and the excess, rounded up.
+    /// The paper's limit: the node's share of all requests, including the new one, plus the excess,
+    /// rounded up.
     #[test]
     fn bounded_load_is_never_exceeded_and_somebody_has_room(
         weights in prop::collection::vec(1u32..9, 1..10),

@@ -1,4 +1,4 @@
-//! Nodes come and go while requests are on their way, with every policy.
+//! Membership changes while requests are in flight, with every policy.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -97,7 +97,7 @@ fn refused_changes_change_nothing() {
     for node in [1, 2] {
         balance.insert(node, Duration::ZERO).expect("there is room");
     }
-    // Not even the latest time seen.
+    // A failed call does not even advance the latest time.
     let (before, now) = (format!("{balance:?}"), millis(9));
     assert_eq!(balance.insert(3, now), Err(Refused::NoRoom { needed: 3 }));
     assert_eq!(balance.insert(1, now), Err(Refused::Duplicate(1)));
@@ -113,13 +113,13 @@ fn refused_changes_change_nothing() {
     assert_eq!(format!("{balance:?}"), before);
 }
 
-/// Does what the events say, and counts along.
+/// Replays the events, and checks the counts of requests in flight against a model.
 fn live<P: Policy<u8>>(policy: P, events: &[(u8, u8, u64)]) {
     let mut balance: Balance<P> = balance(policy, Caution::default(), &[]);
     let mut in_flight = BTreeMap::new();
     let mut sent = Vec::new();
     for (id, (kind, node, number)) in events.iter().enumerate() {
-        // Runs back at times.
+        // The time sometimes goes back.
         let now = millis(*number);
         match kind {
             0 => {

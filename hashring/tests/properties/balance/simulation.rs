@@ -1,4 +1,5 @@
-//! Nodes that serve one request after the other, in virtual time. The generic user of [`Policy`].
+//! A queueing simulation in virtual time for any [`Policy`]. Each node serves one request at a
+//! time.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
@@ -15,11 +16,11 @@ const SERVICE_MICROS: u64 = 10_000;
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Server {
     Healthy,
-    /// Takes so many times as long.
+    /// Slower by this factor.
     Slow(u64),
-    /// Is like the others at first, and takes so many times as long from the middle on.
+    /// Healthy for the first half of the run, and then slower by this factor.
     BecomesSlow(u64),
-    /// Says no at once.
+    /// Fails every request at once.
     Fails,
 }
 
@@ -27,16 +28,16 @@ pub(super) enum Server {
 pub(super) struct Scenario {
     pub(super) servers: Vec<Server>,
     pub(super) weights: Vec<u32>,
-    /// How many balancers, which do not know of each other, share the requests.
+    /// The number of independent balancers that share the requests.
     pub(super) balancers: usize,
     pub(super) requests: u64,
-    /// From one request to the next, on average.
+    /// The mean time between requests.
     pub(super) gap_micros: u64,
     pub(super) caution: Caution,
 }
 
 impl Scenario {
-    /// Ten nodes of which each is busy for 80% of the time if all get the same.
+    /// Ten nodes at 80 % utilisation if the load is even.
     pub(super) fn ten() -> Self {
         Self {
             servers: vec![Server::Healthy; 10],
@@ -48,28 +49,29 @@ impl Scenario {
         }
     }
 
-    /// The first node is `server`.
+    /// Replaces the first node with `server`.
     pub(super) fn with_first(mut self, server: Server) -> Self {
         self.servers[0] = server;
         self
     }
 }
 
-/// What became of the requests.
+/// The results of a run.
 #[derive(Default)]
 pub(super) struct Report {
     pub(super) latencies: Vec<u64>,
     pub(super) failed: u64,
-    /// How many went to the node that had the same key before, of how many with a key that was seen before.
+    /// The requests that went to the same node as their key's previous one, and all requests for
+    /// repeated keys.
     pub(super) kept: (u64, u64),
-    /// How many each node got in the first half and in the second.
+    /// The requests of each node in the first and in the second half of the run.
     pub(super) shares: [BTreeMap<u8, u64>; 2],
-    /// The most that ever waited at one node.
+    /// The longest queue at any node.
     pub(super) queue_max: usize,
 }
 
 impl Report {
-    /// So many of a thousand answers came within this time.
+    /// The latency at this quantile, given in thousandths.
     pub(super) fn within(&self, of_thousand: usize) -> Duration {
         let mut latencies = self.latencies.clone();
         latencies.sort_unstable();
@@ -85,14 +87,14 @@ impl Report {
     }
 }
 
-/// A request at a server, and when it came.
+/// A request at a server, with its arrival time.
 struct Job {
     balancer: usize,
     request: Request<u8>,
     came: u64,
 }
 
-/// Everything that is drawn is drawn from here.
+/// The simulation's only source of randomness.
 struct Dice(u64);
 
 impl Dice {
@@ -101,7 +103,7 @@ impl Dice {
         hash::mix64(hash::mix64(self.0)) % count
     }
 
-    /// Few keys come often, many seldom.
+    /// A key from a skewed distribution.
     fn key(&mut self) -> Key {
         let width = self.below(11);
         Key::number(self.below(1 << width))
@@ -169,7 +171,7 @@ pub(super) fn run<P: Policy<u8>>(policy: impl Fn(u64) -> P, scenario: &Scenario)
     report
 }
 
-/// From half the mean to one and a half of it.
+/// A service time, uniform between 0.5 and 1.5 times the mean.
 fn service(server: Server, is_late: bool, dice: &mut Dice) -> u64 {
     let usual = SERVICE_MICROS / 2 + dice.below(SERVICE_MICROS);
     match server {
@@ -180,7 +182,7 @@ fn service(server: Server, is_late: bool, dice: &mut Dice) -> u64 {
     }
 }
 
-/// Any open node: what the others have to beat.
+/// Picks a random open node, as the baseline for the other policies.
 pub(super) struct Random(pub(super) u64);
 
 impl<I: Identifier> Policy<I> for Random {

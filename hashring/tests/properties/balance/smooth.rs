@@ -1,4 +1,4 @@
-//! `SmoothRoundRobin` against the textbook, which cannot change its weights.
+//! `SmoothRoundRobin` against the textbook algorithm, which does not handle changing weights.
 
 use std::time::Duration;
 
@@ -61,7 +61,8 @@ fn weights_of_five_one_and_one_are_spread() {
     );
 }
 
-/// The trap: what was owed at weights of 1000 is 1000 picks in a row at weights of 1, unless it shrinks with them.
+/// Without rescaling, credit earned with weights of 1,000 becomes a burst of 1,000 picks with
+/// weights of 1.
 #[test]
 fn weights_change_in_mid_cycle_without_burst() {
     let mut balance = smooth(&[1000, 1000]);
@@ -118,7 +119,8 @@ proptest! {
         }
     }
 
-    /// Whatever has happened, the sum stays 0 and the next picks are shared as the weights say, but for a request or two.
+    /// After any changes, the credits sum to 0, and the next picks follow the weights to within two
+    /// or three requests.
     #[test]
     fn shares_are_right_after_any_changes(
         weights in prop::collection::vec(1u32..1000, 2..8),
@@ -128,7 +130,7 @@ proptest! {
         for (node, weight, count) in changes {
             picks(&mut balance, Duration::ZERO, 1 + count);
             prop_assert_eq!(owed(&balance), 0);
-            // A weight of 0 stands for leaving.
+            // A weight below 300 stands for a removal.
             let is_last = balance.nodes().len() == 1;
             let _ = match weight {
                 0..300 if !is_last => balance.remove(node),

@@ -1,4 +1,4 @@
-//! The table of figures in the documentation of the module is what the simulation says.
+//! Checks the table in the documentation of `balance` against the simulation.
 
 use hashring::balance::{
     BoundedLoad, Caution, InFlight, Latency, Least, Node, PeakLatency, Policy, RoundRobin,
@@ -8,12 +8,10 @@ use hashring::balance::{
 use super::simulation::{Random, Report, Scenario, Server, run};
 use super::{Highest, millis};
 
-/// A line of the table: within how many milliseconds 99 % of the answers came when all nodes are alike, with ten balancers, with
-/// a slow node, and when the weights tell that it is slow; how many requests failed with a node that fails at once; how many
-/// went to the node that had their key before.
+/// One row of the table. The documentation of `balance` explains its columns.
 fn line<P: Policy<u8>>(name: &str, policy: impl Fn(u64) -> P) -> String {
     let late = |report: &Report| match report.within(990).as_millis() {
-        // The queue of a node grows until the end.
+        // Some node's queue grows throughout the run.
         1000.. => "overloaded".to_owned(),
         millis => format!("{millis} ms"),
     };

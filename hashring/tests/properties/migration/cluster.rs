@@ -1,4 +1,4 @@
-//! A small store whose data moves while clients use it: every message on its own, in any order, with failures.
+//! A simulated store whose data moves while clients use it, with reordered messages and failures.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::{NonZeroU32, NonZeroU64};
@@ -10,7 +10,7 @@ use hashring::{Placement, hash};
 
 use super::kept::{KEYS, Kept, RANGE, any_kept, flat, key, roll, shuffle};
 
-/// What is done wrong on purpose.
+/// The planted bugs, each of which breaks one rule of the guarantee.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum Fault {
     Nothing,
@@ -24,7 +24,7 @@ pub(crate) enum Fault {
     ForgetBeforeDropping,
 }
 
-/// What a run has met.
+/// Counters that show which cases a run has reached.
 #[derive(Default, Debug)]
 pub(crate) struct Seen {
     pub(crate) reads_of_two: u32,
@@ -34,7 +34,7 @@ pub(crate) struct Seen {
     pub(crate) stops: u32,
 }
 
-/// What a node has of a key. No value: it was deleted. Version 0: never heard of it.
+/// A node's copy of a key. No value is a tombstone, and version 0 means that it was never written.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
 struct Cell {
     version: u64,
@@ -47,19 +47,19 @@ enum What {
     Read { at_least: u64, found: Cell },
 }
 
-/// A request on its way. It ends when enough nodes of each set have answered.
+/// A request in flight. It completes when a quorum of each set has answered.
 #[derive(Clone, Debug)]
 struct Request {
     key: u32,
     what: What,
     sets: Vec<Vec<u8>>,
-    /// Those that were not asked yet.
+    /// The nodes that it has not reached yet.
     nodes: Vec<u8>,
     answered: Vec<u8>,
     routed: View,
 }
 
-/// Which migration a router knows of, and how far.
+/// The migration that a router knows of, and its progress.
 #[derive(Clone, Copy, PartialEq, PartialOrd, Default, Debug)]
 struct View {
     migration: usize,
@@ -69,22 +69,22 @@ struct View {
 #[derive(Clone, Debug)]
 struct Copier {
     piece: Move<u8>,
-    /// Whom it reads from.
+    /// The nodes that it reads from.
     sources: Vec<u8>,
     told: View,
     keys: Vec<u32>,
     carried: Option<(u32, Cell)>,
 }
 
-/// A store that keeps each key `K` times. More than half of `K` nodes must answer.
+/// A store with `K` copies of each key and majority quorums.
 pub(crate) struct Cluster<const K: usize> {
     dice: u64,
     fault: Fault,
     now: Duration,
     nodes: BTreeMap<(u8, u32), Cell>,
-    /// What clients were told is written: the plain map.
+    /// The model: the last acknowledged write of each key.
     acknowledged: Vec<Cell>,
-    /// The last deletion of each key that was forgotten: nothing older may be found again.
+    /// The version of each key's last discarded tombstone. Nothing older may reappear.
     forgotten: Vec<u64>,
     version: u64,
     routers: Vec<View>,
@@ -93,7 +93,7 @@ pub(crate) struct Cluster<const K: usize> {
     machine: Migration<Kept<K>, Kept<K>, 3, K>,
     saved: Progress,
     copiers: Vec<Copier>,
-    /// Copies of copiers that are gone: they may still arrive.
+    /// Writes of abandoned copiers, which may still arrive.
     late: Vec<(u8, u32, Cell)>,
     pub(crate) seen: Seen,
 }
@@ -107,7 +107,7 @@ fn pace() -> Pace {
 }
 
 impl<const K: usize> Cluster<K> {
-    /// How many nodes must have a write, and how many a read asks.
+    /// The size of the write and read quorums.
     const ENOUGH: usize = K / 2 + 1;
 
     pub(crate) fn new(seed: u64, routers: usize, fault: Fault) -> Self {
@@ -132,7 +132,7 @@ impl<const K: usize> Cluster<K> {
         }
     }
 
-    /// Lets things happen; an error is a read that missed a write.
+    /// Runs random steps. An error is a read that missed an acknowledged write.
     pub(crate) fn run(&mut self, steps: u32) -> Result<(), String> {
         for _ in 0..steps {
             match roll(&mut self.dice, 40) {
@@ -155,7 +155,7 @@ impl<const K: usize> Cluster<K> {
         Ok(())
     }
 
-    /// Without further trouble everything arrives, and the new owners have what the plain map has.
+    /// Runs without faults until the migration completes and the new owners agree with the model.
     pub(crate) fn settle(&mut self) -> Result<(), String> {
         let begun = self.seen.migrations;
         for _ in 0..100_000 {
@@ -173,8 +173,8 @@ impl<const K: usize> Cluster<K> {
         Err(format!("it does not come to an end: {:?}", self.machine))
     }
 
-    /// Whoever asks enough of the owners finds what was acknowledged. What all of them find beyond that has happened too, although
-    /// the client was never told.
+    /// Checks that every quorum of the owners has the acknowledged writes. A newer write that every
+    /// quorum has counts as having happened, although it was never acknowledged.
     fn compare(&mut self, owners: &Kept<K>) -> Result<(), String> {
         for (number, acknowledged) in (0..).zip(&mut self.acknowledged) {
             let owners = owners.holders::<K>(key(number));
@@ -184,7 +184,7 @@ impl<const K: usize> Cluster<K> {
             });
             let mut cells: Vec<Cell> = cells.collect();
             cells.sort_unstable();
-            // At worst the oldest are asked.
+            // The worst quorum consists of the oldest copies.
             let found = cells[Self::ENOUGH - 1];
             let is_back = found.version != 0 && found.version <= self.forgotten[number as usize];
             if found < *acknowledged || is_back {
@@ -195,7 +195,8 @@ impl<const K: usize> Cluster<K> {
         Ok(())
     }
 
-    /// Once each deletion is where it belongs nobody has to remember it: also where a write was enough without that node.
+    /// Discards a tombstone once no node has a value for its key, including nodes that missed the
+    /// deletion.
     fn forget_deletions(&mut self) {
         let cells = self.nodes.iter();
         let mut alive: BTreeSet<u32> = cells
@@ -254,7 +255,7 @@ impl<const K: usize> Cluster<K> {
                 nodes.push(*node);
             }
         }
-        // With this fault they are asked in this order; see `deliver`.
+        // This bug needs the nodes in this order; see `deliver`.
         if self.fault != Fault::ReadNewThenOld {
             shuffle(&mut self.dice, &mut nodes);
         }
@@ -268,7 +269,7 @@ impl<const K: usize> Cluster<K> {
         });
     }
 
-    /// One node takes and answers one request.
+    /// Delivers one request to one node, which answers at once.
     fn deliver(&mut self) -> Result<(), String> {
         if self.requests.is_empty() {
             return Ok(());
@@ -276,7 +277,7 @@ impl<const K: usize> Cluster<K> {
         let index = roll(&mut self.dice, self.requests.len() as u64) as usize;
         let request = &mut self.requests[index];
         let Some(node) = request.nodes.pop() else {
-            // Too few nodes keep this key.
+            // The key has too few holders for a quorum.
             self.requests.swap_remove(index);
             return Ok(());
         };
@@ -326,7 +327,7 @@ impl<const K: usize> Cluster<K> {
         Ok(())
     }
 
-    /// A client gives up: some nodes may have its write, others never get it.
+    /// A client gives up, so that only some nodes may have its write.
     fn give_up(&mut self) {
         self.requests.pop();
     }
@@ -343,7 +344,7 @@ impl<const K: usize> Cluster<K> {
         self.routers[router] = self.view();
     }
 
-    /// Whether everybody follows `told`, and nothing is on its way that was routed before.
+    /// Whether all routers follow `told`, and no request that was routed earlier is in flight.
     fn all_follow(&self, told: View) -> bool {
         let requests = self.requests.iter().map(|request| request.routed);
         let follows = |view: View| {
@@ -372,7 +373,7 @@ impl<const K: usize> Cluster<K> {
         }
     }
 
-    /// The node that leaves, or enough others: if it is dead, or if nobody leaves.
+    /// The node that leaves, or a quorum if it is dead or no node leaves.
     fn sources(&mut self, piece: Move<u8>) -> Vec<u8> {
         let plan = &self.plans[self.plans.len() - 1];
         let all: Vec<u8> = plan.sources(piece).collect();
@@ -449,7 +450,7 @@ impl<const K: usize> Cluster<K> {
         }
     }
 
-    /// All is forgotten but what was saved.
+    /// Restarts the migration from its saved progress.
     fn restart(&mut self) {
         self.seen.restarts += 1;
         self.abandon_all();
@@ -473,7 +474,8 @@ impl<const K: usize> Cluster<K> {
         self.saved = Progress::default();
     }
 
-    /// When all is done and all know: drops what nobody owns, forgets deletions, and begins the next migration.
+    /// Once the migration is done and all routers know: drops unowned data, discards tombstones,
+    /// and starts the next one.
     fn finish(&mut self) -> Result<(), String> {
         let is_quiet = self.requests.is_empty() && self.late.is_empty();
         let all_know = self.routers.iter().all(|view| *view == self.view());

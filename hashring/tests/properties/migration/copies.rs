@@ -1,4 +1,4 @@
-//! Migrations of keys that several nodes keep.
+//! Migrations of keys with several replicas.
 
 use hashring::migration::{Migration, Progress, Route};
 use hashring::plan::{Chosen, Move, Plan, Positions};
@@ -57,7 +57,7 @@ fn positions_have_moved_when_all_their_copies_have() {
     let (old, new) = (vec![1, 2, 3], vec![4, 2, 5]);
     assert_eq!(nodes(&migration, 1000), std::slice::from_ref(&old));
     let first = migration.poll_piece(seconds(0)).expect("a copy");
-    // The second copy is not on its way yet, and has to follow the same rules.
+    // The second replica is not in flight yet, but the same rules already apply to it.
     let both = [old.clone(), new.clone()];
     assert_eq!(nodes(&migration, 1099), both);
     let second = migration.poll_piece(seconds(0)).expect("another copy");
@@ -83,7 +83,7 @@ fn one_piece_at_a_time_is_enough_for_several_copies() {
     assert!(migration.progress().is_done());
 }
 
-/// Of the copies of a position that has not moved nobody knows after a restart which were there.
+/// After a restart it is unknown which replicas of an unfinished range were copied.
 #[test]
 fn a_restart_begins_with_the_first_copy() {
     let mut migration = Migration::<_, _, 2, 3>::new(plan(), pace());
@@ -98,7 +98,7 @@ fn a_restart_begins_with_the_first_copy() {
     assert_eq!(migration.poll_piece(seconds(0)), Some(second));
 }
 
-/// Nothing is copied there, and all that comes after it is.
+/// Such a range needs no copy, and the ranges after it must still be copied.
 #[test]
 fn positions_that_only_lose_a_copy_do_not_end_the_migration() {
     let pieces = |first, second| {
@@ -131,7 +131,7 @@ fn a_migration_of_copies_that_was_stopped_is_where_to_go_on() {
     assert_eq!([1099, 1100].map(at), [vec![4, 2, 5], vec![1, 2, 3]]);
 }
 
-/// Or the next plan would take a newcomer for a node that has the data.
+/// Otherwise the next plan would assume that a new node already has the data.
 #[test]
 fn who_has_no_copy_yet_is_no_holder_where_nodes_are_few() {
     let all = |nodes| Toy {
@@ -145,10 +145,10 @@ fn who_has_no_copy_yet_is_no_holder_where_nodes_are_few() {
     assert_eq!(moves.moves().count(), 1);
 }
 
-/// Or data would be copied from a node that was never given any.
+/// Otherwise data would be copied from a node that never had it.
 #[test]
 fn where_a_rule_finds_no_other_zone_there_are_fewer_copies() {
-    // The tens are the zones.
+    // A node's zone is its tens digit.
     let old = Toy::ring(&[11, 12], 16);
     let new = Toy::ring(&[11, 12, 21], 16);
     let apart = |ring: &&Toy, key: Key, slots: &mut [u8; 2]| {

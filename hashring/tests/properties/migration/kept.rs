@@ -1,15 +1,16 @@
-//! Who keeps which keys in the store of these tests, drawn by dice.
+//! Random replica placements for the simulated store.
 
 use hashring::plan::Chosen;
 use hashring::{Key, Ranged, hash};
 
 use crate::plan::toy::Toy;
 
-/// Each key lies in the middle of one of as many equal ranges.
+/// Each key is in the middle of one of `KEYS` equal ranges.
 pub(super) const KEYS: u32 = 12;
 pub(super) const RANGE: u32 = u32::MAX / KEYS + 1;
 
-/// Who has the copies is said by a toy: only those that it lists, also if there are fewer than `K`.
+/// A placement whose holders are exactly the nodes that its table lists, even if they are fewer
+/// than `K`.
 pub(super) type Kept<const K: usize> = Chosen<Toy, fn(&Toy, Key, &mut [u8; K]), K>;
 
 pub(super) fn key(number: u32) -> Key {
@@ -26,7 +27,7 @@ pub(super) fn kept<const K: usize>(toy: Toy) -> Kept<K> {
     })
 }
 
-/// The same owners without the history.
+/// The same holders as a plain table.
 pub(super) fn flat<const K: usize>(placement: &impl Ranged<Node = u8>) -> Kept<K> {
     let mut pieces = Vec::new();
     let mut next = Some(0);

@@ -1,11 +1,12 @@
-//! The simplest placement that moves nothing without need.
+//! A naive rendezvous placement, which moves only the keys that it must.
 
 use std::cmp::Reverse;
 use std::iter;
 
 use hashring::{Key, Placement, basis, hash};
 
-/// Each node bids for the key, and the highest bid wins; the others follow in the order of their bids.
+/// Each node bids for the key, and the highest bid wins; the others follow in the order of their
+/// bids.
 pub(crate) struct Bids(pub(crate) Vec<u16>);
 
 type Bid = (u64, Reverse<u16>);

@@ -1,4 +1,4 @@
-//! A placement that says what the test wants.
+//! A placement with explicitly listed ranges and owners.
 
 use std::collections::BTreeSet;
 use std::iter;
@@ -6,14 +6,15 @@ use std::iter;
 use hashring::{Key, Placement, Ranged, basis, hash};
 use proptest::prelude::*;
 
-/// The last position of each piece and who is offered there, the owner first. The last piece ends at the last position.
+/// The last position of each range and its offers, starting with the owner. The last range ends at
+/// `u32::MAX`.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Toy {
     pub(crate) pieces: Vec<(u32, Vec<u8>)>,
 }
 
 impl Toy {
-    /// Each piece belongs to one node.
+    /// Each range belongs to one node.
     pub(crate) fn new(pieces: impl IntoIterator<Item = (u32, u8)>) -> Self {
         let pieces = pieces.into_iter().map(|(end, node)| (end, vec![node]));
         Self {
@@ -21,7 +22,7 @@ impl Toy {
         }
     }
 
-    /// A consistent ring: each node has `points`, and whoever has the next point has the key.
+    /// A consistent-hashing ring with `points` points per node.
     pub(crate) fn ring(nodes: &[u8], points: u64) -> Self {
         let mut ends: Vec<(u32, u8)> = nodes
             .iter()
@@ -47,7 +48,7 @@ impl Toy {
         }
     }
 
-    /// Any owners, with all borders among the first 60 positions and the last 4.
+    /// Random owners, with all boundaries among the first 60 positions and the last 4.
     pub(crate) fn any() -> impl Strategy<Value = Self> {
         let ends =
             prop::collection::btree_set(prop_oneof![0_u32..60, u32::MAX - 4..u32::MAX], 0..12);

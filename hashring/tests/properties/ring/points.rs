@@ -1,4 +1,4 @@
-//! The table of points against a set of them that is searched from the beginning.
+//! The table of points against a sorted set with linear search.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -23,14 +23,14 @@ fn hash(table: &Table<u8, Slots>) -> u64 {
     state.finish()
 }
 
-/// The points from `position` on, once round.
+/// All points, clockwise from `position`.
 fn round(model: &BTreeSet<Point<u8>>, position: u32) -> Vec<Point<u8>> {
     let after = model.iter().filter(|point| point.position >= position);
     let before = model.iter().filter(|point| point.position < position);
     after.chain(before).copied().collect()
 }
 
-/// Asks everything about the positions of the points, those beside them, and the ends.
+/// Checks all queries at and next to each point, and at both ends of the ring.
 fn check(table: &Table<u8, Slots>, model: &BTreeSet<Point<u8>>) -> Result<(), TestCaseError> {
     prop_assert_eq!(table.len(), model.len());
     prop_assert!(table.points().eq(model.iter().copied()));
@@ -60,7 +60,7 @@ fn check(table: &Table<u8, Slots>, model: &BTreeSet<Point<u8>>) -> Result<(), Te
     Ok(())
 }
 
-/// Few positions, so that many points meet: at both ends, close together, and spread.
+/// Few distinct positions, so that points often collide: at both ends, clustered and spread out.
 fn position() -> impl Strategy<Value = u32> {
     prop_oneof![
         0..4_u32,
@@ -95,7 +95,7 @@ proptest! {
             }
             check(&table, &model)?;
         }
-        // Whatever stood there before, and however large the memory.
+        // Equality depends on neither the history nor the size of the memory.
         let points: Vec<_> = model.iter().rev().copied().collect();
         let fresh = super::points::table(points.len() + 1, &points).expect("there is room");
         prop_assert!(fresh == table);

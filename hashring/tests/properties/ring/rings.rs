@@ -1,4 +1,4 @@
-//! What a ring of nodes promises.
+//! The guarantees of `Ring`.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -75,7 +75,7 @@ proptest! {
     }
 }
 
-/// How much of the circle each node has, exactly, over what it should have.
+/// Each node's exact share of the ring, relative to its fair share.
 fn shares(ring: &Ring<u32, Slots<u32>>) -> BTreeMap<u32, f64> {
     let mut widths: BTreeMap<_, u64> = BTreeMap::new();
     let mut start = 0;
@@ -100,7 +100,7 @@ fn shares(ring: &Ring<u32, Slots<u32>>) -> BTreeMap<u32, f64> {
     widths.into_iter().map(share).collect()
 }
 
-/// The peak that nine in ten sets of nodes stay below.
+/// The 90th percentile of the peak load over `sets` sets of nodes.
 fn usual_peak(nodes: u32, points: u16, sets: u32) -> f64 {
     let peak = |set: u32| {
         let nodes = set * nodes..(set + 1) * nodes;
@@ -152,7 +152,8 @@ fn only_keys_of_the_node_that_comes_or_goes_move() {
 
 #[test]
 fn node_and_number_of_a_point_are_not_run_together() {
-    // "1" + "11" and "11" + "1", as text or as digits, are the same label. Here no two points of these nodes meet.
+    // Concatenating "1" + "11" and "11" + "1" gives the same label. Here such points do not
+    // collide.
     let ring = ring(200, slots(40_000), 0..200_u32).expect("there is room");
     let mut start = 0;
     let mut pieces = 0;
@@ -160,7 +161,7 @@ fn node_and_number_of_a_point_are_not_run_together() {
         pieces += 1;
         start = next;
     }
-    // Of 40,000 points among 2^32 positions hardly any two fall together.
+    // Hardly any two of 40,000 points collide among 2^32 positions.
     assert!(pieces >= 39_998, "{pieces}");
 }
 
