@@ -59,7 +59,7 @@
 mod balancer;
 mod bounded;
 mod cost;
-mod fade;
+mod decay;
 mod health;
 mod latency;
 mod least;

@@ -40,11 +40,11 @@
 //! 8 bytes per slot and 64 per source. Routing a slot that is held takes constant time, and a step
 //! takes time in proportion to its slots and the sources.
 
-mod terms;
+mod types;
 
 use core::ops::Range;
 
-pub use terms::{
+pub use types::{
     Access, Applied, Claim, Inbound, Move, Phase, Route, Run, Slots, StepError, Transfer,
 };
 

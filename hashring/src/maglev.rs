@@ -44,10 +44,10 @@
 //! The paper requires a prime table length. Here each node's step is coprime with the length, so
 //! any length works.
 
-mod turns;
-mod walk;
+mod permutation;
+mod populate;
 
-use crate::partitions::cut;
+use crate::partitions::ranges;
 use crate::{Identifier, Key, Placement, Ranged, Refused, Weighted, basis};
 
 /// The minimum number of entries for the lightest node, give or take two.
@@ -67,7 +67,7 @@ pub const fn entries(shares: usize) -> usize {
 #[must_use]
 pub const fn scratch(nodes: usize, entries: usize) -> usize {
     nodes
-        .saturating_mul(turns::WORDS)
+        .saturating_mul(populate::WORDS)
         .saturating_add(entries.div_ceil(32))
 }
 
@@ -144,7 +144,7 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>> Maglev<I, M> {
         nodes: &[N],
         scratch: &mut [u32],
     ) -> Result<Self, Refused<I>> {
-        turns::fill(nodes, memory.as_mut(), scratch)?;
+        populate::fill(nodes, memory.as_mut(), scratch)?;
         Self::stored(memory)
     }
 
@@ -160,7 +160,7 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>> Maglev<I, M> {
         nodes: &[N],
         scratch: &mut [u32],
     ) -> Result<(), Refused<I>> {
-        turns::fill(nodes, self.table.as_mut(), scratch)?;
+        populate::fill(nodes, self.table.as_mut(), scratch)?;
         self.first = self.table().first().copied().unwrap_or(self.first);
         Ok(())
     }
@@ -173,8 +173,11 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Maglev<I, M> {
     #[inline]
     fn owner(&self, key: Key) -> I {
         let table = self.table();
-        let entry = cut::piece_at(key.position(), cut::count(table));
-        table.get(cut::index(entry)).copied().unwrap_or(self.first)
+        let entry = ranges::piece_at(key.position(), ranges::count(table));
+        table
+            .get(ranges::index(entry))
+            .copied()
+            .unwrap_or(self.first)
     }
 
     /// Scans the table. There is no list of nodes, so each node is reported at the first of its
@@ -182,19 +185,19 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Maglev<I, M> {
     fn nodes(&self) -> impl Iterator<Item = I> {
         let entries = self.table().iter().copied().enumerate();
         entries.filter_map(|(entry, node)| {
-            (walk::home(node, self.table()) == Some(entry)).then_some(node)
+            (permutation::home(node, self.table()) == Some(entry)).then_some(node)
         })
     }
 
     /// All entries once, starting at that of the key and wrapping around.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
-        cut::once_round(self.table(), key.position())
+        ranges::once_round(self.table(), key.position())
     }
 }
 
 impl<I: Identifier, M: AsRef<[I]>> Ranged for Maglev<I, M> {
     #[inline]
     fn piece_end(&self, position: u32) -> u32 {
-        cut::end(position, cut::count(self.table()))
+        ranges::end(position, ranges::count(self.table()))
     }
 }

@@ -40,7 +40,7 @@
 //! times the largest number of nodes that you expect, or a hundred times if the load must be even.
 
 mod bound;
-pub(crate) mod cut;
+pub(crate) mod ranges;
 
 use core::marker::PhantomData;
 use core::ops::RangeInclusive;
@@ -97,7 +97,7 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>, B: Basis> Partitions<I, M, B> {
     where
         P: Placement<Node = I, Basis = B>,
     {
-        let partitions = cut::count(memory.as_ref());
+        let partitions = ranges::count(memory.as_ref());
         for (partition, owner) in (0..partitions).zip(memory.as_mut()) {
             *owner = source.owner(bound::key(partition));
         }
@@ -129,7 +129,7 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>, B: Basis> Partitions<I, M, B> {
         P: Placement<Node = I, Basis = B>,
         N: Copy + Into<Weighted<I>>,
     {
-        let partitions = cut::count(memory.as_ref());
+        let partitions = ranges::count(memory.as_ref());
         let mut room = Room::new(nodes, partitions, excess_percent, scratch)?;
         for (partition, owner) in (0..partitions).zip(memory.as_mut()) {
             *owner = room.place(partition, source).unwrap_or(*owner);
@@ -161,28 +161,28 @@ impl<I: Identifier, M: AsRef<[I]>, B> Partitions<I, M, B> {
     #[inline]
     #[must_use]
     pub fn count(&self) -> u32 {
-        cut::count(self.owners())
+        ranges::count(self.owners())
     }
 
     /// The partition of `key`.
     #[inline]
     #[must_use]
     pub fn partition(&self, key: Key) -> u32 {
-        cut::piece_at(key.position(), self.count())
+        ranges::piece_at(key.position(), self.count())
     }
 
     /// The owner of `partition`, or `None` if there is no such partition.
     #[inline]
     #[must_use]
     pub fn owner_of(&self, partition: u32) -> Option<I> {
-        self.owners().get(cut::index(partition)).copied()
+        self.owners().get(ranges::index(partition)).copied()
     }
 
     /// The positions of the keys in `partition`; `None` if there is no such partition.
     #[must_use]
     pub fn range(&self, partition: u32) -> Option<RangeInclusive<u32>> {
-        let begin = cut::begin(partition, self.count());
-        (partition < self.count()).then(|| begin..=cut::end(begin, self.count()))
+        let begin = ranges::begin(partition, self.count());
+        (partition < self.count()).then(|| begin..=ranges::end(begin, self.count()))
     }
 
     /// The partitions of `node`, in ascending order. This scans the whole table.
@@ -221,7 +221,7 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>> Partitions<I, M, basis::History>
     /// Assigns `partition` to `node`, and returns its previous owner. Returns `None` and changes
     /// nothing if there is no such partition.
     pub fn assign(&mut self, partition: u32, node: I) -> Option<I> {
-        let owner = self.owners.as_mut().get_mut(cut::index(partition))?;
+        let owner = self.owners.as_mut().get_mut(ranges::index(partition))?;
         Some(core::mem::replace(owner, node))
     }
 
@@ -288,14 +288,14 @@ impl<I: Identifier, M: AsRef<[I]>, B: Basis> Placement for Partitions<I, M, B> {
 
     /// The owners of all partitions, starting at that of the key and wrapping around.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
-        cut::once_round(self.owners(), key.position())
+        ranges::once_round(self.owners(), key.position())
     }
 }
 
 impl<I: Identifier, M: AsRef<[I]>, B: Basis> Ranged for Partitions<I, M, B> {
     #[inline]
     fn piece_end(&self, position: u32) -> u32 {
-        cut::end(position, self.count())
+        ranges::end(position, self.count())
     }
 }
 

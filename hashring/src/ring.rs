@@ -34,8 +34,8 @@
 //! It does not know which nodes are up, so fall back to the next of [`offers`](Placement::offers),
 //! or use [`replicas`](crate::replicas).
 
-mod order;
 mod point;
+mod sort;
 pub(crate) mod table;
 
 use core::fmt;

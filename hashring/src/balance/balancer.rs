@@ -5,7 +5,7 @@ use core::time::Duration;
 use clocks::{Instant, Latest, Reading};
 use heapless::Vec;
 
-use super::fade::nanos;
+use super::decay::nanos;
 use super::health::{Caution, Health, LATEST, Rules};
 use super::node::{Node, Open, place};
 use super::policy::{Lesson, Outcome, Policy};

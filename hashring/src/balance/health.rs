@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::fade::{HalfLife, nanos};
+use super::decay::{HalfLife, nanos};
 
 /// The load of one request. Fractions of it come from decayed failures.
 pub(super) const REQUEST: u64 = 256;

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::cost::Cost;
-use super::fade::HalfLife;
+use super::decay::HalfLife;
 use super::health::REQUEST;
 use super::policy::Lesson;
 

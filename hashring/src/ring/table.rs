@@ -20,7 +20,7 @@
 use core::hash::{Hash, Hasher};
 use core::mem::replace;
 
-use super::order::sort;
+use super::sort::sort;
 use super::{Point, Refused};
 
 /// The number of slots from the home on that are compared at once, without branches.

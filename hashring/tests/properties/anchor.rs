@@ -7,7 +7,7 @@ use hashring::{
 };
 use proptest::prelude::*;
 
-use crate::laws::{keys, loads, moved, peak};
+use crate::stats::{keys, loads, moved, peak};
 
 type Table = Anchor<u16, Vec<Place<u16>>>;
 

@@ -7,8 +7,8 @@ use hashring::replicas::Candidates;
 use hashring::{Key, hash};
 use proptest::prelude::*;
 
-use crate::laws::keys;
 use crate::replicas::Naive;
+use crate::stats::keys;
 
 /// An exact counter for every key. After a fade it keeps the half, rounded both down and up.
 #[derive(Default)]

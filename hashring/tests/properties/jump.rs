@@ -8,7 +8,7 @@ use hashring::{
 };
 use proptest::prelude::*;
 
-use crate::laws::{keys, loads, peak};
+use crate::stats::{keys, loads, peak};
 
 fn count(count: u32) -> NonZeroU32 {
     NonZeroU32::new(count).expect("there are nodes")

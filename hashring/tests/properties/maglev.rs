@@ -6,7 +6,7 @@ use hashring::maglev::{self, Maglev};
 use hashring::{Key, Placement, Ranged, Refused, Weighted, hash};
 use proptest::prelude::*;
 
-use crate::laws;
+use crate::stats;
 
 type Nodes = Vec<Weighted<u16>>;
 
@@ -193,7 +193,7 @@ fn length_depends_on_the_memory_alone() {
     let new = build(&alike(1..100), entries).expect("the table is long enough");
     assert_eq!(old.table().len(), entries);
     assert_eq!(new.table().len(), entries);
-    let moved = laws::moved(&old, &new, 10_000).len();
+    let moved = stats::moved(&old, &new, 10_000).len();
     assert!(moved < 300, "{moved} of 10,000 keys moved");
 }
 
@@ -239,7 +239,7 @@ fn length_need_not_be_prime() {
 #[test]
 fn keys_are_spread_evenly() {
     let table = build(&alike(0..50), maglev::entries(50)).expect("the table is long enough");
-    let peak = laws::peak(&table, 1_000_000);
+    let peak = stats::peak(&table, 1_000_000);
     assert!(peak < 1.03, "the busiest node has {peak} of the average");
 }
 

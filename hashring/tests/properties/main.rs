@@ -10,7 +10,6 @@ mod hot;
 mod interop;
 mod jump;
 mod ketama;
-mod laws;
 mod maglev;
 mod migration;
 mod partitions;
@@ -21,5 +20,6 @@ mod ring;
 #[cfg(feature = "serde")]
 mod serde_checks;
 mod shards;
+mod stats;
 #[cfg(feature = "serde")]
 mod stored;

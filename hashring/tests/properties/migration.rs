@@ -2,7 +2,7 @@
 
 mod cluster;
 mod copies;
-mod kept;
+mod placements;
 
 use std::num::{NonZeroU32, NonZeroU64};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use hashring::migration::{Migration, Pace, Progress, Route};
 use hashring::plan::{Move, Plan, Positions};
 use hashring::{Key, Placement, Ranged};
 
-use crate::plan::toy::Toy;
+use crate::plan::explicit::Toy;
 use cluster::{Cluster, Fault, Seen};
 
 fn seconds(seconds: u64) -> Duration {

@@ -9,7 +9,7 @@ use hashring::partitions::Partitions;
 use hashring::{Key, Placement, Ranged, Refused, Weighted, basis};
 use proptest::prelude::*;
 
-use crate::laws;
+use crate::stats;
 
 type Nodes = Vec<Weighted<u16>>;
 type Table<B = basis::Members> = Partitions<u16, Vec<u16>, B>;
@@ -199,7 +199,7 @@ fn node_that_the_source_does_not_know_gets_what_is_left() {
 fn key_that_is_placed_twice_needs_a_further_draw() {
     let halves = Partitions::stored([1_u8, 2]).expect("it is not empty");
     let is_first = |key: &Key| halves.owner(*key) == 1;
-    let group: Vec<Key> = laws::keys(1_000).filter(is_first).collect();
+    let group: Vec<Key> = stats::keys(1_000).filter(is_first).collect();
     assert!(group.iter().all(is_first));
     let again = group.iter().filter(|key| is_first(&key.again(1))).count();
     assert!(again.abs_diff(group.len() / 2) < 60, "{again}");

@@ -1,6 +1,6 @@
 //! `Plan` against a lookup of every position.
 
-pub(crate) mod toy;
+pub(crate) mod explicit;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -10,8 +10,8 @@ use hashring::ring::{Point, Ring, slots};
 use hashring::{Key, Placement, Ranged, basis};
 use proptest::prelude::*;
 
-use crate::laws;
-use toy::Toy;
+use crate::stats;
+use explicit::Toy;
 
 /// Every position near a boundary of the test placements, and one for the whole middle, each with
 /// the number of positions that it stands for.
@@ -170,9 +170,9 @@ fn a_real_ring_moves_no_more_than_it_must() {
     assert!(leaving.moves().all(|moving| moving.from == 20));
     assert_eq!(joining.moved(), joining.least());
     assert_eq!(leaving.moved(), joining.moved());
-    let moved = laws::moved(&small, &large, 100_000);
+    let moved = stats::moved(&small, &large, 100_000);
     assert!(joining.moved().of(100_000).abs_diff(moved.len() as u64) < 400);
-    for key in laws::keys(2_000) {
+    for key in stats::keys(2_000) {
         let planned = joining
             .moves()
             .find(|moving| moving.positions.contains(key));

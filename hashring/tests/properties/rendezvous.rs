@@ -6,7 +6,7 @@ use hashring::{
 };
 use proptest::{collection::btree_map, prelude::*, sample::subsequence};
 
-use crate::laws::{keys, loads, moved, peak};
+use crate::stats::{keys, loads, moved, peak};
 
 fn equal<I: Identifier>(nodes: &[I]) -> Rendezvous<I, &[I]> {
     Rendezvous::new(nodes).expect("nodes are good")

@@ -7,7 +7,7 @@ use hashring::replicas::{Candidates, TooFewZones};
 use hashring::{Key, Placement, basis, hash};
 use proptest::prelude::*;
 
-use crate::laws::keys;
+use crate::stats::keys;
 
 /// A naive rendezvous placement.
 pub(crate) struct Naive(pub(crate) Vec<u16>);

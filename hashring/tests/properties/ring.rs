@@ -1,9 +1,9 @@
 //! `Ring` against a model, and its table with adversarial points.
 
-#[path = "../../src/ring/order.rs"]
-mod order;
 mod points;
 mod rings;
+#[path = "../../src/ring/sort.rs"]
+mod sort;
 /// The table is private, and the worst-case points cannot be reached through a ring.
 #[path = "../../src/ring/table.rs"]
 mod table;

@@ -8,7 +8,7 @@ use hashring::migration::{Migration, Pace, Progress};
 use hashring::plan::{Move, Plan};
 use hashring::{Placement, hash};
 
-use super::kept::{KEYS, Kept, RANGE, any_kept, flat, key, roll, shuffle};
+use super::placements::{KEYS, Kept, RANGE, any_kept, flat, key, roll, shuffle};
 
 /// The planted bugs, each of which breaks one rule of the guarantee.
 #[derive(Clone, Copy, PartialEq, Debug)]

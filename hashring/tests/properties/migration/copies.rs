@@ -6,7 +6,7 @@ use hashring::{Key, Placement};
 
 use super::cluster::Fault;
 use super::{does_harm, no_acknowledged_write_is_lost, pace, seconds};
-use crate::plan::toy::Toy;
+use crate::plan::explicit::Toy;
 
 /// 150 positions go from the nodes 1, 2 and 3 to 4, 2 and 5. All others stay with 1, 2 and 3.
 fn plan() -> Plan<Toy, Toy, 3> {
@@ -103,7 +103,7 @@ fn a_restart_begins_with_the_first_copy() {
 fn positions_that_only_lose_a_copy_do_not_end_the_migration() {
     let pieces = |first, second| {
         let pieces = vec![(99, first), (199, second), (u32::MAX, vec![1, 2])];
-        super::kept::kept::<3>(Toy { pieces })
+        super::placements::kept::<3>(Toy { pieces })
     };
     let old = pieces(vec![1, 2, 3], vec![1, 2]);
     let new = pieces(vec![1, 2], vec![1, 3]);

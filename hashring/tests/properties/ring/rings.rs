@@ -9,7 +9,7 @@ use hashring::{Key, Placement, Ranged, Refused, Weighted};
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 
-use crate::laws::{keys, loads, moved};
+use crate::stats::{keys, loads, moved};
 
 type Slots<I> = Vec<Point<I>>;
 

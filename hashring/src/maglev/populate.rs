@@ -2,9 +2,9 @@
 
 use core::mem::swap;
 
-use super::{PER_SHARE, walk::Walk};
+use super::{PER_SHARE, permutation::Walk};
 use crate::bits::halves;
-use crate::partitions::cut;
+use crate::partitions::ranges;
 use crate::{Identifier, Refused, Weighted, list};
 
 /// A node's state while the table is populated: its index in the list, the two fields of its
@@ -20,16 +20,16 @@ pub(super) fn fill<I: Identifier, N: Copy + Into<Weighted<I>>>(
     table: &mut [I],
     scratch: &mut [u32],
 ) -> Result<(), Refused<I>> {
-    let weights = check(nodes, cut::count(table))?;
+    let weights = check(nodes, ranges::count(table))?;
     let needed = super::scratch(nodes.len(), table.len());
     let (turns, taken) = scratch
         .get_mut(..needed)
         .and_then(|scratch| scratch.split_at_mut_checked(nodes.len().saturating_mul(WORDS)))
         .ok_or(Refused::NoRoom { needed })?;
     let (turns, _) = turns.as_chunks_mut::<WORDS>();
-    line_up(nodes, turns, cut::count(table))?;
+    line_up(nodes, turns, ranges::count(table))?;
     taken.fill(0);
-    let mut left = cut::count(table);
+    let mut left = ranges::count(table);
     while left > 0 {
         for turn in &mut *turns {
             left = take_turn(nodes, turn, weights, table, taken, left);
@@ -111,7 +111,7 @@ fn take_turn<I: Identifier, N: Copy + Into<Weighted<I>>>(
     let Some(Weighted { node, weight }) = node_of(nodes, turn) else {
         return left;
     };
-    let entries = cut::count(table);
+    let entries = ranges::count(table);
     let [_, next, step, saved] = turn;
     let mut walk = Walk {
         next: *next,
@@ -124,7 +124,7 @@ fn take_turn<I: Identifier, N: Copy + Into<Weighted<I>>>(
         credit -= u64::from(weights);
         left -= 1;
         let free = (0..entries)
-            .map(|_| cut::index(walk.advance(entries)))
+            .map(|_| ranges::index(walk.advance(entries)))
             .find(|entry| take(taken, *entry));
         if let Some(entry) = free.and_then(|entry| table.get_mut(entry)) {
             *entry = node;
@@ -154,5 +154,5 @@ fn node_of<I: Identifier, N: Copy + Into<Weighted<I>>>(
     turn: &Turn,
 ) -> Option<Weighted<I>> {
     let [place, ..] = turn;
-    nodes.get(cut::index(*place)).map(|node| (*node).into())
+    nodes.get(ranges::index(*place)).map(|node| (*node).into())
 }

@@ -1,7 +1,7 @@
 //! A node's permutation of the table's entries.
 
 use crate::bits::{halves, part};
-use crate::partitions::cut;
+use crate::partitions::ranges;
 use crate::{Identifier, Key};
 
 /// A permutation with a starting offset and a fixed step. It visits every entry once, because the
@@ -45,14 +45,14 @@ impl Walk {
 
 /// The first entry in the permutation of `node` that it owns.
 pub(super) fn home<I: Identifier>(node: I, table: &[I]) -> Option<usize> {
-    let entries = cut::count(table);
+    let entries = ranges::count(table);
     let has = |entry: &usize| table.get(*entry) == Some(&node);
     // That is nearly always the very first one, which avoids computing the step.
     let first = part(entries, halves(draw(node)).0);
-    Some(cut::index(first)).filter(has).or_else(|| {
+    Some(ranges::index(first)).filter(has).or_else(|| {
         let mut walk = Walk::new(node, entries);
         (0..entries)
-            .map(|_| cut::index(walk.advance(entries)))
+            .map(|_| ranges::index(walk.advance(entries)))
             .find(has)
     })
 }

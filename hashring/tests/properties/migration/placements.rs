@@ -3,7 +3,7 @@
 use hashring::plan::Chosen;
 use hashring::{Key, Ranged, hash};
 
-use crate::plan::toy::Toy;
+use crate::plan::explicit::Toy;
 
 /// Each key is in the middle of one of `KEYS` equal ranges.
 pub(super) const KEYS: u32 = 12;
